@@ -1,9 +1,10 @@
 import { describe, expect, it, vi } from 'vitest';
-import { HELLO, FRAME, FRAGMENT, writeGoodbye, writeNack } from '../../src/sync/wire/message.js';
+import { HELLO, FRAME, FRAGMENT, NACK, writeGoodbye, writeNack } from '../../src/sync/wire/message.js';
 import { writeFragment } from '../../src/sync/wire/fragment-message.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { testIdentity } from '../../src/testing/identity.js';
-import { Lab, pair } from './lab.js';
+import { Random } from '../../src/testing/random.js';
+import { Lab, type LabNode, pair } from './lab.js';
 
 describe('two nodes', () => {
   it('send only heartbeats once both have everything', () => {
@@ -213,6 +214,22 @@ describe('three nodes', () => {
     // As long as its link to the earlier process exists, b does not accept another one.
     lab.run(10_000);
     expect([b.store.gauge('busy').value(), told > 0]).toEqual([0, true]);
+  });
+
+  // Found by the simulator: the first node referred to the element by a number that the third one had dropped.
+  it('refuse no frame when one adds an element again that another has removed', () => {
+    const lab = new Lab();
+    const nodes = [lab.start('a'), lab.start('b'), lab.start('c')] as const;
+    for (const [i, node] of nodes.entries()) lab.link(node, nodes[(i + 1) % 3] as LabNode);
+    lab.run(500);
+    const random = Random.seeded(1);
+    for (let i = 0; i < 3000; i++) {
+      const [free, agent] = [random.pick(nodes).store.set(`skill ${random.below(50)}`), `agent ${random.below(20)}`];
+      if (free.has(agent)) free.delete(agent);
+      else free.add(agent);
+      if (i % 5 === 0) lab.run(20);
+    }
+    expect(lab.sent.filter(([kind]) => kind === NACK)).toHaveLength(0);
   });
 
   // Found by the simulator: an element that vanished with a full frame was taken away silently.

@@ -20,7 +20,7 @@ import type { Writer } from '../../base/bytes.js';
 import { hasDotsBeyond } from '../../crdt/chain.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { NO_CELL } from '../../store/cells.js';
+import { GHOST, LIVE, NO_CELL } from '../../store/cells.js';
 import type { Replica } from '../../store/replica.js';
 import type { CellBitSet } from './cell-bit-set.js';
 
@@ -56,6 +56,9 @@ export class CellEncoder {
     const head = cells.head(cell);
     if (head === NO_SLOT) return false;
     const isNeeded = since === undefined || isRequired || hasDotsBeyond(slots, head, since);
+    // The peer may have received the removal from another node, so it also counts if this node never sends it.
+    const isOrWasGhost = cells.hasFlag(cell, GHOST);
+    if (isOrWasGhost && (!isNeeded || cells.hasFlag(cell, LIVE))) this.#forgetDefinitions(cell);
     if (!isNeeded) return false;
     this.#writeNumber(cell, WITH_STATE);
     const type = this.#replica.type(cell);
@@ -82,14 +85,15 @@ export class CellEncoder {
   }
 
   /**
-   * Forgets that a removed cell was defined, because the peer may drop it at any time. Its next use then defines it
-   * again. The same holds for the containers around it that have become empty.
+   * Forgets that a cell was defined which is removed, or was a moment ago, because the peer may drop it at any time.
+   * Its next use then defines it again. The same holds for the containers around it that have no other content.
    */
   #forgetDefinitions(removed: number): void {
     const { cells, containers } = this.#replica;
     this.#defined.delete(removed);
     let container = cells.parent(removed);
-    while (container !== NO_CELL && containers.live(container) === 0) {
+    const ownShare = cells.hasFlag(removed, LIVE) ? 1 : 0;
+    while (container !== NO_CELL && containers.live(container) === ownShare) {
       this.#defined.delete(container);
       container = cells.parent(container);
     }
