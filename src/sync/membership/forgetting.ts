@@ -21,6 +21,9 @@
  *
  * A joining node takes over `forgotten` when its table equals that of a connected member.
  *
+ * Between steps 2 and 3, a new node can introduce an old process to a member whose digest another one has counted
+ * already. Both then agree on T, with different tables. The process remains a member: see `excludes`.
+ *
  * New nodes that cannot reach the cluster yet form a group of their own. It knows none of the cluster's members, so its
  * agreement says nothing about them. A node of such a group is not *complete*: its table may lack nodes that have
  * written (completeness.ts). If it meets a complete node that has not taken part in the agreement, it
@@ -92,6 +95,17 @@ export class Forgetting {
     const upTo = this.#members.newestUnknown;
     if (upTo <= excludedUpTo(this.#own.current)) return;
     this.#own.announce({ forgetting: { upTo, running: this.#table.digestOfRunning(upTo) } }, now);
+  }
+
+  /**
+   * Whether the agreement rules out the received row of a process that is not in the table. It does not if the sender
+   * has agreed on the same T, and the process still runs for it: the sender then knew the process before it agreed.
+   * @param forgottenByPeer `forgotten` in the sender's row in the same message; 0 if the message lacks that row
+   */
+  excludes(row: MemberRow, forgottenByPeer: number): boolean {
+    const { forgotten } = this.#own.current;
+    const isKeptByPeer = forgottenByPeer >= forgotten && !hasEnded(row);
+    return row.incarnation <= forgotten && !isKeptByPeer;
   }
 
   /**

@@ -236,7 +236,8 @@ export class Membership {
 
   /** Processes a TABLE. Errors: MALFORMED_MESSAGE for a row without a valid signature; TOO_MANY_MEMBERS. */
   receive(link: Link, message: TableMessage, now: number): void {
-    for (const row of message.rows) this.#acceptRow(row, link, now);
+    const forgottenByPeer = message.rows.find(({ node }) => node === link.member?.node)?.forgotten ?? 0;
+    for (const row of message.rows) this.#acceptRow(row, link, now, forgottenByPeer);
     this.gossip.noteReceived(link, message);
   }
 
@@ -286,8 +287,11 @@ export class Membership {
     this.#links.report('down', member.node, message);
   }
 
-  /** Adds a received row to the table as far as it is accepted. Errors: MALFORMED_MESSAGE, TOO_MANY_MEMBERS. */
-  #acceptRow(received: MemberRow, from: Link, now: number): void {
+  /**
+   * Adds a received row to the table as far as it is accepted. Errors: MALFORMED_MESSAGE, TOO_MANY_MEMBERS.
+   * @param forgottenByPeer as in `Forgetting.excludes`
+   */
+  #acceptRow(received: MemberRow, from: Link, now: number, forgottenByPeer = 0): void {
     const known = this.table.get(received.node);
     this.#verifySignature(received, known);
     // Only a peer at an address that an operator configured can report an eviction. From others, the mark is ignored.
@@ -299,7 +303,11 @@ export class Membership {
       const hasPeerMissedEviction = known.state === 'evicted' && received.state !== 'evicted';
       if (hasPeerMissedEviction) this.evictions.relay(from, known);
       this.table.put(row, now);
-    } else if (this.nameOwnership.decideReplacement(row, known, now)) this.table.put(row, now);
+    } else if (
+      !this.#forgetting.excludes(row, forgottenByPeer) &&
+      this.nameOwnership.decideReplacement(row, known, now)
+    )
+      this.table.put(row, now);
   }
 
   #verifySignature(row: MemberRow, known: MemberRow | undefined): void {

@@ -136,8 +136,7 @@ export class NameOwnership {
     const { gossip, members } = this.#parts;
     // A start time in the far future would leave no later incarnation for the rightful owner of the name.
     if (incarnation > this.#options.wall() + MAX_START_AHEAD_MS) return false;
-    // All members have agreed that unknown processes of this age have ended (forgetting.ts).
-    if (incarnation <= this.#own.forgotten) return false;
+
     if (known === undefined) return true;
     // The received row is outdated.
     if (compareRows(row, known) <= 0) return false;

@@ -185,6 +185,36 @@ describe('a cluster', () => {
     },
   );
 
+  // Found by the simulator: one member refused the old node for ever, while the other one replicated with it.
+  it('takes an old node that a new one introduces while the members are about to forget', () => {
+    const lab = new Lab();
+    const options = { keptMembers: 0, isFirst: () => false };
+    const start = (name: string, incarnation: number): LabNode => lab.start(name, { ...options, incarnation });
+    const [a, b, old, brief, late] = [
+      start('a', 1),
+      start('b', 1),
+      start('old', 5),
+      start('brief', 9),
+      start('late', 20),
+    ];
+    lab.link(a, b);
+    lab.link(brief, a);
+    lab.link(late, old);
+    lab.run(100);
+    brief.replicator.membership.announceClosed(lab.now);
+    while (a.replicator.membership.own.forgetting === undefined) lab.run(10);
+    lab.hold(b, a, true);
+    lab.run(100);
+    expect([a, b].map(({ replicator }) => replicator.membership.own.forgotten)).toEqual([0, 9]);
+
+    lab.link(late, a);
+    lab.run(100);
+    lab.hold(b, a, false);
+    lab.run(5000);
+    for (const node of [a, b, old, late])
+      expect(states(node).sort()).toEqual(['a alive', 'b alive', 'late alive', 'old alive']);
+  });
+
   it('takes back what it has forgotten once one of its members knows all nodes', () => {
     const lab = new Lab();
     const away = new Cluster(lab, ['c', 'd'], 100, false);
