@@ -9,6 +9,9 @@
  * Example: a client writes in `eu`, and the write is confirmed. Then another client begins a fresh read in `us`.
  * The answer of `eu` includes that write, so the read waits until the write has arrived in `us`.
  *
+ * If a member crashes after its answer, its last writes may be lost. The barrier then waits until the caller stops it,
+ * or until the member's next process has used the same dots for new writes (actor-reuse.ts).
+ *
  * A member answers only while its link accepts data, so that a peer that never reads cannot fill its memory. Of the
  * requests that arrive while the link is congested, it answers the newest one later. That answer also serves all
  * earlier barriers, because it was made after they began.

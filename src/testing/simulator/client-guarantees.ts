@@ -2,7 +2,7 @@
  * Checks two guarantees that clients receive:
  *
  *   fresh  A barrier, as in `db.fresh()`, ends only when the node has every write that the other members had when the
- *          barrier began.
+ *          barrier began, except writes that were lost in a crash since then, and whose dots were used again.
  *   lost   A write of a crashed node that was reported lost never reappears, unless a node restores it from a snapshot.
  *
  * Writes are compared as version vectors with one entry for each incarnation in the history (`Process.seen`).
@@ -77,8 +77,9 @@ export class ClientGuarantees {
     // A barrier makes no promise about the regions that it reports as missing.
     const missing = new Set(fresh.barrier.missing(vv));
     const seen = process.seen() ?? [];
+    const lacks = (dot: number, id: number): boolean => Math.min(dot, this.#history.lastKeptDot(id)) > (seen[id] ?? 0);
     for (const { region, had } of fresh.others) {
-      const stale = !missing.has(region) && had.some((n, id) => n > (seen[id] ?? 0));
+      const stale = !missing.has(region) && had.some(lacks);
       if (stale) return `fresh: ${process.title} reads what ${region} had as if it were not there`;
     }
     return undefined;

@@ -113,6 +113,13 @@ export class History {
     return issuers;
   }
 
+  /** The dot after which a later incarnation has reused the actor of `id`, whose later writes are therefore lost. */
+  lastKeptDot(id: number): number {
+    const { actor } = this.processes[id] as ProcessRecord;
+    const reusers = this.processes.filter((process, later) => later > id && process.actor === actor);
+    return Math.min(...reusers.map(({ since }) => since));
+  }
+
   /** The number of an incarnation; undefined if it never existed. */
   find(node: string, incarnation: number): number | undefined {
     return this.#index.get(`${incarnation}@${node}`);

@@ -175,6 +175,14 @@ export class Process {
     return this.leavesBy === undefined && !this.rejected;
   }
 
+  /**
+   * Whether the cluster refuses this process, which has been alone since its start, as too old. With a data folder it
+   * cannot take a later incarnation, so an operator must restart it (docs/cluster.md).
+   */
+  get needsRestartToJoin(): boolean {
+    return this.rejected && this.store.replica.isActorOnDisk && this.replicator.membership.table.size === 1;
+  }
+
   /** Whether the node does not serve clients yet. */
   get isJoining(): boolean {
     return this.replicator.membership.own.state === 'joining';
@@ -287,9 +295,9 @@ export class Process {
   /**
    * The replica's version vector in the numbering of the history: the last visible dot of each incarnation. Undefined
    * if the replica has dots of an unknown one.
+   * @param vv another version vector with the actors of this replica
    */
-  seen(): number[] | undefined {
-    const { vv } = this.store.replica;
+  seen(vv: VersionVector = this.store.replica.vv): number[] | undefined {
     const seen = this.#history.processes.map(() => 0);
     for (let actor = 0; actor < vv.dots.length; actor++) {
       const n = vv.get(actor);

@@ -25,7 +25,7 @@ import { Bootstrap } from './bootstrap.js';
 import { History } from './history.js';
 import { type ConnectionEnd, type Ending, Network } from './network.js';
 import { Disks } from './disks.js';
-import { StaleSnapshots } from './stale-snapshots.js';
+import { hasIncrementBeforeForgottenReset, StaleSnapshots } from './stale-snapshots.js';
 import { ClientGuarantees } from './client-guarantees.js';
 import { drawPlan, OLD_DISK, DIVERGING, type Plan } from './plan.js';
 import { NAMES, Process, type WallClock } from './process.js';
@@ -220,6 +220,8 @@ export class Simulation implements World {
     const data = this.#restoreData(process);
     if (data !== undefined) this.#guarantees.noteRestore(process, this.#allProcesses());
     this.#note(() => `${process.title} starts${data === undefined ? '' : ` with ${data}`}`);
+    if (data !== undefined && hasIncrementBeforeForgottenReset(process, this.#allProcesses(), history))
+      this.#stopAndDiscardData(process);
   }
 
   /** Gives a new process the data of a snapshot or a disk. Returns a description; undefined if it starts empty. */
@@ -253,7 +255,7 @@ export class Simulation implements World {
   #run(process: Process): void {
     const { random, plan } = this;
     if (process.diverged) return this.#stopAndDiscardData(process);
-    if (process.duplicate) return this.#stopProcess(process);
+    if (process.duplicate || (this.#isHealing && process.needsRestartToJoin)) return this.#stopProcess(process);
     if (process.isJoining) process.serve(this.now);
     if (process.fenced || isReadyToLeave(process, this.now)) {
       // An evicted (fenced) process ends without announcing it.

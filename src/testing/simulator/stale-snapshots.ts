@@ -7,7 +7,9 @@
  * clients at once. The other nodes must send it the writes 6 to 9, and its old keys must not return to them.
  */
 import type { MemberRow } from '../../sync/membership/member-table.js';
+import type { Event } from '../models/event.js';
 import type { Break } from './break.js';
+import type { History } from './history.js';
 import type { Process } from './process.js';
 
 interface StaleSnapshot {
@@ -77,6 +79,29 @@ export class StaleSnapshots {
     process.replicator.membership.announceServing(now);
     return true;
   }
+}
+
+/**
+ * Whether restored data has a lost increment of a sum whose reset the cluster has forgotten. No replica can tell which
+ * part of that sum was reset, so docs/replication.md assumes that such data does not return.
+ */
+export function hasIncrementBeforeForgottenReset(
+  restored: Process,
+  all: readonly Process[],
+  history: History,
+): boolean {
+  const others = all.filter((other) => other !== restored && other.alive);
+  const own = restored.seen() ?? [];
+  const had = others.map((other) => other.seen() ?? []);
+  const dropped = others.map((other) => other.seen(other.store.replica.ghostFloor) ?? []);
+  const isIn = (vectors: number[][], { actor, dot }: Event<unknown>): boolean =>
+    vectors.some((vector) => dot <= (vector[actor] ?? 0));
+  const isIncrement = ({ op }: Event<unknown>): boolean => (op as { kind?: string } | null)?.kind === 'increment';
+  return [...history.cells.values()].some(
+    ({ events }) =>
+      events.some((event) => isIncrement(event) && isIn([own], event) && !isIn(had, event)) &&
+      events.some((event) => !isIncrement(event) && !isIn([own], event) && isIn(dropped, event)),
+  );
 }
 
 /** Lets a process take the snapshot's writes for its own, and for sent. Its next dots then repeat earlier ones. */
