@@ -258,6 +258,11 @@ export class Endpoints implements Transport {
     this.#gateway?.stopExecuting();
   }
 
+  /** Whether a write of a client has begun, and must be completed before the node stops. */
+  get isWriting(): boolean {
+    return this.#gateway?.longWrites.isAnyHalfDone === true || this.#redis?.isWriting === true;
+  }
+
   /** Disconnects all clients, which then connect elsewhere. */
   disconnectClients(): void {
     this.#gateway?.stop();

@@ -18,6 +18,8 @@ import { keepAlive } from './timers.js';
 
 /** The least time that linked members and backing stores get to receive the last writes. */
 const LAST_WRITES_MS = 2_000;
+/** The most time that writes which are half done get to complete (clients/long-writes.ts). */
+const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
 const DRAIN_NOTICE_MS = 500;
 /** How long a leaving node waits to take over the rights to bounded counters that its crashed incarnations had. */
@@ -231,12 +233,14 @@ export class NodeExit {
   }
 
   /**
-   * Waits until the linked members have all writes, and then disconnects the clients, which connect to other nodes. A
-   * client repeats its unanswered writes there, so the other nodes must know which of these writes were executed.
+   * Completes the writes that are half done, waits until the linked members have all writes, and then disconnects the
+   * clients, which connect to other nodes. A client repeats its unanswered writes there, so the other nodes must know
+   * which of these writes were executed.
    */
   async #redirectClients(): Promise<void> {
     const { driver, endpoints, engine, replicator, waits } = this.#parts;
     endpoints.stopExecuting();
+    await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
     driver.step();
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;

@@ -51,6 +51,12 @@ export class Wire {
     this.#pairs.clear();
   }
 
+  /** Breaks only the clients' halves of the connections, so that the node does not notice it. */
+  cutClients(): void {
+    this.deaf = true;
+    for (const [client] of this.#pairs) client.removeAllListeners('close').resetAndDestroy();
+  }
+
   /**
    * Delays the next message of the client, and breaks only the client's half of the connection. Resolves with a
    * function that delivers the message to the node, and waits until the node has reacted.

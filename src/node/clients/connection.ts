@@ -17,6 +17,8 @@
  * Invariant: nothing waits unless the outlet, the sending side of the connection (outlet.ts), is busy, or the client
  * must first answer a ping (`verify`).
  *
+ * When the connection ends, everything that waits is dropped, except a write that is half done (long-writes.ts).
+ *
  * The writes before an interruption become visible earlier than the rest of the message. An unreadable message ends the
  * connection, because nothing after it can be trusted.
  */
@@ -37,6 +39,8 @@ export interface ConnectionGateway extends RequestGateway {
   readonly turns: TurnQueue;
   /** Receives the duration of each message, in seconds; undefined until metrics are first requested. */
   readonly durations: { observe(seconds: number): void } | undefined;
+  /** Calls `verify` of all connections if the process was suspended (suspension.ts). */
+  checkSuspension(): void;
   /** Calls `push` of the connection in the next step of the driver. */
   requestPush(connection: ClientConnection): void;
 }
@@ -72,6 +76,8 @@ export class ClientConnection implements RequestConnection {
   /** Whether changed values are sent in a later turn of the event loop, because clients have used up this turn. */
   #isPushWaiting = false;
   #isClosed = false;
+  /** The callback of `closed`, until it is called. */
+  #onEnded: (() => void) | undefined;
   /** The arrival of the message that is being executed; undefined between two messages. */
   #arrivedAt: number | undefined;
   /** The time of the last message from the client, or of the last sign of life during long work. */
@@ -140,10 +146,15 @@ export class ClientConnection implements RequestConnection {
 
   /** Continues everything that waits, until the client has used up its time or does not read its answers. */
   #continue(): void {
-    while (!this.#isClosed && !this.#outlet.isPaused && !this.#outlet.isStopping) {
+    this.#gateway.checkSuspension();
+    while (!this.#outlet.isPaused) {
       const operation = this.#interruptedOperation;
       if (operation !== undefined) {
-        this.#runAndAnswer(() => this.#continueOperation(operation));
+        if (!this.#mayContinue(operation)) break;
+        this.#runAndAnswer(() => {
+          operation.write?.checkNotMoved();
+          this.#continueOperation(operation);
+        });
         continue;
       }
       if (this.#mustWait) break;
@@ -153,8 +164,16 @@ export class ClientConnection implements RequestConnection {
       this.#runAndAnswer(() => this.#execute(message));
       this.#pauseIfTimeIsUp();
     }
+    if (this.#isClosed) return this.#dropWork();
     if (this.#outlet.isPaused) this.#sendSignOfLife();
     this.push();
+  }
+
+  #mayContinue({ write }: SteppedOperation): boolean {
+    // After a suspension, the client may have repeated the write at a node whose data has not arrived yet.
+    if (write !== undefined && this.#expectedPong !== undefined) return false;
+    const isEnding = this.#isClosed || this.#outlet.isStopping;
+    return !isEnding || write?.mustComplete() === true;
   }
 
   /** Executes a message, or the rest of it, until it is done or interrupted. */
@@ -272,7 +291,7 @@ export class ClientConnection implements RequestConnection {
   push(): void {
     if (this.#isClosed) return;
     this.#turnShare.beginWork();
-    while (!this.#outlet.isBusy) {
+    while (!this.#outlet.isBusy && this.#interruptedOperation === undefined) {
       if (this.#isMessageNext && this.#waitingMessages.length > 0) break;
       if (this.#gateway.turns.isFull && this.#requests.hasChangedValue) {
         this.#pushLater();
@@ -312,7 +331,7 @@ export class ClientConnection implements RequestConnection {
 
   /**
    * Executes no further requests, because the node stops. The client repeats them at another node. That includes an
-   * interrupted one: if it ended here, the other node might learn of that too late, and execute it again.
+   * interrupted one, unless it is half done: the node waits for those before it sends its clients away.
    */
   stopExecuting(): void {
     this.#outlet.stopExecuting();
@@ -361,18 +380,28 @@ export class ClientConnection implements RequestConnection {
     this.#outlet.terminate();
   }
 
-  /** Cleans up after the socket has closed, whichever side has closed it. */
-  closed(): void {
+  /**
+   * Cleans up after the socket has closed, whichever side has closed it.
+   * @param onEnded called once the connection executes nothing any more
+   */
+  closed(onEnded: () => void): void {
+    this.#onEnded = onEnded;
     this.#dropWork();
-    this.#requests.closed();
   }
 
+  /** Drops all work, except a write that must be completed. `#continue` then calls this again. */
   #dropWork(): void {
     this.#isClosed = true;
     this.#waitingMessages = [];
-    // The generator cleans up in its `finally` blocks.
     const operation = this.#interruptedOperation;
+    if (operation !== undefined && this.#mayContinue(operation)) return;
     this.#interruptedOperation = undefined;
+    // The generator cleans up in its `finally` blocks.
     operation?.steps.return(undefined);
+    const onEnded = this.#onEnded;
+    if (onEnded === undefined) return;
+    this.#onEnded = undefined;
+    this.#requests.closed();
+    onEnded();
   }
 }

@@ -13,6 +13,7 @@ import { CODES, methodWithCode } from '../../protocol/methods.js';
 import type { ClientHello } from '../../protocol/request.js';
 import type { MethodCount } from '../http/metrics.js';
 import { ClientConnection, type ConnectionGateway } from './connection.js';
+import { LongWrites } from './long-writes.js';
 import type { GatewayIdentity } from './requests.js';
 import type { ClientSession, SessionConnection } from './session.js';
 import { ClientSessions, type FoundSession, type SessionTimes } from './sessions.js';
@@ -61,6 +62,7 @@ export class Gateway implements ConnectionGateway {
   readonly internalErrors: InternalErrors;
   readonly access: AccessControl;
   readonly slowLog: SlowLog;
+  readonly longWrites: LongWrites;
   readonly topics: Topics;
   readonly waits: NodeWaits;
   readonly turns: TurnQueue = new TurnQueue();
@@ -97,6 +99,7 @@ export class Gateway implements ConnectionGateway {
     this.access = options.access;
     this.waits = options.waits;
     this.slowLog = new SlowLog(options.slowMs);
+    this.longWrites = new LongWrites(options.store);
     this.topics = new Topics(options);
     this.rooms = new Rooms(options);
     this.sessions = new ClientSessions({ ...options, wall: Date.now });
@@ -147,24 +150,29 @@ export class Gateway implements ConnectionGateway {
     const connection = new ClientConnection(this, socket, from);
     this.#connections.add(connection);
     socket.on('message', (data, isBinary) => {
-      this.#suspension.check();
+      this.checkSuspension();
       connection.receive(data as Buffer, isBinary);
     });
     socket.on('pong', (content) => connection.receivePong(content.toString()));
     socket.on('error', (error) =>
       logSocketError(this.log, connection.hasSession, {}, error, 'a client connection failed'),
     );
-    socket.on('close', () => {
-      this.#connections.delete(connection);
-      this.#pushRequests.delete(connection);
-      this.#durability.forget(connection);
-      connection.closed();
-      if (this.#connections.size === 0) this.#onLastClosed?.();
-    });
+    socket.on('close', () => connection.closed(() => this.#forget(connection)));
     const error = refusal ?? this.refusal;
     if (error === undefined) connection.greet();
     else connection.fail(error);
     return connection;
+  }
+
+  #forget(connection: ClientConnection): void {
+    this.#connections.delete(connection);
+    this.#pushRequests.delete(connection);
+    this.#durability.forget(connection);
+    if (this.#connections.size === 0) this.#onLastClosed?.();
+  }
+
+  checkSuspension(): void {
+    this.#suspension.check();
   }
 
   /** The reason why no client can be served now. */

@@ -10,10 +10,17 @@ export interface SteppedOperation {
   /** Receives the result of the steps. */
   readonly done: (result: unknown) => void;
   readonly failed: (error: MerganserError) => void;
-  /** Called before `done` or `failed`, but not if the connection closes earlier. */
+  /** Called before `done` or `failed`, but not if the operation is given up. */
   readonly ended?: () => void;
   /** Memory of the unfinished result, in bytes. */
   readonly usedBytes?: () => number;
+  /** Absent if the operation changes nothing. */
+  readonly write?: {
+    /** Whether the write continues although its client has left or the node stops (long-writes.ts). */
+    mustComplete(): boolean;
+    /** Called after each pause. Errors: NOT_READY if another node has executed the write meanwhile. */
+    checkNotMoved(): void;
+  };
 }
 
 export interface RequestConnection extends DurabilityWaiter {

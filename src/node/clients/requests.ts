@@ -80,8 +80,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#subscriptions = new Subscriptions(gateway.topics, connection.answers, () => connection.requestPush());
   }
 
+  /** The session, unless another connection continues it. */
   get session(): ClientSession | undefined {
-    return this.#writes?.session;
+    const session = this.#writes?.session;
+    return session?.connection === this ? session : undefined;
   }
 
   /** Memory of keys and subscriptions, in bytes. */
@@ -105,6 +107,14 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#unfollowToken = identity.follow('SDK client', (error) => this.#connection.fail(error));
     session.acknowledge(hello.acked);
     this.#writes = new ClientWrites(session, identity.permissions, this.#gateway, this.#connection);
+    const welcome = (): void => this.#welcome(session, isCurrent);
+    if (!this.#gateway.longWrites.isHalfDone(session)) return welcome();
+    // The previous connection completes its write first. Otherwise the client would repeat it meanwhile.
+    const failed = (error: MerganserError): void => this.#connection.fail(error);
+    this.#connection.runInSteps({ steps: this.#gateway.longWrites.waitFor(session), done: welcome, failed });
+  }
+
+  #welcome(session: ClientSession, isCurrent: boolean): void {
     // A returning client learns the outcome of its unanswered writes: their results, and in the welcome their errors.
     for (const [number, result] of session.results) this.#connection.answers.writeResult(number, result);
     this.#connection.answers.welcome({
@@ -140,7 +150,6 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   }
 
   superseded(): void {
-    this.#writes = undefined;
     this.#connection.fail(new MerganserError('SESSION_TAKEN', 'another connection continues this session'));
   }
 

@@ -195,15 +195,20 @@ export class ClientSession {
     if (!this.isOpen) throw new MerganserError('SESSION_EXPIRED', 'the node has ended this session');
   }
 
-  /**
-   * Ends the connection if another node has executed later writes of the session, or closed it. The network can deliver
-   * a message long after the client has given up its connection and repeated the writes elsewhere. A client that is
-   * still here connects again, and so learns which writes are done. Errors: NOT_READY.
-   */
-  checkNotMoved(): void {
+  /** Whether another node has executed the write with this number, or has closed the session. */
+  hasMoved(number: number): boolean {
     const windows = this.#window.values();
-    const isDeleted = this.isStored && windows.length === 0;
-    if (!isDeleted && !windows.some(({ done }) => done > this.done)) return;
+    return windows.length === 0 ? this.isStored : windows.some(({ done }) => done >= number);
+  }
+
+  /**
+   * Ends the connection if the session `hasMoved`. The network can deliver a message long after the client has given up
+   * its connection and repeated the writes elsewhere. A client that is still here connects again, and so learns which
+   * writes are done. Errors: NOT_READY.
+   */
+  checkNotMoved(number: number): void {
+    if (!this.hasMoved(number)) return;
+    const isDeleted = this.#window.values().length === 0;
     // A client that returns gets a new window. A session with `exactlyOnce` stays closed (`isOpen`).
     if (isDeleted && !this.countsOnce) this.isStored = false;
     throw new MerganserError('NOT_READY', 'another node has continued this session; connect again');

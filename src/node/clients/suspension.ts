@@ -1,7 +1,8 @@
 /**
  * Detects that this process did not run for seconds: it was stopped, its machine slept, or its event loop hung.
  * Clients may then have moved to other nodes and repeated their writes there. Before this node executes their waiting
- * requests, it therefore checks that they are still connected (`ClientConnection.verify`).
+ * requests or continues their paused writes, it therefore checks that they are still connected
+ * (`ClientConnection.verify`).
  *
  * The detector uses the wall clock, because that also runs while the machine sleeps. Setting the clock forward looks
  * like a suspension, which is harmless.
@@ -21,7 +22,7 @@ export class SuspensionDetector {
     this.#timer = setInterval(() => this.check(), CHECK_MS).unref();
   }
 
-  /** Must also be called before a message is executed, because messages can arrive before the timer runs. */
+  /** Must also be called before requests are executed or continued, because that can happen before the timer runs. */
   check(): void {
     const now = Date.now();
     const isResumed = now - this.#ranAt >= SUSPENDED_MS;

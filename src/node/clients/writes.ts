@@ -23,6 +23,7 @@ import type { Permissions } from '../access/permissions.js';
 import type { InternalErrors } from '../internal-errors.js';
 import { takeDocument } from './collections.js';
 import type { DurabilityWaiter } from './durability.js';
+import type { LongWrites } from './long-writes.js';
 import { performWrite, writeAfterExpiry } from './operations.js';
 import { RefusedPolicies } from './refused-policies.js';
 import type { RequestConnection } from './request-connection.js';
@@ -35,6 +36,7 @@ export interface WriteGateway {
   readonly store: Engine;
   readonly internalErrors: InternalErrors;
   readonly slowLog: SlowLog;
+  readonly longWrites: LongWrites;
   /** Counts a new write and its size in bytes. */
   countWrite(code: number, bytes: number): void;
   /** The error for writes that require copies which can never exist. */
@@ -99,7 +101,7 @@ export class ClientWrites {
     const countsOnce = session.countsOnce && operation.code === Op.counter.increment;
     if (countsOnce) session.checkOpen();
     // Once per turn, because the writes of other nodes arrive only between turns.
-    if (!this.#hasUnsavedResults) session.checkNotMoved();
+    if (!this.#hasUnsavedResults) session.checkNotMoved(session.done + 1);
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
     this.#gateway.countWrite(operation.code, bytes);
@@ -177,11 +179,16 @@ export class ClientWrites {
 
   /** Executes a long write. Later writes wait until it is done. */
   #continueInSteps(number: number, steps: Steps<unknown>, code: number, key: string): void {
-    const { slowLog } = this.#gateway;
+    const { session } = this;
+    const { longWrites, slowLog } = this.#gateway;
     const { address } = this.#connection;
     const began = performance.now();
     this.#connection.runInSteps({
-      steps,
+      steps: longWrites.track(session, steps),
+      write: {
+        mustComplete: () => longWrites.isHalfDone(session) && !session.hasMoved(number),
+        checkNotMoved: () => session.checkNotMoved(number),
+      },
       done: (result) => this.#noteResult(number, result, code, key),
       failed: (error) => this.#refuse(number, error),
       ended: () => {

@@ -131,6 +131,11 @@ export class RedisConnection implements ClientConnection {
     return this.#socket.writable;
   }
 
+  /** Whether a command that changes data has begun and not ended. */
+  get isWriting(): boolean {
+    return this.client.mustFinishCommand || this.#isChanging;
+  }
+
   /** Memory for requests and replies, in bytes. */
   usedBytes(): number {
     return this.#reader.heldBytes + this.client.usedBytes() + this.#socket.writableLength;

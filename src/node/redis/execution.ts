@@ -249,7 +249,9 @@ function checkArity({ name, command }: NamedCommand, count: number): void {
 function checkClientState({ client, server }: Context, { name, command }: NamedCommand): void {
   if (command.allowsAnonymous !== true) {
     if (!client.isAuthenticated) throw new RedisError('NOAUTH Authentication required.');
-    if (server.refusal !== undefined && command.isAlwaysServed !== true) throw server.refusal;
+    // A transaction that has begun is completed before the node stops.
+    if (server.refusal !== undefined && command.isAlwaysServed !== true && !client.mustFinishCommand)
+      throw server.refusal;
   }
   if (client.respVersion === 2 && client.isSubscribed && command.isForSubscribers !== true) {
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';

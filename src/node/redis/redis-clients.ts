@@ -63,6 +63,11 @@ export class RedisClients {
     });
   }
 
+  /** Whether a command that changes data has begun and not ended. */
+  get isWriting(): boolean {
+    return this.#server.departed.size > 0 || [...this.#connections].some(({ isWriting }) => isWriting);
+  }
+
   /** Closes all connections, because the node stops. */
   stop(): void {
     for (const connection of this.#connections) connection.end();

@@ -1,7 +1,10 @@
 import { expect, it, vi } from 'vitest';
+import { Outlet } from '../../../src/node/clients/outlet.js';
 import { Op } from '../../../src/protocol/methods.js';
-import { aNode, atTheEnd, urlOf } from '../nodes.js';
+import { Wire } from '../../client/wire.js';
+import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { operation, RawClient } from '../raw-client.js';
+import { pauseWhen } from './pauses.js';
 
 /** Lets the process appear to have been stopped for a minute. */
 function suspend(): void {
@@ -34,4 +37,32 @@ it('after it was suspended, a node executes the writes of a client that is still
   increment(client);
   await client.hears('writesDone');
   expect(node.store.counter('calls').value()).toBe(1);
+});
+
+it.each([
+  ['has left meanwhile', 'gives up', 0],
+  ['is still there', 'completes', 100],
+])('after it was suspended and its client %s, a node %s a paused write', async (_, outcome, count) => {
+  const node = await aNode();
+  const wire = await Wire.to(urlOf(node));
+  const db = await aClient(wire.url);
+  const paused = pauseWhen(() => node.status().clients.writes > 0);
+  const write = db.transaction((tx) => {
+    for (let i = 0; i < 100; i++) tx.counter('calls').increment();
+  });
+  const resume = await paused;
+  // The rest of the write needs no further turn, in which the node would read its sockets.
+  vi.restoreAllMocks();
+  vi.spyOn(Outlet.prototype, 'pauseForOthers').mockReturnValue();
+  suspend();
+  if (outcome === 'gives up') {
+    wire.refusing = true;
+    wire.cut();
+  }
+  resume();
+  if (outcome === 'gives up') await Promise.allSettled([write, db.close(0)]);
+  else await write;
+  await db.close();
+  await vi.waitFor(() => expect(node.status().clients.connections).toBe(0));
+  expect(node.store.counter('calls').value()).toBe(count);
 });

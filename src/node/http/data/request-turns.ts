@@ -3,9 +3,11 @@
  * were served (clients/turn-queue.ts).
  *
  * A connection has one request at a time (../request-order.ts), so at most one has to wait for the end of a pause.
+ * When the connection closes, its request is given up, unless it is a write that is half done (clients/long-writes.ts).
  */
 import type { Socket } from 'node:net';
 import { LATER, type Steps } from '../../../base/steps.js';
+import type { LongWrites } from '../../clients/long-writes.js';
 import type { Turns } from '../../clients/outlet.js';
 import { TurnShare } from '../../clients/turn-share.js';
 
@@ -24,11 +26,12 @@ export class RequestTurns {
   /** Work that was requested during the pause. */
   #next: RequestWork | undefined;
 
-  constructor(socket: Socket, turns: Turns) {
+  constructor(socket: Socket, turns: Turns, longWrites: LongWrites) {
     this.#socket = socket;
     this.#turns = turns;
     socket.once('close', () => {
       this.#next = undefined;
+      if (longWrites.isHalfDone(socket)) return;
       // The generator cleans up in its `finally` blocks.
       this.#interrupted?.return();
       this.#interrupted = undefined;

@@ -3,8 +3,7 @@
  * how it follows from the data types. This file decides who sends a request, and when it is executed; value-answers.ts,
  * event-streams.ts and write-request.ts execute it.
  *
- * The same rules hold as for SDK clients: permissions, durability, fairness and the memory of connections. A write is
- * executed in one step of the store, or refused as a whole.
+ * The same rules hold as for SDK clients: permissions, durability, fairness and the memory of connections.
  *
  * Cost of a GET: the request does not pass through the router of the other endpoints, which would take longer than the
  * read itself.
@@ -159,8 +158,9 @@ export class DataRequests {
   }
 
   #turnsOf({ request: { socket } }: Exchange): RequestTurns {
+    const { turns: queue, longWrites } = this.#host.gateway;
     let turns = this.#turns.get(socket);
-    if (turns === undefined) this.#turns.set(socket, (turns = new RequestTurns(socket, this.#host.gateway.turns)));
+    if (turns === undefined) this.#turns.set(socket, (turns = new RequestTurns(socket, queue, longWrites)));
     return turns;
   }
 

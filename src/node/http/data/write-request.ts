@@ -85,6 +85,7 @@ export class WriteRequest {
   }
 
   #executeWith(body: unknown): Steps<Reply> | Reply {
+    this.#checkServing();
     const key = this.#request.headers['idempotency-key'];
     return key === undefined ? this.#perform(this.#command(body)) : this.#executeOnce(String(key), body);
   }
@@ -124,7 +125,26 @@ export class WriteRequest {
     return `http/${hash.update(this.#body).digest('base64url')}`;
   }
 
-  #perform({ target, operation, created }: Command, session?: ClientSession): Steps<Reply> | Reply {
+  /** Errors: SHUTTING_DOWN if the node has begun to stop since the request arrived. */
+  #checkServing(): void {
+    const { refusal } = this.#gateway;
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /** Errors: those of the write; SHUTTING_DOWN; NOT_READY if another node executes the same request meanwhile. */
+  #perform(command: Command, session?: ClientSession): Steps<Reply> | Reply {
+    const reply = this.#begin(command, session);
+    if (!isSteps(reply)) return reply;
+    const { longWrites } = this.#gateway;
+    const { socket } = this.#request;
+    return longWrites.track(socket, reply, () => {
+      if (!longWrites.isHalfDone(socket)) this.#checkServing();
+      if (session?.hasMoved(ONLY_WRITE) === true)
+        throw new MerganserError('NOT_READY', 'another node has executed this request; repeat it to get the result');
+    });
+  }
+
+  #begin({ target, operation, created }: Command, session: ClientSession | undefined): Steps<Reply> | Reply {
     const { store } = this.#gateway;
     this.#gateway.countWrite(operation.code, this.#body.length);
     if (operation.code === Op.store.take) return this.#take(operation, session);

@@ -68,6 +68,8 @@ function* exec(context: Context): Steps<void> {
   client.endTransaction();
   if (hasQueueFailed) throw new RedisError('EXECABORT Transaction discarded because of previous errors.');
   yield* waitUntilReady(context, queue);
+  // The node may have begun to stop meanwhile.
+  if (server.refusal !== undefined) throw server.refusal;
   const hasWatchedKeyChanged = versions.some(([key, version]) => store.version(key) !== version);
   if (hasWatchedKeyChanged) return reply.nullArray();
   client.mustFinishCommand = true;

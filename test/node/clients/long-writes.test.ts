@@ -1,0 +1,209 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { describe, expect, it, vi } from 'vitest';
+import { ClientConnection } from '../../../src/node/clients/connection.js';
+import { Gateway } from '../../../src/node/clients/gateway.js';
+import type { MerganserNode } from '../../../src/node/index.js';
+import { aClientAt, Wire } from '../../client/wire.js';
+import { httpTo } from '../http/data/http.js';
+import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
+import { RawClient } from '../redis/raw-client.js';
+import { pauseWhen } from './pauses.js';
+
+const SIZE = 2000;
+const NAMES = Array.from({ length: SIZE }, (_, i) => `field${i}`);
+const FIELDS = Object.fromEntries(NAMES.map((name) => [name, 'old']));
+
+function sizeAt(node: MerganserNode): number {
+  return node.store.map('m').size();
+}
+
+function pauseHalfway(node: MerganserNode): Promise<() => void> {
+  return pauseWhen(() => sizeAt(node) > 0 && sizeAt(node) < SIZE);
+}
+
+/** Breaks the connection of an SDK client, and waits until the node has noticed that. */
+async function cut(wire: Wire): Promise<void> {
+  const closed = vi.spyOn(ClientConnection.prototype, 'closed');
+  wire.cut();
+  await vi.waitFor(() => expect(closed).toHaveBeenCalled());
+}
+
+async function twoRegions(): Promise<readonly [us: MerganserNode, eu: MerganserNode]> {
+  return (await aCluster('us', 'eu')) as [MerganserNode, MerganserNode];
+}
+
+/** Begins to write the map `m`, or to delete it, and returns before the answer. */
+type Write = (url: string) => Promise<void>;
+
+function withSdk(write: (db: Awaited<ReturnType<typeof aClient>>) => Promise<unknown>): Write {
+  return async (url) => {
+    const db = await aClient(url);
+    atTheEnd(() => db.close(0));
+    write(db).catch(() => undefined);
+  };
+}
+
+function withHttp(line: string, body?: object): Write {
+  return async (url) => void httpTo(url.replace('ws', 'http'))(line, JSON.stringify(body)).catch(() => undefined);
+}
+
+function withRedis(...commands: readonly (readonly string[])[]): Write {
+  return async (url) => {
+    const client = await RawClient.open(url);
+    for (const command of commands) client.call(...command).catch(() => undefined);
+  };
+}
+
+describe.each<[name: string, write: Write, size: number]>([
+  ['assign of the SDK', withSdk((db) => db.map('m').assign(FIELDS)), SIZE],
+  ['delete of the SDK', withSdk((db) => db.delete('m')), 0],
+  ['assign over HTTP', withHttp('POST /v1/maps/m', { assign: FIELDS }), SIZE],
+  ['DELETE over HTTP', withHttp('DELETE /v1/keys/m'), 0],
+  ['HSET', withRedis(['HSET', 'm', ...Object.entries(FIELDS).flat()]), SIZE],
+  ['DEL', withRedis(['DEL', 'm']), 0],
+  [
+    'EXEC',
+    withRedis(['MULTI'], ['HSET', 'm', 'a', '1'], ['HDEL', 'm', 'a', ...NAMES], ['HSET', 'm', 'b', '1'], ['EXEC']),
+    1,
+  ],
+])('a long %s that has changed data is completed', (name, write, size) => {
+  async function begin(node: MerganserNode): Promise<readonly [wire: Wire, resume: () => void]> {
+    if (size < SIZE) node.store.map('m').assign(FIELDS);
+    // A transaction pauses only if it takes long.
+    const now = performance.now.bind(performance);
+    let added = 0;
+    const clock = vi.spyOn(performance, 'now');
+    if (name === 'EXEC') clock.mockImplementation(() => now() + (sizeAt(node) > SIZE ? (added = 1000) : added));
+    const wire = await Wire.to(urlOf(node));
+    const paused = pauseHalfway(node);
+    await write(wire.url);
+    return [wire, await paused];
+  }
+
+  it('if its client leaves for good', async () => {
+    const node = await aNode();
+    const [wire, resume] = await begin(node);
+    wire.refusing = true;
+    wire.cut();
+    // The node has noticed the end of the connection when it answers over a later one.
+    await httpTo(urlOf(node))('GET /readyz');
+    resume();
+    await vi.waitFor(() => expect(sizeAt(node)).toBe(size));
+    await vi.waitFor(() => expect(node.status().clients.connections).toBe(0));
+  });
+
+  it('before its node stops', async () => {
+    const [us, eu] = await twoRegions();
+    const [, resume] = await begin(us);
+    vi.spyOn(Gateway.prototype, 'stopExecuting').mockImplementationOnce(function (this: Gateway) {
+      this.stopExecuting();
+      resume();
+    });
+    let sizeAtRedirect: number | undefined;
+    vi.spyOn(Gateway.prototype, 'stop').mockImplementationOnce(function (this: Gateway) {
+      sizeAtRedirect = sizeAt(eu);
+      this.stop();
+    });
+    await us.close();
+    expect(sizeAtRedirect).toBe(size);
+  });
+});
+
+describe('a paused write of the SDK', () => {
+  it('is completed before later writes if its client returns to the node', async () => {
+    const node = await aNode();
+    node.store.map('m').assign(FIELDS);
+    const wire = await Wire.to(urlOf(node));
+    const db = await aClient(wire.url);
+    const paused = pauseHalfway(node);
+    const writes = Promise.all([db.delete('m'), db.map('m').set('field0', 'new')]);
+    const resume = await paused;
+    const hello = vi.spyOn(Gateway.prototype, 'openSession');
+    wire.cut();
+    await vi.waitFor(() => expect(hello).toHaveBeenCalled());
+    resume();
+    expect(await writes).toEqual([true, undefined]);
+    expect(node.store.map('m').value()).toEqual({ field0: 'new' });
+    expect(node.status().clients.writes).toBe(2);
+  });
+
+  it('is given up if its client leaves before it has changed anything', async () => {
+    const node = await aNode();
+    const wire = await Wire.to(urlOf(node));
+    const paused = pauseWhen(() => node.status().clients.writes > 0);
+    await withSdk((db) => db.transaction((tx) => NAMES.slice(0, 100).forEach(() => tx.counter('c').increment())))(
+      wire.url,
+    );
+    const resume = await paused;
+    wire.refusing = true;
+    await cut(wire);
+    resume();
+    expect([node.status().clients.connections, node.store.counter('c').value()]).toEqual([0, 0]);
+  });
+
+  it.each(['has', 'has not'])(
+    'is given up if another node has repeated it, and the node %s lost the client',
+    async (state) => {
+      const [us, eu] = await twoRegions();
+      const wire = await Wire.to(urlOf(us));
+      const db = await aClientAt(wire.url, urlOf(eu));
+      const paused = pauseHalfway(us);
+      const assigned = db.map('m').assign(FIELDS);
+      const resume = await paused;
+      wire.refusing = true;
+      if (state === 'has') await cut(wire);
+      else wire.cutClients();
+      await assigned;
+      await db.map('m').clear();
+      await us.waitFor(eu.store.token());
+      const before = sizeAt(us);
+      resume();
+      wire.cut();
+      await vi.waitFor(() => expect(us.status().clients.connections).toBe(0));
+      expect(sizeAt(us)).toBe(before);
+    },
+  );
+});
+
+describe('a paused request over HTTP', () => {
+  const transaction = JSON.stringify(
+    Array.from({ length: 100 }, () => ({ method: 'POST', path: '/v1/counters/c', body: { increment: 1 } })),
+  );
+  const key = { 'idempotency-key': 'order 7' };
+
+  it('is given up if another node has executed it with the same Idempotency-Key', async () => {
+    const [us, eu] = await twoRegions();
+    const paused = pauseWhen(() => us.status().clients.writes > 0);
+    const first = httpTo(urlOf(us))('POST /v1/transaction', transaction, key);
+    const resume = await paused;
+    await eu.waitFor(us.store.token());
+    expect((await httpTo(urlOf(eu))('POST /v1/transaction', transaction, key)).status).toBe(204);
+    await us.waitFor(eu.store.token());
+    resume();
+    expect([(await first).status, us.store.counter('c').value()]).toEqual([503, 100]);
+  });
+
+  it.each(['is paused', 'waits for its body'])('is refused if its node begins to stop while it %s', async (state) => {
+    const node = await aNode();
+    const accepted = vi.spyOn(Gateway.prototype, 'refusal', 'get');
+    const paused = pauseWhen(() => node.status().clients.writes > 0);
+    const { host, port } = new URL(urlOf(node));
+    const socket = connect(Number(port), '127.0.0.1');
+    atTheEnd(() => void socket.destroy());
+    const body = state === 'is paused' ? transaction : '{"increment": 1}';
+    const path = state === 'is paused' ? 'transaction' : 'counters/c';
+    socket.write(`POST /v1/${path} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${body.length}\r\n\r\n`);
+    await vi.waitFor(() => expect(accepted).toHaveBeenCalled());
+    const stop = (): void => (accepted.mock.contexts[0] as Gateway).stopExecuting();
+    if (state !== 'is paused') stop();
+    socket.write(body);
+    if (state === 'is paused') {
+      const resume = await paused;
+      stop();
+      resume();
+    }
+    expect(String(await once(socket, 'data'))).toContain('SHUTTING_DOWN');
+    expect(node.store.counter('c').value()).toBe(0);
+  });
+});
