@@ -63,12 +63,13 @@ export interface Verification {
   readonly repaired: number;
 }
 
-/** Default timeouts: of most waits, of `retryWithRights`, and of `verify`. */
+/** Default timeouts: of most waits, and of `verify`. */
 const DEFAULT_WAIT_MS = 10_000;
-const DEFAULT_RIGHTS_MS = 2_000;
 const DEFAULT_VERIFY_MS = 60_000;
-/** Interval at which a transaction that lacks rights is tried again. */
-const RETRY_MS = 10;
+/** How long a write that lacks rights, such as the change of a bounded counter, waits for other nodes to send some. */
+export const RIGHTS_MS = 2_000;
+/** Interval at which such a write is tried again. */
+export const RIGHTS_RETRY_MS = 10;
 /** Interval at which all members are asked for their version vectors again. */
 const BARRIER_MS = 500;
 /** The number of different cells that a verification lists. */
@@ -136,7 +137,7 @@ export class Waits {
     let refusal: unknown;
     let triedAt = Number.NEGATIVE_INFINITY;
     const attempt = (): boolean => {
-      if (performance.now() - triedAt < RETRY_MS) return false;
+      if (performance.now() - triedAt < RIGHTS_RETRY_MS) return false;
       triedAt = performance.now();
       try {
         result = { value: work() };
@@ -150,7 +151,7 @@ export class Waits {
     const onTimeout = (): never => {
       throw refusal;
     };
-    await this.#wait(attempt, onTimeout, { timeoutMs: DEFAULT_RIGHTS_MS, ...options });
+    await this.#wait(attempt, onTimeout, { timeoutMs: RIGHTS_MS, ...options });
     return (result as { readonly value: T }).value;
   }
 

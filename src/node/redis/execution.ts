@@ -102,8 +102,10 @@ function expiredKeyRemoval({ store, client }: Context, command: Command, request
 function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {
   yield* removal;
   const isResumed = true;
-  // The result is never `Blocked`: none of these commands waits for other clients.
-  yield* (execute(context, request, isResumed) as Steps<void> | undefined) ?? [];
+  const rest = execute(context, request, isResumed);
+  // Steps cannot block the connection, so a command that lacks rights is refused at once.
+  if (isSteps(rest)) yield* rest;
+  else rest?.replyTimeout();
 }
 
 /**

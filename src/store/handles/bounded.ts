@@ -56,6 +56,14 @@ export class Bounded extends Handle {
     this.#declared = boundsIn(options);
   }
 
+  /** Whether the value would stay within its bounds, so that the change can only lack rights which other nodes have. */
+  static hasRoomFor(counter: Bounded, change: number): boolean {
+    const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } =
+      type.boundsOf(counter.access.replica.slots, counter.head) ?? counter.#declared ?? {};
+    const next = counter.value() + change;
+    return change < 0 ? next >= min : next <= max;
+  }
+
   /**
    * Adds `n`, a positive integer. Errors: INSUFFICIENT_RIGHTS for more than `availableUp`, and then more rights are
    * requested; COUNTER_OVERFLOW, CONFIG_CONFLICT, BAD_ARGUMENT, TYPE_CONFLICT; nothing changed.

@@ -1,8 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
-import { expect, it } from 'vitest';
-import type { MerganserNode } from '../../../src/node/index.js';
+import { expect, it, vi } from 'vitest';
+import { createNode, type MerganserNode } from '../../../src/node/index.js';
+import { Bounded } from '../../../src/store/handles/bounded.js';
+import { httpTo } from '../http/data/http.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
 import { twoRegions } from './regions.js';
@@ -61,11 +63,38 @@ it.each<[name: string, steps: readonly (readonly [request: string, reply: Reply]
   ],
 ])('%s can be used through Redis', async (_name, steps) => {
   const node = await aNode();
-  // A new cluster assigns the initial rights of bounded counters in a later step.
-  await node.acquire((store) => store.bounded('probe', { min: 0, initial: 1 }).decrement(1), { timeoutMs: 60_000 });
   const client = await RawClient.open(urlOf(node));
   for (const [request, reply] of steps)
     expect([request, await client.call(...request.split(' '))]).toEqual([request, reply]);
+});
+
+it.each<[protocol: string, decrement: (url: string) => Promise<unknown>, answer: number]>([
+  ['Redis', async (url) => (await RawClient.open(url)).call(...'MG.BOUNDED.DECR seats MIN 0 INITIAL 5'.split(' ')), 4],
+  ['HTTP', async (url) => (await httpTo(url)('POST /v1/bounded/seats?min=0&initial=5', '{"decrement":1}')).status, 204],
+])('a bounded counter waits for the rights of a new cluster: %s', async (_, decrement, answer) => {
+  const node = await createNode({ listen: '127.0.0.1:0', settleMs: 0 });
+  atTheEnd(() => node.close());
+  const attempts = vi.spyOn(Bounded.prototype, 'decrement').mockImplementationOnce(function (this: Bounded, n) {
+    node.bootstrap();
+    this.decrement(n);
+  });
+  atTheEnd(() => attempts.mockRestore());
+  expect(await decrement(urlOf(node))).toBe(answer);
+  expect([attempts.mock.results[0]?.type, node.store.bounded('seats').value()]).toEqual(['throw', 4]);
+});
+
+it('a bounded counter does not wait for rights in a transaction, or if its value is too low', async () => {
+  const node = await createNode({ listen: '127.0.0.1:0', settleMs: 0 });
+  atTheEnd(() => node.close());
+  const client = await RawClient.open(urlOf(node));
+  const refusal = { message: expect.stringContaining('INSUFFICIENT_RIGHTS') as unknown };
+  await client.call('MULTI');
+  await client.call(...'MG.BOUNDED.DECR seats MIN 0 INITIAL 5'.split(' '));
+  expect(await client.call('EXEC')).toMatchObject([refusal]);
+  const attempts = vi.spyOn(Bounded.prototype, 'decrement');
+  atTheEnd(() => attempts.mockRestore());
+  expect(await client.call(...'MG.BOUNDED.DECR seats 6 MIN 0 INITIAL 5'.split(' '))).toMatchObject(refusal);
+  expect(attempts).toHaveBeenCalledOnce();
 });
 
 it('a bounded counter refuses to leave its bounds', async () => {

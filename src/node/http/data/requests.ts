@@ -18,7 +18,7 @@ import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Gateway } from '../../clients/gateway.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
-import type { Fresh } from '../../waits.js';
+import { type Fresh, RIGHTS_MS, RIGHTS_RETRY_MS } from '../../waits.js';
 import { allowPage } from '../origins.js';
 import { EVENTS_TYPE, sendError, sendProblem } from '../problem.js';
 import { refuseCredentials } from '../refuse-credentials.js';
@@ -56,10 +56,6 @@ interface Exchange {
 const DURABLE_MS = 30_000;
 /** How long a read waits for the writes of other regions. */
 const FRESH_MS = 2000;
-/** How long a write that lacks rights, such as the change of a bounded counter, waits for other nodes to send some. */
-const RIGHTS_MS = 2000;
-/** The interval at which such a write is tried again. */
-const RETRY_MS = 20;
 
 export class DataRequests {
   readonly #host: DataHost;
@@ -222,7 +218,7 @@ export class DataRequests {
     const deadline = performance.now() + RIGHTS_MS;
     const retry = ({ code }: MerganserError): boolean => {
       const mayReceiveRights = code === 'INSUFFICIENT_RIGHTS' && performance.now() < deadline;
-      if (mayReceiveRights) this.#host.gateway.access.timers.after(RETRY_MS, execute);
+      if (mayReceiveRights) this.#host.gateway.access.timers.after(RIGHTS_RETRY_MS, execute);
       return mayReceiveRights;
     };
     const execute = (): void => this.#execute({ ...exchange, retry }, () => this.#write(exchange, body));

@@ -5,10 +5,13 @@
  * What a client adds to a gauge or a presence is its *share*. The share belongs to the connection, and ends with it
  * (clients/shares.ts).
  */
+import { MerganserError } from '../../../base/error.js';
 import { listInSteps, type Steps } from '../../../base/steps.js';
-import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
+import { Bounded } from '../../../store/handles/bounded.js';
+import { RIGHTS_MS, RIGHTS_RETRY_MS } from '../../waits.js';
+import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
 import { bytesOfName } from '../names.js';
-import { syntaxError } from '../redis-error.js';
+import { syntaxError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { textOf } from '../strings.js';
 
@@ -26,6 +29,16 @@ function numericWrite(mergeNote: string, run: (context: Context, request: Reques
     effects: ['read', 'write'],
     mergeNote,
     run: (context, request) => context.reply.integer(run(context, request)),
+  };
+}
+
+function boundedWrite(method: 'increment' | 'decrement'): Command {
+  return {
+    arity: atLeast(2),
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    mergeNote: BOUNDS,
+    run: (context, request) => addToBounded(context, request, method),
   };
 }
 
@@ -47,8 +60,8 @@ export const LIVE_TYPES: Commands = {
   'mg.presence.leave': { ...numericWrite(PRESENT, leave), arity: 3 },
   'mg.presence.count': numericRead(({ store }, key) => store.presence(key).count()),
   'mg.presence.members': { arity: atLeast(2), keys: ONE_KEY, effects: ['read'], run: members },
-  'mg.bounded.incr': numericWrite(BOUNDS, (context, request) => addToBounded(context, request, 'increment')),
-  'mg.bounded.decr': numericWrite(BOUNDS, (context, request) => addToBounded(context, request, 'decrement')),
+  'mg.bounded.incr': boundedWrite('increment'),
+  'mg.bounded.decr': boundedWrite('decrement'),
   'mg.bounded.get': numericRead(({ store }, key) => store.bounded(key).value()),
   'mg.bounded.available': numericRead(({ store }, key) => store.bounded(key).available()),
   'mg.window.add': { arity: atLeast(2), keys: ONE_KEY, effects: ['write'], mergeNote: 'both count', run: addToWindow },
@@ -116,12 +129,41 @@ function* members({ store, reply }: Context, request: Request): Steps<void> {
   }
 }
 
-/** KEY [n] [MIN n] [MAX n] [INITIAL n]. The first write defines the bounds. Replies with the new value. */
-function addToBounded({ store }: Context, request: Request, method: 'increment' | 'decrement'): number {
+/**
+ * KEY [n] [MIN n] [MAX n] [INITIAL n]. The first write defines the bounds. Replies with the new value. Waits for missing
+ * rights, but not if the counter is used up: the wait delays all later commands of the connection.
+ */
+function addToBounded(
+  { store, reply }: Context,
+  request: Request,
+  method: 'increment' | 'decrement',
+): Blocked | undefined {
   const { amount, options } = amountIn(request, ['min', 'max', 'initial']);
   const counter = store.bounded(request.key(1), options);
-  counter[method](amount);
-  return counter.value();
+  let refusal: MerganserError;
+  const attempt = (): boolean => {
+    try {
+      counter[method](amount);
+    } catch (error) {
+      const lacksRights = error instanceof MerganserError && error.code === 'INSUFFICIENT_RIGHTS';
+      if (!lacksRights || !Bounded.hasRoomFor(counter, method === 'increment' ? amount : -amount)) throw error;
+      refusal = error;
+      return false;
+    }
+    reply.integer(counter.value());
+    return true;
+  };
+  if (attempt()) return undefined;
+  return {
+    keys: [],
+    timeoutMs: RIGHTS_MS,
+    attempt,
+    replyTimeout: () => reply.error(textOfError(refusal)),
+    watch(changed) {
+      const timer = setInterval(changed, RIGHTS_RETRY_MS);
+      return () => clearInterval(timer);
+    },
+  };
 }
 
 /** KEY [n] [BUCKET ms] [KEEP ms] */
