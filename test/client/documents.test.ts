@@ -272,6 +272,14 @@ describe('a schema of the SDK', () => {
   });
 });
 
+it('`take` through the SDK waits until the documents of a large store are listed', async () => {
+  const node = await aNode();
+  for (let i = 0; i < 40_000; i++) node.store.counter(`${i}`).increment();
+  node.store.map('calls:c1').set('state', 'queued');
+  const calls = (await aClient(urlOf(node))).collection<Call>('calls');
+  expect(await calls.take({ state: 'queued' })).toEqual({ id: 'c1', doc: { state: 'queued' } });
+});
+
 describe('a live query of the SDK', () => {
   it('waits until the documents of a large store are listed', async () => {
     const node = await aNode();

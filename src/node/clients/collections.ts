@@ -1,5 +1,4 @@
 /** Executes the operations of clients on collections and documents (protocol/collections.ts). */
-import { isPlainObject } from '../../base/argument.js';
 import { readDocumentKey } from '../../base/collection-name.js';
 import { openValue } from '../../base/encoded-items.js';
 import { MerganserError } from '../../base/error.js';
@@ -77,22 +76,21 @@ export function writeDocument(store: Engine, key: string, operation: Operation):
 }
 
 /**
- * Takes a document that matches a query (`Collection.take`), in steps if the query may read all documents. Returns the
- * result of `keep`. Errors: those of the collection and of `keep`; MALFORMED_MESSAGE.
+ * Takes a document that matches a query (`Collection.take`), in steps, which wait for indexes as `find` does. Returns
+ * the result of `keep`. Errors: those of the collection and of `keep`; MALFORMED_MESSAGE.
  * @param keep receives the document with its id; undefined if none matches
  */
 export function takeDocument<R>(
   store: Engine,
   operation: Operation,
   keep: (taken: Entry<AnyDocument> | undefined) => R,
-): R | Steps<R> {
+): Steps<R> {
   const { name, query = {}, atLeastOnce = false, ...changes } = readCollectionOperand(operation);
   const options = changes.set === undefined ? { atLeastOnce } : { atLeastOnce, set: changesIn(changes) };
   const collection = store.collection(name);
   // A transaction, so that the document stays if its result is too large to keep.
   const complete = (take: () => Entry<AnyDocument> | undefined): R => store.transaction(() => keep(take()));
-  if (isPlainObject(query) && query.scan === true) return collection.takeInSteps(query, options, complete);
-  return complete(() => collection.take(query, options));
+  return collection.takeInSteps(query, options, complete);
 }
 
 /** The changes in the form of `Collection.update`: a field with the value `undefined` is removed. */

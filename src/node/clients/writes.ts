@@ -170,7 +170,7 @@ export class ClientWrites {
   }
 
   /** Takes a document of a collection for the client. Errors: those of the collection, VALUE_TOO_LARGE. */
-  #take(operation: Operation): Steps<void> | void {
+  #take(operation: Operation): Steps<void> {
     const number = this.#next;
     return takeDocument(this.#gateway.store, operation, (taken) => {
       if (taken !== undefined) this.#connection.answers.writeResult(number, this.session.keepResult(number, taken));

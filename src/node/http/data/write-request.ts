@@ -161,7 +161,7 @@ export class WriteRequest {
   }
 
   /** Hands out a document of a collection, and keeps it as the session's result in the same transaction. */
-  #take(operation: Operation, session: ClientSession | undefined): Steps<Reply> | Reply {
+  #take(operation: Operation, session: ClientSession | undefined): Steps<Reply> {
     return takeDocument(this.#gateway.store, operation, (json) => {
       if (json === undefined) return DONE;
       const reply: Reply = { status: 200, json };

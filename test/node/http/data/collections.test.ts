@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { WriteRequest } from '../../../../src/node/http/data/write-request.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aNode, urlOf } from '../../nodes.js';
@@ -128,6 +129,20 @@ describe('collections over HTTP', () => {
     }
     expect(found).toEqual(['c3', 'c1', 'c0', 'c2', 'c4']);
     expect((await http('GET /v1/collections/calls?order=at&after=c1')).status).toBe(400);
+  });
+
+  it('waits with a take until its index is built', async () => {
+    const { node, http } = await aServer();
+    const calls = node.store.collection('calls');
+    for (let at = 0; at < 20_000; at++) calls.set(`${at}`, { at });
+    calls.buildIndexes();
+    const begin = vi.spyOn(WriteRequest.prototype, 'execute').mockImplementationOnce(function (this: WriteRequest) {
+      calls.configure({ indexes: ['at'] });
+      return this.execute();
+    });
+    onTestFinished(() => begin.mockRestore());
+    const { json } = await http('POST /v1/collections/calls?take&order=-at&atLeastOnce');
+    expect(json).toEqual({ id: '19999', doc: { at: 19_999 } });
   });
 
   it('shows and replaces the policy', async () => {
