@@ -47,10 +47,15 @@ export interface KeyPositions {
 export const ONE_KEY: KeyPositions = { first: 1, last: 1 };
 /** The command is a subcommand with one key, the argument after its name. */
 export const KEY_OF_SUBCOMMAND: KeyPositions = { first: 2, last: 2 };
-/** The keys of a command that moves one element, and never waits for other clients. */
-export const SOURCE_AND_TARGET: KeyPositions = { first: 1, last: 2 };
+/** The command has two keys, its first arguments. */
+export const TWO_KEYS: KeyPositions = { first: 1, last: 2 };
 /** All arguments are keys. */
 export const ALL_KEYS: KeyPositions = { first: 1, last: -1 };
+
+/** Whether the first argument of a command is its only key. */
+export function hasOneKey({ keys }: Command): boolean {
+  return keys?.last === 1 && keys.countAt === undefined;
+}
 
 /** The argument at position `countAt` is the number of keys, and the keys follow it. */
 export function countedKeys(countAt: number): KeyPositions {
@@ -102,6 +107,11 @@ export interface Command {
    * command has effects but no `keys`, the client needs the permissions for all keys of the store.
    */
   readonly effects?: readonly Effect[];
+  /**
+   * For a command with several keys that adds to one of them: its position. If that key has expired, its contents are
+   * first removed in steps, as for every write with one key. Not for commands that wait for other clients.
+   */
+  readonly targetAt?: number;
   /** Absent if a request must take effect as a whole, or is never long. */
   readonly splitting?: Splitting;
   /** Whether a client can use the command before it has authenticated. */

@@ -5,7 +5,7 @@
  */
 import { isSteps, type Steps } from '../../base/steps.js';
 import { auditCommand, auditSteps } from './audit.js';
-import { acceptsCount, type Blocked, type Command, type Context, ONE_KEY, SOURCE_AND_TARGET } from './command.js';
+import { acceptsCount, type Blocked, type Command, type Context, hasOneKey } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
 import { withLimitedMemory } from './large-reads.js';
 import { executeInParts, splittingIfLong } from './long-requests.js';
@@ -93,10 +93,10 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
  * would remove all elements of the key in a single step.
  */
 function expiredKeyRemoval({ store, client }: Context, command: Command, request: Request): Steps<void> | undefined {
-  const { keys, effects } = command;
-  const writesLastKey = (keys === ONE_KEY || keys === SOURCE_AND_TARGET) && effects?.includes('write') === true;
-  if (!writesLastKey || client.queue !== undefined) return undefined;
-  return store.replica.expiryIndex.mayHideKeys ? store.removeExpiredInSteps(request.key(keys.last)) : undefined;
+  if (!store.replica.expiryIndex.mayHideKeys || client.queue !== undefined) return undefined;
+  const writesOnlyKey = hasOneKey(command) && command.effects?.includes('write') === true;
+  const position = writesOnlyKey ? 1 : command.targetAt;
+  return position === undefined ? undefined : store.removeExpiredInSteps(request.key(position));
 }
 
 function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {
@@ -165,9 +165,9 @@ function withObservedChanges(blocked: Blocked, context: Context, named: NamedCom
 }
 
 /** Whether a command is not timed, because it takes less than a millisecond unless it returns steps. */
-function isUntimed({ server }: Context, { arity, keys }: Command): boolean {
-  const hasFixedArity = arity > 0;
-  return hasFixedArity && keys === ONE_KEY && !server.gateway.slowLog.timesSmallWrites;
+function isUntimed({ server }: Context, command: Command): boolean {
+  const hasFixedArity = command.arity > 0;
+  return hasFixedArity && hasOneKey(command) && !server.gateway.slowLog.timesSmallWrites;
 }
 
 /** Returns a function to call when the command ends, which adds the command to the slow log if it was slow. */

@@ -5,7 +5,7 @@
  * Source: dynamic programming over all pairs of positions. Cost: proportional to the product of both lengths, which is
  * therefore limited.
  */
-import { atLeast, type Commands, type Context } from '../command.js';
+import { atLeast, type Commands, type Context, TWO_KEYS } from '../command.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -19,7 +19,7 @@ interface Match {
 }
 
 export const COMMON_TEXT: Commands = {
-  lcs: { arity: atLeast(3), keys: { first: 1, last: 2 }, effects: ['read'], run: lcs },
+  lcs: { arity: atLeast(3), keys: TWO_KEYS, effects: ['read'], run: lcs },
 };
 
 /** LCS KEY KEY [LEN] [IDX [MINMATCHLEN n] [WITHMATCHLEN]] */

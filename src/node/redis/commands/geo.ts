@@ -5,7 +5,7 @@
  */
 import { ITEMS_PER_STEP, sortInSteps, type Steps } from '../../../base/steps.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
-import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
+import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
 import { distance, hashOf, isOnMap, type Position, positionOf, scoreOf, UNITS } from '../geography.js';
 import { replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
@@ -62,7 +62,7 @@ export const GEO: Commands = {
   },
   geosearchstore: {
     arity: atLeast(8),
-    keys: { first: 1, last: 2 },
+    keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
     mergeNote: STORES,
     *run(context, request) {

@@ -3,7 +3,7 @@ import { databaseOfWord, DATABASES, markOf } from '../../../base/databases.js';
 import type { Steps } from '../../../base/steps.js';
 import type { Engine } from '../../../store/engine.js';
 import type { Client } from '../client.js';
-import { ALL_KEYS, atLeast, type Commands, type Context, type Splitting, ONE_KEY } from '../command.js';
+import { ALL_KEYS, atLeast, type Commands, type Context, type Splitting, ONE_KEY, TWO_KEYS } from '../command.js';
 import { contentOf, writeContent } from '../copy-key.js';
 import { databaseIn, forEachKey, hasOwnContent, SAME_KEY } from './databases.js';
 import { Glob } from '../glob.js';
@@ -76,7 +76,7 @@ export const KEYS: Commands = {
   },
   rename: {
     arity: 3,
-    keys: { first: 1, last: 2 },
+    keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
     mergeNote: 'a copy and a removal: concurrent writes to the old key stay there',
     *run(context, request) {
@@ -86,7 +86,7 @@ export const KEYS: Commands = {
   },
   renamenx: {
     arity: 3,
-    keys: { first: 1, last: 2 },
+    keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
     mergeNote: 'as RENAME; both may succeed',
     *run(context, request) {
@@ -100,7 +100,7 @@ export const KEYS: Commands = {
   },
   copy: {
     arity: atLeast(3),
-    keys: { first: 1, last: 2 },
+    keys: TWO_KEYS,
     effects: ['read', 'write'],
     mergeNote: 'the copy is a new write',
     *run({ store, reply, client }, request) {

@@ -4,15 +4,7 @@
  */
 import { finish, forEachInSteps, listInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
-import {
-  atLeast,
-  type Blocked,
-  type Command,
-  type Commands,
-  type Context,
-  SOURCE_AND_TARGET,
-  ONE_KEY,
-} from '../command.js';
+import { atLeast, type Blocked, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import {
@@ -295,7 +287,8 @@ function popOne({ store, reply }: Context, key: string, end: End): boolean {
 function move(arity: number, endsIn: (request: Request) => Ends): Command {
   return {
     arity,
-    keys: SOURCE_AND_TARGET,
+    keys: TWO_KEYS,
+    targetAt: 2,
     effects: ['read', 'write'],
     mergeNote: MOVES,
     run(context, request) {
@@ -308,7 +301,7 @@ function move(arity: number, endsIn: (request: Request) => Ends): Command {
 function blockingMove(arity: number, endsIn: (request: Request) => Ends): Command {
   return {
     arity,
-    keys: { first: 1, last: 2 },
+    keys: TWO_KEYS,
     effects: ['read', 'write'],
     mergeNote: MOVES,
     run(context, request): Blocked {

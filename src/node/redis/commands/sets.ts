@@ -10,7 +10,7 @@ import {
   countedKeys,
   endOfCountedKeys,
   ONE_KEY,
-  SOURCE_AND_TARGET,
+  TWO_KEYS,
 } from '../command.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
@@ -63,7 +63,8 @@ export const SETS: Commands = {
   },
   smove: {
     arity: 4,
-    keys: SOURCE_AND_TARGET,
+    keys: TWO_KEYS,
+    targetAt: 2,
     effects: ['write'],
     mergeNote: 'the element can be in both sets',
     run({ store, reply }, request) {

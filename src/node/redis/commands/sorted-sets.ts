@@ -2,7 +2,7 @@
 import { finish, forEachInSteps, type Steps } from '../../../base/steps.js';
 import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
-import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
+import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import { beginPopped, blockingMultiPop, blockingPop, multiPop, popCount, type Popping } from '../pops.js';
@@ -98,7 +98,7 @@ export const SORTED_SETS: Commands = {
   zrevrangebylex: fixedRange('lex', 'descending', ['limit']),
   zrangestore: {
     arity: atLeast(5),
-    keys: { first: 1, last: 2 },
+    keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
     mergeNote: 'the result of each region is added: members of both remain',
     *run(context, request) {
