@@ -38,6 +38,8 @@ export interface ProcessOptions {
   readonly shadow: Shadow;
   /** Whether the node joins before it serves, so that it can reuse the actor of an earlier incarnation. */
   readonly joining: boolean;
+  /** Whether the process will restore an old snapshot, and then serve without having joined. */
+  readonly hasSnapshot: boolean;
   /** Whether an operator declares to this process that the cluster is new. */
   readonly isFirst: (process: Process) => boolean;
 }
@@ -112,7 +114,8 @@ export class Process {
   /** Whether an operator declared to this process that the cluster is new. */
   isFirst: () => boolean;
 
-  constructor({ index, incarnation, plan, clock, now, history, release, shadow, joining, isFirst }: ProcessOptions) {
+  constructor(options: ProcessOptions) {
+    const { index, incarnation, plan, clock, now, history, release, shadow, joining, hasSnapshot, isFirst } = options;
     this.isFirst = () => isFirst(this);
     this.index = index;
     this.release = release;
@@ -125,7 +128,7 @@ export class Process {
     const { lateAfterMs, maxGhosts } = plan.times;
     // Nodes check the removals that new peers claim. That would refuse honest nodes in worlds that drop tombstones
     // before all members have them, or in which a node with old data serves without having joined.
-    const checksNewcomers = joining && maxGhosts >= MANY_GHOSTS;
+    const checksNewcomers = joining && !hasSnapshot && maxGhosts >= MANY_GHOSTS;
     this.store = release.store({ node: this.name, incarnation, clock: wall });
     this.replicator = release.replicator(this.store, {
       identity: testIdentity(`${this.name}@${incarnation}`),

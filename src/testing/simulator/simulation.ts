@@ -211,7 +211,7 @@ export class Simulation implements World {
     const now = (): number => this.now;
     const { isFirst } = this.#bootstrap;
     const options = { index: node, incarnation, plan, clock, now, history, release, shadow, joining, isFirst };
-    const process = new Process(options);
+    const process = new Process({ ...options, hasSnapshot: this.#staleSnapshots.isDue(NAMES[node] as string) });
     this.#options.breakage?.introduce(process);
     this.transfers.meter(process);
     if (this.plan.isWatched) process.watch(this.plan);

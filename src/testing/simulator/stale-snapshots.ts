@@ -52,6 +52,11 @@ export class StaleSnapshots {
     return true;
   }
 
+  /** Whether the next start of the node restores a snapshot. */
+  isDue(node: string): boolean {
+    return this.#byNode.get(node)?.startsToSkip === 0;
+  }
+
   /** Discards a node's snapshot. */
   forget(node: string): void {
     this.#byNode.delete(node);
