@@ -173,14 +173,9 @@ function parse(words: readonly string[]) {
   return parseArgs({ args: [...words], options: OPTIONS, allowPositionals: true });
 }
 
-async function apart(name: string, passedOn: readonly string[]): Promise<Figure[]> {
-  const child = spawn(
-    process.execPath,
-    ['--expose-gc', '--import', 'tsx', import.meta.filename, '--alone', name, ...passedOn],
-    {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    },
-  );
+async function apart(program: string, name: string, passedOn: readonly string[]): Promise<Figure[]> {
+  const words = ['--expose-gc', program, '--alone', name, ...passedOn];
+  const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] });
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     output += text;
@@ -209,9 +204,11 @@ async function idleShare(): Promise<number> {
 async function measure(names: readonly string[], json: boolean, passedOn: readonly string[]): Promise<void> {
   const all: Record<string, Figure[]> = {};
   const idle: Record<string, number> = {};
+  const { bundleOf } = await import('./bundle.js');
+  const program = await bundleOf(import.meta.filename);
   for (const name of names) {
     idle[name] = await idleShare();
-    const figures = await apart(name, passedOn);
+    const figures = await apart(program, name, passedOn);
     all[name] = figures;
     const busy =
       idle[name] < QUIET ? `   the machine was busy (${Math.round(100 * idle[name])}% idle): times are unreliable` : '';

@@ -5,7 +5,7 @@
  *
  * The program (main.ts) is loaded as a bundle, because its hundreds of modules would take a third of a second to load.
  */
-const PROGRAM: string = '../commonjs/cli.cjs';
+const PROGRAM: string = '../bundle/cli.cjs';
 const MIN_VERSION = [20, 19] as const;
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 

@@ -1,6 +1,6 @@
 /**
  * The folder of the installed package. Code must not use paths relative to its own file, because the build also
- * combines modules into files elsewhere (scripts/commonjs.config.ts).
+ * combines modules into files elsewhere (scripts/bundle.config.ts).
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

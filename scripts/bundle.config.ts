@@ -1,6 +1,9 @@
 /**
- * Builds the CommonJS form of the package from its ES modules in `dist`, with type declarations for CommonJS projects. The
- * program of the command line is built as well, because it then starts faster.
+ * Combines the modules in `dist` into the few files that Node.js loads: each entry of the package as an ES module and as
+ * CommonJS, with type declarations for CommonJS projects, and the program of the command line.
+ *
+ * A bundle loads faster, and runs faster: V8 inlines a constant of the same file, but loads an imported one at each use.
+ * Bundlers for web pages use the separate modules instead.
  *
  * Node.js could load the ES modules for `require` as well. But the loaders of Jest and tsx cannot, or load some modules twice, and a
  * CommonJS application has the CommonJS copy of `yjs`, whose documents the other copy does not accept.
@@ -9,10 +12,10 @@
  * all. So does the builder of XML, with its dependencies: its CommonJS form has another default export than its ES module.
  */
 import { pathToFileURL } from 'node:url';
-import { defineConfig, type Plugin } from 'vite';
+import { defineConfig, type Plugin, type Rolldown } from 'vite';
 import manifest from '../package.json' with { type: 'json' };
 
-const FOLDER = 'dist/commonjs';
+const FOLDER = 'dist/bundle';
 const INCLUDED = /^(?:@peculiar\/|asn1js|fast-xml-builder|path-expression-matcher|xml-naming)/;
 
 /** Maps the name of each CommonJS file to the ES module of the same package entry. */
@@ -41,11 +44,22 @@ async function declarationsOf(file: string): Promise<string> {
 
 const declarations: Plugin = {
   name: 'declarations',
-  async generateBundle() {
+  async generateBundle({ format }) {
+    if (format !== 'cjs') return;
     for (const [name, file] of Object.entries(entries))
       this.emitFile({ type: 'asset', fileName: `${name}.d.cts`, source: await declarationsOf(file) });
   },
 };
+
+function outputWith(extension: string): Rolldown.OutputOptions {
+  return {
+    entryFileNames: `[name].${extension}`,
+    chunkFileNames: `chunks/[name].${extension}`,
+    comments: false,
+    // Vite would turn all constants into variables, whose values V8 has to load again at each use.
+    topLevelVar: false,
+  };
+}
 
 export default defineConfig({
   logLevel: 'warn',
@@ -61,15 +75,11 @@ export default defineConfig({
       checks: { pluginTimings: false },
       input: { ...entries, cli: './dist/cli/main.js' },
       external: (id) => /^[^./]/.test(id) && !INCLUDED.test(id),
-      output: {
-        format: 'cjs',
-        dynamicImportInCjs: false,
-        entryFileNames: '[name].cjs',
-        chunkFileNames: 'chunks/[name].cjs',
-        comments: false,
-        // Vite would turn all constants into variables, whose values V8 has to load again at each use.
-        topLevelVar: false,
-      },
+      optimization: { inlineConst: { mode: 'all', pass: 3 } },
+      output: [
+        { ...outputWith('cjs'), format: 'cjs', dynamicImportInCjs: false },
+        { ...outputWith('js'), format: 'es' },
+      ],
     },
   },
 });
