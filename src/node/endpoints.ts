@@ -7,7 +7,7 @@ import type { ObjectStore } from '../objects/object-store.js';
 import type { Engine } from '../store/engine.js';
 import type { AccessControl } from './access/access-control.js';
 import { limitStranger } from './access/stranger-limit.js';
-import { noteCredentials } from './access/strangers.js';
+import { noteCredentials, noteCredentialsEnd } from './access/strangers.js';
 import type { GatewayIdentity } from './clients/requests.js';
 import { peerAddress } from './config.js';
 import type { Driver } from './driver.js';
@@ -165,6 +165,7 @@ export class Endpoints implements Transport {
       client: (socket, refusal, tcp) => {
         const connection = gateway.accept(socket, refusal ?? connectionMemory.refusal, tcp.remoteAddress);
         connection.onCredentials = () => noteCredentials(tcp);
+        connection.onCredentialsEnd = () => noteCredentialsEnd(tcp);
         if (!access.isOpen) limitStranger(socket, tcp, () => connection.hasSession);
         connectionMemory.countSocket('clients', `client ${tcp.remoteAddress}`, socket, tcp, connection);
       },

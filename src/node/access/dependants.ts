@@ -4,7 +4,7 @@
  *
  * `DEPENDANTS` lists all kinds, and the tests open each kind with each credential. Invitations are not in the list:
  * their credential is checked when they are used. An HTTP connection may carry requests with other credentials, so it
- * is not closed, but becomes a stranger (strangers.ts).
+ * is not closed. Like all connections of clients, it becomes a stranger (strangers.ts).
  *
  * Cost: one listener for each credential in use, however many connections have shown it.
  */

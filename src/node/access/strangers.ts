@@ -9,9 +9,10 @@
  * No connection is refused, so a client that shares the attacker's address, as behind a proxy, is served too if it shows
  * its credentials before it is the oldest. Cost: constant for each connection.
  *
- * An HTTP connection is never refused either, and it outlives its credentials. It is therefore a stranger while clients
- * have all places, and again when its credentials end. Otherwise one access token could take all files that the process
- * may open, and no operator could connect to revoke it.
+ * An HTTP connection is never refused either, so it is a stranger while clients have all places. Otherwise one access
+ * token could take all files that the process may open, and no operator could connect to revoke it.
+ *
+ * Each connection is a stranger again when its credentials end, because its client can ignore the request to close it.
  */
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../base/error.js';
@@ -25,6 +26,9 @@ type Crowd = Set<Socket>;
 
 /** The strangers of all listeners, by their TCP connection. */
 const known = new WeakMap<object, { readonly crowd: Crowd; readonly strangers: Strangers }>();
+
+/** The connections with accepted credentials of all listeners, by their TCP connection. */
+const accepted = new WeakMap<object, Strangers>();
 
 /** A TCP connection, or a TLS connection on top of one. */
 type Connection = object & { readonly _parent?: object | null };
@@ -45,6 +49,12 @@ export function noteCredentials(connection: Connection): void {
 export function noteRequestCredentials(connection: Connection, credentials: RequestCredentials): void {
   const socket = (connection._parent ?? connection) as Socket;
   known.get(socket)?.strangers.acceptUntilEnd(socket, credentials);
+}
+
+/** Records that the credentials of this connection have expired or were revoked. */
+export function noteCredentialsEnd(connection: Connection): void {
+  const socket = (connection._parent ?? connection) as Socket;
+  accepted.get(socket)?.dismiss(socket);
 }
 
 /** The number of strangers from the network of a stranger; 0 if the connection is no stranger. */
@@ -84,6 +94,12 @@ export class Strangers {
   accept(socket: Socket): void {
     this.#remove(socket);
     this.#clients.add(socket);
+    accepted.set(socket, this);
+  }
+
+  /** Makes a client a stranger again. */
+  dismiss(socket: Socket): void {
+    if (this.#clients.delete(socket)) this.#addStranger(socket);
   }
 
   /** Makes a stranger a client until its credentials end, if a place is free. Administrators need no place. */
@@ -92,8 +108,7 @@ export class Strangers {
     this.accept(socket);
     const unfollow = credentials.follow('HTTP connection', () => {
       socket.off('close', unfollow);
-      this.#clients.delete(socket);
-      this.#addStranger(socket);
+      this.dismiss(socket);
     });
     socket.once('close', unfollow);
   }

@@ -63,6 +63,7 @@ export class ClientConnection implements RequestConnection {
   readonly address: string;
   readonly answers: AnswerWriter;
   onCredentials: (() => void) | undefined;
+  onCredentialsEnd: (() => void) | undefined;
   readonly #gateway: ConnectionGateway;
   readonly #outlet: Outlet;
   readonly #requests: ClientRequests;

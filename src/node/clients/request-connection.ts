@@ -29,6 +29,8 @@ export interface RequestConnection extends DurabilityWaiter {
   readonly answers: AnswerWriter;
   /** Call this when the node has accepted the credentials of the client. */
   readonly onCredentials?: (() => void) | undefined;
+  /** Call this when these credentials have expired or were revoked. */
+  readonly onCredentialsEnd?: (() => void) | undefined;
   /**
    * Call this after each item of a batch. Sends the answers if they fill a message, and pauses a client that has used
    * up its time (turn-share.ts). Returns whether the next item may be executed now.

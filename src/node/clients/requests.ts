@@ -104,7 +104,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#permissions = identity.permissions;
     // The connection may have had another session before.
     this.#unfollowToken?.();
-    this.#unfollowToken = identity.follow('SDK client', (error) => this.#connection.fail(error));
+    this.#unfollowToken = identity.follow('SDK client', (error) => {
+      this.#connection.fail(error);
+      this.#connection.onCredentialsEnd?.();
+    });
     session.acknowledge(hello.acked);
     this.#writes = new ClientWrites(session, identity.permissions, this.#gateway, this.#connection);
     const welcome = (): void => this.#welcome(session, isCurrent);

@@ -10,7 +10,7 @@
  * A client that has not authenticated can send only short requests, and is disconnected after some seconds.
  */
 import { NO_PERMISSIONS } from '../access/permissions.js';
-import { noteCredentials } from '../access/strangers.js';
+import { noteCredentials, noteCredentialsEnd } from '../access/strangers.js';
 import type { Socket } from 'node:net';
 import type { MerganserError } from '../../base/error.js';
 import { isSteps, LATER, type Steps } from '../../base/steps.js';
@@ -153,6 +153,7 @@ export class RedisConnection implements ClientConnection {
         // A transaction continues after the end of the connection. This refuses its remaining commands.
         this.client.permissions = NO_PERMISSIONS;
         this.fail(error);
+        noteCredentialsEnd(this.#socket);
       });
     } catch (error) {
       const { code } = error as MerganserError;

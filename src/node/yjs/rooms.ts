@@ -6,6 +6,7 @@ import type { WebSocket } from 'ws';
 import { truncate } from '../../base/text.js';
 import type { MerganserError } from '../../base/error.js';
 import type { AccessControl } from '../access/access-control.js';
+import { noteCredentialsEnd } from '../access/strangers.js';
 import type { Engine } from '../../store/engine.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { NodeLog } from '../log.js';
@@ -89,7 +90,10 @@ export class Rooms {
       return false;
     }
     try {
-      this.#authorise(socket, key, token, refuse);
+      this.#authorise(socket, key, token, (error) => {
+        refuse(error);
+        noteCredentialsEnd(tcp);
+      });
     } catch (error) {
       const refusal = internalErrors.report(error);
       // A wrong token is answered late, to slow down guessing.

@@ -9,6 +9,7 @@ import { WebSocket } from 'ws';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { Strangers } from '../../../src/node/access/strangers.js';
 import { silentLog } from '../../../src/node/log.js';
+import { CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
 import { administer, aClosedNode, aToken } from '../access/credentials.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from '../raw-client.js';
@@ -127,6 +128,46 @@ it('the HTTP connections of a token leave room for operators, and lose their pla
   await administer(node, '/v1/admin/tokens/revoke', { name: 'web' });
   await vi.waitFor(() => expect(open()).toBeLessThanOrEqual(limit.count / 2));
   expect(await (await aClient(url, { token: other })).keys()).toEqual([]);
+});
+
+/** A binary WebSocket message of less than 126 bytes, masked with zeros. */
+function frameOf(message: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.of(0x82, 0x80 + message.length, 0, 0, 0, 0), message]);
+}
+
+/** For each protocol: what client number `i` sends to show a token. */
+const LOGINS: Readonly<Record<string, (token: string, i: number) => string | Buffer>> = {
+  'Redis clients': (token) => requestOf(['AUTH', token]),
+  editors: (token) =>
+    `GET /doc/notes HTTP/1.1\r\nHost: x\r\n${UPGRADE}\r\n${KEY}\r\nSec-WebSocket-Protocol: merganser, ${token}\r\n\r\n`,
+  'SDK clients': (token, i) => {
+    const hello = { version: CLIENT_PROTOCOL, session: `session-of-client-${i}`, acked: 0, isResumed: false, token };
+    const upgrade = `GET /client HTTP/1.1\r\nHost: x\r\n${UPGRADE}\r\n${KEY}\r\n\r\n`;
+    return Buffer.concat([Buffer.from(upgrade), frameOf(encodeHello(hello))]);
+  },
+};
+
+it.each(Object.keys(LOGINS))('%s of a revoked token lose their places, even if they never close', async (kind) => {
+  const warn = vi.fn();
+  const node = await aClosedNode({ log: { ...silentLog, warn } });
+  const url = urlOf(node);
+  const [token, other] = [await aToken(node, 'web', ['read,write:*']), await aToken(node, 'other', ['read:*'])];
+  const port = Number(new URL(url).port);
+  for (let i = 0; i < limit.count; i++) {
+    const socket = connect({ port, host: '127.0.0.1', localAddress: ATTACKER, allowHalfOpen: true });
+    atTheEnd(() => void socket.destroy());
+    socket.on('error', () => undefined).write(LOGINS[kind]!(token, i));
+    await once(socket, 'data');
+  }
+  const logIn = async (): Promise<string> => {
+    const socket = await dial(url);
+    socket.end(requestOf(['AUTH', other]));
+    return String(await once(socket, 'data'));
+  };
+  expect(await logIn()).toContain('OVER_BUDGET');
+  await administer(node, '/v1/admin/tokens/revoke', { name: 'web' });
+  await vi.waitFor(() => expect(warn).toHaveBeenCalledWith({ code: 'OVER_BUDGET' }, expect.stringContaining(ATTACKER)));
+  await vi.waitFor(async () => expect(await logIn()).toBe('+OK\r\n'));
 });
 
 it('connections with a presigned URL are those of strangers', async () => {
