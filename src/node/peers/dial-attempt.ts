@@ -75,8 +75,7 @@ export class DialAttempt {
   }
 
   #openSocket(tls: DialCredentials['peerTls'] | undefined): WebSocket {
-    const { url, isEncrypted, ownAddresses } = this.#target;
-    const actualUrl = isEncrypted ? url.replace(/^ws:/, 'wss:') : url;
+    const { actualUrl, ownAddresses } = this.#target;
     return new WebSocket(actualUrl, {
       ...PEER_SOCKET,
       ...(actualUrl.startsWith('wss:') && tls),

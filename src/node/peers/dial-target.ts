@@ -28,6 +28,11 @@ export class DialTarget implements SeedStatus {
     this.url = url;
   }
 
+  /** The URL to which connections are opened. */
+  get actualUrl(): string {
+    return this.isEncrypted ? this.url.replace(/^ws:/, 'wss:') : this.url;
+  }
+
   get status(): SeedStatus {
     const { url, state, synced, failures, code, trouble, isSilent } = this;
     return { url, state, synced, failures, code, trouble, isSilent };

@@ -96,9 +96,9 @@ export class WebSocketTransport implements Transport {
     if (connection !== undefined) connection.isExplained = true;
   }
 
-  /** Returns the address that this side dialled for a link; undefined if the other side dialled. */
+  /** Returns the address that this side dialled for a link, with wss:// if it uses TLS; undefined if it did not dial. */
   dialledUrl(link: number): string | undefined {
-    return this.#connections.get(link)?.target?.url;
+    return this.#connections.get(link)?.target?.actualUrl;
   }
 
   /**

@@ -14,6 +14,7 @@ import { requestNode } from '../../../src/node/http/node-request.js';
 import { createNode, type MerganserNode, type NodeOptions } from '../../../src/node/index.js';
 import { type NodeLog, silentLog } from '../../../src/node/log.js';
 import { aServerWith, run } from '../../cli/run.js';
+import { bytesOf, inChunks, plain } from '../../objects/an-object-store.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { administratorHeader } from '../../../src/node/access/administrator-proof.js';
 import { authorityCertificates, issueCertificate } from '../../../src/node/access/authority.js';
@@ -91,8 +92,8 @@ describe('a node without a certificate of its own', () => {
     await expect(createNode({ listen: '127.0.0.1:0', tls: true })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
   });
 
-  it('is dialled with TLS if it requires that, whatever the address says', async () => {
-    const us = await aNode({ region: 'us', secret: SECRET, tls: true });
+  it('is dialled with TLS if it requires that, whatever the address says, also for objects', async () => {
+    const us = await aNode({ region: 'us', secret: SECRET, tls: true, advertise: [] });
     const port = Number(new URL(urlOf(us)).port);
     let refused = 0;
     // Requires TLS, as nodes do for connections from the network.
@@ -112,8 +113,11 @@ describe('a node without a certificate of its own', () => {
     atTheEnd(() => void network.close());
     await once(network, 'listening');
     const address = `ws://127.0.0.1:${(network.address() as AddressInfo).port}`;
-    const eu = await aNode({ region: 'eu', secret: SECRET, join: [address] });
+    const eu = await aNode({ region: 'eu', secret: SECRET, join: [address], advertise: [] });
     expect(eu.members()).toHaveLength(2);
+    await eu.objects.buckets.create('box');
+    await eu.objects.put('box', 'a', inChunks(bytesOf(10)), plain);
+    expect(us.status().objects.bytesInMemory).toBe(10);
     expect(refused).toBe(1);
     await expect(createNode({ region: 'ap', join: [address] })).rejects.toMatchObject({ code: 'BAD_CERTIFICATE' });
   });
