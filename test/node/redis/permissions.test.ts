@@ -78,6 +78,36 @@ it('a client learns of no channels that it may not read, and of no other keys', 
   expect(await reader.call('DBSIZE')).toEqual(new Error(`${missing} read:*`));
 });
 
+it('a command that affects or shows other clients needs the permission admin', async () => {
+  const client = await clientWith('web', ['read,write,delete:*', 'monitor']);
+  for (const command of [
+    'SCRIPT FLUSH',
+    'FUNCTION LOAD code',
+    'FUNCTION DELETE library',
+    'FUNCTION FLUSH',
+    'FUNCTION RESTORE payload',
+    'CLIENT LIST',
+    'CLIENT KILL ID 1',
+    'CLIENT UNBLOCK 1',
+    'CONFIG SET notify-keyspace-events KEA',
+    'CONFIG RESETSTAT',
+    'SLOWLOG GET',
+    'SLOWLOG RESET',
+    'MONITOR',
+  ]) {
+    const refused = new Error('NOPERM the token web lacks the permission admin');
+    expect([command, await client.call(...command.split(' '))]).toEqual([command, refused]);
+  }
+});
+
+it('a client needs the permission for the channel of a keyspace notification, not only for its key', async () => {
+  const client = await clientWith('web', ['read,write:k/*', 'read:__keyspace@0__:k/*']);
+  for (const pattern of ['*', '__keyspace@0__:*', '__keyspace@?__:k/*', '__keyevent@0__:set'])
+    expect(String(await client.call('PSUBSCRIBE', pattern))).toMatch('NOPERM');
+  expect(String(await client.call('PUBLISH', '__keyspace@0__:k/text', 'del'))).toMatch('NOPERM');
+  expect(await client.call('PSUBSCRIBE', '__keyspace@0__:k/*')).toEqual(['psubscribe', '__keyspace@0__:k/*', 1]);
+});
+
 it('INFO describes the node to clients that may monitor it, and its version to all', async () => {
   const reader = await clientWith('reader', ['read:k/*']);
   const monitor = await clientWith('monitor', ['monitor']);

@@ -54,8 +54,10 @@ const SUBCOMMANDS: Commands = {
       for (let i = 2; i < request.count; i++) reply.oneOrZero(server.scripts.has(request.word(i)));
     },
   },
+  // The scripts of a node belong to all of its clients.
   flush: {
     arity: atLeast(2),
+    isAdministrative: true,
     run: whenReady(({ server, reply }) => {
       server.scripts.clear();
       reply.ok();
