@@ -44,6 +44,8 @@ const NOTHING = Buffer.alloc(0);
 const WORDS = /\s*(?:"(?<escaped>(?:\\.|[^"\\])*)"(?=\s|$)|'(?<literal>(?:\\'|[^'])*)'(?=\s|$)|(?<plain>[^\s"']+))/gsy;
 /** The first words of lines in HTTP requests. Every request of a browser has a line that begins with `host:`. */
 const HTTP_WORDS: ReadonlySet<string> = new Set(['post', 'host:']);
+/** The first byte of a TLS handshake. */
+const TLS_HANDSHAKE = 22;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
 
 export class RequestReader {
@@ -259,6 +261,9 @@ export class RequestReader {
     const lengthSoFar = (end < 0 ? this.#bytes.length : end) - this.#start;
     if (lengthSoFar > MAX_LINE_BYTES) throw protocolError('too big inline request');
     if (end < 0) return false;
+    // A web page can make a browser send a handshake whose session ID contains lines of commands.
+    if (this.#bytes[this.#at] === TLS_HANDSHAKE)
+      throw new RedisError('ERR this node has no certificate; connect without TLS');
     const words = wordsOf(this.#bytes.toString('latin1', this.#at, end));
     // A web page could otherwise send an HTTP request to this port, with commands in its body.
     if (HTTP_WORDS.has(words[0]?.toLowerCase() ?? ''))

@@ -27,10 +27,10 @@ describe('a Redis client', () => {
     expect([await client.reply(), await client.reply()]).toEqual(['OK', 'a value']);
   });
 
-  it('cannot be a web page that sends commands in the body of a request', async () => {
+  it('cannot be a web page that sends commands in the body of a request, or in a TLS handshake', async () => {
     const port = await freePort(new Set());
     const node = await aNode({ redisPort: port });
-    for (const first of ['POST / HTTP/1.1', 'GET / HTTP/1.1\r\nHost: localhost']) {
+    for (const first of ['POST / HTTP/1.1', 'GET / HTTP/1.1\r\nHost: localhost', '\u0016\u0003\u0001']) {
       const page = await RawClient.open(`http://127.0.0.1:${port}`);
       page.send(`${first}\r\nAccept: */*\r\n\r\nSET owned yes\r\nQUIT\r\n`);
       await once(page.socket, 'close');
