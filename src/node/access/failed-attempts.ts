@@ -13,6 +13,8 @@ const FREE_ATTEMPTS = 3;
 /** After this time without another attempt, a network is forgotten. */
 const QUIET_MS = 60_000;
 const MAX_NETWORKS = 10_000;
+/** The most lines in QUIET_MS. With many addresses, a stranger could otherwise push the audit log out of a journal. */
+const MAX_LINES = 100;
 const IPV6_GROUPS = 8;
 
 /** Wrong attempts of one network with pauses of less than QUIET_MS. */
@@ -29,6 +31,8 @@ export class FailedAttempts {
   readonly #now: () => number;
   /** By network, the one with the oldest attempt first. */
   readonly #bursts = new Map<string, Burst>();
+  /** The number of lines that were due in the present period of QUIET_MS, and the end of that period. */
+  #period = { lines: 0, end: Number.NEGATIVE_INFINITY };
 
   /** @param now milliseconds of a steady clock */
   constructor(log: NodeLog, now: () => number) {
@@ -55,12 +59,17 @@ export class FailedAttempts {
     this.#bursts.delete(network);
     this.#bursts.set(network, { count, codes: codes.add(code), at: now });
     if (isNewCode || Number.isInteger(Math.log10(count)))
-      this.#log.warn(
-        { ...(audit !== undefined && { audit }), code, from: address, count },
-        'refused missing or wrong credentials; repeated attempts are slowed down',
-      );
+      this.#logAttempt({ ...(audit !== undefined && { audit }), code, from: address, count }, now);
     if (count <= FREE_ATTEMPTS) return 0;
     return Math.min(MAX_DELAY_MS, FIRST_DELAY_MS * 2 ** Math.min(count - FREE_ATTEMPTS - 1, 16));
+  }
+
+  #logAttempt(fields: Readonly<Record<string, unknown>>, now: number): void {
+    if (now >= this.#period.end) this.#period = { lines: 0, end: now + QUIET_MS };
+    const line = ++this.#period.lines;
+    if (line > MAX_LINES) return;
+    const rest = line === MAX_LINES ? ', and further ones are not logged for up to a minute' : '';
+    this.#log.warn(fields, `refused missing or wrong credentials; repeated attempts are slowed down${rest}`);
   }
 }
 

@@ -123,6 +123,18 @@ it('wrong attempts from a network are answered later and later, and logged less 
   expect(lines.slice(5)).toEqual([{ code: 'WRONG_SECRET', from: '10.0.0.1', count: 2 }]);
 });
 
+it('wrong attempts from many networks cannot fill the log, nor silence it for more than a minute', () => {
+  let now = 0;
+  const lines: unknown[] = [];
+  const attempts = new FailedAttempts({ ...silentLog, warn: (_, message) => void lines.push(message) }, () => now);
+  for (let i = 0; i < 1000; i++) attempts.noteFailure(`2001:db8:0:${i}::1`, 'NOT_AUTHENTICATED');
+  expect(lines).toHaveLength(100);
+  expect(lines.at(-1)).toContain('further ones are not logged');
+  now = 60_000;
+  attempts.noteFailure('10.0.0.1', 'NOT_AUTHENTICATED');
+  expect(lines).toHaveLength(101);
+});
+
 it('counts the wrong attempts of an IPv6 network together, however its addresses are abbreviated', () => {
   const attempts = new FailedAttempts(silentLog, () => 0);
   const addresses = ['2001:db8::1', '2001:db8::2', '2001:db8::7:3', '2001:db8:0:0:1:2:3:4', '2001:db8:0:1::1'];
