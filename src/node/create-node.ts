@@ -84,7 +84,7 @@ async function openListener(
   if (credentials.secret === undefined) return Listener.open(address, { ...options, credentials });
   const places = connectionLimit(options.maxMemory, credentials.certificates?.isRequired === true).count;
   // Only a node without credentials checks the host names of requests, against DNS rebinding (http/hosts.ts).
-  return Listener.open(address, { ...options, allowHosts: ['*'], credentials, places });
+  return Listener.open(address, { ...options, allowHosts: [...(options.allowHosts ?? []), '*'], credentials, places });
 }
 
 function generateName(region: string, listening: ListenAddress | undefined): string {

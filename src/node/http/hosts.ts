@@ -31,6 +31,7 @@ export class Hosts {
   readonly #allowed: ReadonlySet<string>;
   /** Most requests name the same host, which then needs no further check. */
   #lastAccepted: string | undefined;
+  #lastOfS3: { readonly host?: string | undefined; readonly subdomain?: string | undefined } = {};
 
   constructor(listening: ListenAddress, { allowHosts = [], advertise = [] }: HostRules) {
     this.#isLocal = isLoopback(listening.host);
@@ -61,11 +62,15 @@ export class Hosts {
 
   /**
    * The subdomain in which S3 clients name a bucket: "photos" in `photos.s3.example.com`, if `s3.example.com` is a name
-   * of this node. Undefined if the host itself is accepted as a name of the node, or does not end with such a name.
+   * of this node. Undefined if the host itself is a name of the node, or does not end with such a name.
    */
   subdomain(host: string | undefined): string | undefined {
-    const name = host === undefined || host === this.#lastAccepted ? undefined : hostName(host);
-    if (name === undefined || this.refusal(host) === undefined) return undefined;
+    if (host !== this.#lastOfS3.host) this.#lastOfS3 = { host, subdomain: this.#subdomainOf(hostName(host ?? '')) };
+    return this.#lastOfS3.subdomain;
+  }
+
+  #subdomainOf(name: string | undefined): string | undefined {
+    if (name === undefined || this.#allowed.has(name) || this.#isOwn(name)) return undefined;
 
     const dots = [...name.matchAll(/\./g)].map(({ index }) => index);
     const dot = dots.find((index) => {

@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { get as httpGet, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import {
   CreateBucketCommand,
   CreateMultipartUploadCommand,
@@ -35,6 +37,25 @@ async function aClosedBucket(): Promise<{ node: MerganserNode; credentials: Awai
 }
 
 describe('a signed request', () => {
+  it('can name its bucket in the host', async () => {
+    const node = await aClosedNode({ allowHosts: ['s3.example.com'] });
+    await aToken(node, 'ci', ['admin']);
+    const credentials = await keysOf(node, 'ci');
+    const s3 = anS3Client(node, { credentials });
+    await s3.send(new CreateBucketCommand({ Bucket }));
+    await s3.send(new PutObjectCommand({ Bucket, Key: 'web/page', Body: 'page' }));
+    const signer = anS3Client(node, { credentials, endpoint: 'http://s3.example.com', forcePathStyle: false });
+    const url = new URL(await getSignedUrl(signer, new GetObjectCommand({ Bucket, Key: 'web/page' })));
+    expect(url.host).toBe(`${Bucket}.s3.example.com`);
+    const textAt = async (path: string): Promise<string> => {
+      const [answer] = await once(httpGet(urlOf(node) + path, { headers: { host: url.host } }), 'response');
+      return text(answer as IncomingMessage);
+    };
+    // Another request to the same host must not change what the host means.
+    expect(await textAt('/livez')).toBe('ok\n');
+    expect(await textAt(url.pathname + url.search)).toBe('page');
+  });
+
   it('has the permissions of its access token', async () => {
     const { node } = await aClosedBucket();
     await aToken(node, 'web', [`read,write:objects/${Bucket}/web/*`]);
@@ -184,7 +205,7 @@ describe('a signed request', () => {
     };
     expect(await headersFor('')).toEqual(['image/png', null]);
     expect(await headersFor('&response-content-Type=text/html')).toEqual(['image/png', null]);
-    for (const type of ['text/html', 'text/xsl', 'image/svg+xml', 'image/png,text/html', 'unknown'])
+    for (const type of ['text/html', 'text/xsl', 'image/svg+xml', 'video/a+xml', 'image/png,text/html', 'unknown'])
       expect(await headersFor(`&response-content-type=${encodeURIComponent(type)}`)).toEqual([type, 'sandbox']);
   });
 

@@ -175,9 +175,9 @@ export function parseRange(text: string, size: number): Range | undefined {
   return { start, end };
 }
 
-/** Types that browsers never execute. All others count as dangerous: even `text/xsl` is a document. */
+/** Types that browsers never execute. All others count as dangerous: even `text/xsl` and `video/a+xml` are XML. */
 const HARMLESS =
-  /^(?:(?:audio|video)\/[\w.+-]+|image\/(?:avif|gif|jpeg|png|webp)|application\/pdf|text\/plain)(?:; *charset=[\w-]+)?$/i;
+  /^(?:(?:audio|video)\/[\w.-]+|image\/(?:avif|gif|jpeg|png|webp)|application\/pdf|text\/plain)(?:; *charset=[\w-]+)?$/i;
 
 /**
  * Adds headers with which a browser executes no script in an object that it shows: the script would have the rights of
