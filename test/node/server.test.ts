@@ -253,6 +253,31 @@ describe('nodes', () => {
     expect([us!.status().peers.length, eu!.status().peers.length]).toEqual([1, 1]);
   });
 
+  it('that dial each other confirm a durable write after one was killed right after its restart', async () => {
+    const us = await aNode({ region: 'us', node: 'us', advertise: [] });
+    const toUs = await Wire.to(urlOf(us));
+    const options = { region: 'eu', node: 'eu', advertise: [], join: [toUs.url] };
+    const first = await aNode(options);
+    const listen = new URL(urlOf(first)).host;
+    const toEu = await Wire.to(urlOf(first));
+    await us.join(toEu.url);
+    await first.close();
+    const second = await aNode({ ...options, listen });
+    await vi.waitFor(() => expect(us.status().seeds).toMatchObject([{ state: 'waiting', code: 'DUPLICATE_LINK' }]));
+    // As after a kill, the links end without a goodbye.
+    for (const wire of [toUs, toEu]) {
+      wire.refusing = true;
+      wire.cut();
+    }
+    await second.close();
+    const write = (await aClient(urlOf(us), { durable: 1 })).counter('c').increment();
+    // The third process cannot reach `us`, which must dial although its last attempt was one too many.
+    const third = await aNode({ ...options, listen });
+    toEu.refusing = false;
+    await write;
+    expect(third.store.counter('c').value()).toBe(1);
+  });
+
   it('hand over their data when they stop', async () => {
     const [us, eu] = await aCluster('us', 'eu');
     us!.store.counter('c').increment(7);
