@@ -93,8 +93,9 @@ export class WriteRequest {
   /** Executes a request with an `Idempotency-Key`, or repeats the reply if the same request was executed before. */
   #executeOnce(idempotencyKey: string, body: unknown): Steps<Reply> | Reply {
     const { sessions } = this.#gateway;
-    const { session } = sessions.find(this.#sessionIdOf(idempotencyKey));
+    const { session, isCurrent } = sessions.find(this.#sessionIdOf(idempotencyKey));
     if (session.done >= ONLY_WRITE) {
+      if (this.copies !== 0 && !isCurrent) this.#adopt(session);
       const result = session.results.get(ONLY_WRITE);
       return result === undefined ? DONE : (new EncodedValue(result).decode() as Reply);
     }
@@ -116,6 +117,17 @@ export class WriteRequest {
       detach();
       throw error;
     }
+  }
+
+  /**
+   * Saves a session that another process has executed. `durable` waits for the last write of this node, and whoever has
+   * this one also has the write of the session.
+   */
+  #adopt(session: ClientSession): void {
+    const { sessions } = this.#gateway;
+    session.save();
+    sessions.attach(session, EXECUTING);
+    sessions.detach(session, EXECUTING);
   }
 
   /** Equal requests of one client have the same session, also after its token was rotated. */

@@ -1,7 +1,8 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../../src/node/index.js';
+import { Waits } from '../../../../src/node/waits.js';
 import { aClosedNode, administer, aToken } from '../../access/credentials.js';
-import { aCluster, urlOf } from '../../nodes.js';
+import { aCluster, urlOf, withoutOwnWrites } from '../../nodes.js';
 import { type Http, httpTo } from './http.js';
 
 async function twoRegions(): Promise<readonly [us: MerganserNode, eu: MerganserNode, us: Http, eu: Http]> {
@@ -11,6 +12,21 @@ async function twoRegions(): Promise<readonly [us: MerganserNode, eu: MerganserN
 
 describe('a request that is repeated with its Idempotency-Key', () => {
   const once = { 'idempotency-key': 'order 7' };
+
+  it('is confirmed as durable by another node only when another region has it', async () => {
+    withoutOwnWrites();
+    const [first, second, eu] = (await aCluster('us', 'us', 'eu')) as [MerganserNode, MerganserNode, MerganserNode];
+    await eu.close();
+    const request = ['POST /v1/counters/orders?durable=1', '{"increment": 1}', once] as const;
+    httpTo(urlOf(first))(...request).catch(() => undefined);
+    await vi.waitFor(() => expect(second.store.counter('orders').value()).toBe(1));
+    const waits = vi.spyOn(Waits.prototype, 'waitForCopies');
+    onTestFinished(() => waits.mockRestore());
+    const repeated = httpTo(urlOf(second))(...request);
+    await vi.waitFor(() => expect(waits).toHaveBeenCalled());
+    await second.close();
+    expect((await repeated).status).toBe(503);
+  });
 
   it('counts once, also at another node', async () => {
     const [us, eu, toUs, toEu] = await twoRegions();
