@@ -87,6 +87,8 @@ export class RedisConnection implements ClientConnection {
   #isPaused = false;
   /** Whether the client does not read its replies. */
   #isFull = false;
+  /** Whether the client has ended its half of the connection. The requests that it has sent are still executed. */
+  #hasInputEnded = false;
   /** Whether requests are being executed now. */
   #isWorking = false;
   /** How long the next replies are held back, because the client has sent wrong credentials. */
@@ -123,7 +125,10 @@ export class RedisConnection implements ClientConnection {
       this.#isFull = false;
       this.#resume();
     });
-    socket.on('end', () => this.end());
+    socket.on('end', () => {
+      this.#hasInputEnded = true;
+      if (this.#isFinished) this.end();
+    });
     socket.on('close', () => server.gateway.internalErrors.run(() => this.#closed()));
   }
 
@@ -131,7 +136,10 @@ export class RedisConnection implements ClientConnection {
     return this.#socket.writable;
   }
 
-  /** Whether a command that changes data has begun and not ended. */
+  /**
+   * Whether a command that changes data has begun and not ended. It continues even if its client leaves or does not
+   * read. Otherwise a SET that has removed a part of the old value would leave neither value.
+   */
   get isWriting(): boolean {
     return this.client.mustFinishCommand || this.#isChanging;
   }
@@ -257,20 +265,17 @@ export class RedisConnection implements ClientConnection {
     else if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#socket.pause();
   }
 
-  /**
-   * Whether the present command continues although its client has left. Otherwise a SET that has removed a part of the
-   * old value would leave neither value.
-   */
-  get #mustComplete(): boolean {
-    return this.client.mustFinishCommand || (this.#isChanging && this.isEnding);
-  }
-
   /** Whether no request can be executed now. */
   get #isBusy(): boolean {
     // A command on which other clients depend continues even if the connection is full or ending.
     const isLargeReader = this.#host.server.largeReader === this.client;
-    if (this.#mustComplete || isLargeReader) return this.#isPaused;
+    if (this.isWriting || isLargeReader) return this.#isPaused;
     return this.#isPaused || this.#isFull || this.isEnding || this.#unblock !== undefined;
+  }
+
+  /** Whether the last request of the client was executed, or is blocked: a client that has left must pop nothing. */
+  get #isFinished(): boolean {
+    return this.#hasInputEnded && (this.#unblock !== undefined || !(this.#isPaused || this.#isFull));
   }
 
   #unpause(): void {
@@ -317,6 +322,7 @@ export class RedisConnection implements ClientConnection {
     this.#sendOwnMessages();
     if (this.#socket.destroyed) this.#closed();
     else if (this.isEnding) this.#endSocket();
+    else if (this.#isFinished) this.end();
   }
 
   /** Executes the next request, or a part of it. Returns false if there is none. Errors: a `RedisError`. */
@@ -471,7 +477,7 @@ export class RedisConnection implements ClientConnection {
   #closed(): void {
     this.isEnding = true;
     const { departed } = this.#host.server;
-    if (this.#mustComplete) {
+    if (this.isWriting) {
       departed.add(this.client);
       return this.#pause();
     }

@@ -1,13 +1,16 @@
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { connect, Socket } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
 import { ClientConnection } from '../../../src/node/clients/connection.js';
 import { Gateway } from '../../../src/node/clients/gateway.js';
+import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import { DirectSocket } from '../../../src/node/redis/direct-socket.js';
+import { RedisClients } from '../../../src/node/redis/redis-clients.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aClientAt, Wire } from '../../client/wire.js';
 import { httpTo } from '../http/data/http.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
-import { RawClient } from '../redis/raw-client.js';
+import { RawClient, requestOf } from '../redis/raw-client.js';
 import { pauseWhen } from './pauses.js';
 
 const SIZE = 2000;
@@ -107,6 +110,45 @@ describe.each<[name: string, write: Write, size: number]>([
     });
     await us.close();
     expect(sizeAtRedirect).toBe(size);
+  });
+});
+
+describe('a Redis client', () => {
+  /** Also returns the node's socket. The node reads it as a stream, as with TLS, which can end while it is paused. */
+  async function aRedisClient(node: MerganserNode): Promise<readonly [RawClient, Socket]> {
+    const accept = vi.spyOn(RedisClients.prototype, 'accept');
+    accept.mockImplementationOnce(function (this: RedisClients, socket) {
+      this.accept(Object.setPrototypeOf(socket, Object.create(Socket.prototype) as object) as Socket);
+    });
+    const client = await RawClient.open(urlOf(node));
+    await client.call('PING');
+    return [client, accept.mock.calls[0]![0]];
+  }
+
+  it('that does not read its replies leaves no command half done', async () => {
+    const node = await aNode();
+    node.store.map('m').assign(FIELDS);
+    const [client, socket] = await aRedisClient(node);
+    // The socket is full from the next reply on.
+    vi.spyOn(DirectSocket.prototype, 'write').mockReturnValue(false);
+    Object.defineProperty(socket, 'writableLength', { value: 1 << 20 });
+    const paused = pauseHalfway(node);
+    vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => sizeAt(node) < SIZE);
+    client.send(Buffer.concat([requestOf(['PING']), requestOf(['DEL', 'm'])]));
+    (await paused)();
+    await vi.waitFor(() => expect(sizeAt(node)).toBe(0));
+  });
+
+  it('that ends its half of the connection gets all of its commands executed', async () => {
+    const node = await aNode();
+    const [client] = await aRedisClient(node);
+    const paused = pauseWhen(() => true);
+    client.socket.end(Buffer.concat(NAMES.slice(0, 10).map((name) => requestOf(['HINCRBY', 'm', name, '1']))));
+    const resume = await paused;
+    await httpTo(urlOf(node))('GET /readyz');
+    resume();
+    for (let i = 0; i < 10; i++) expect(await client.reply()).toBe(1);
+    await expect(client.reply()).rejects.toThrow('closed the connection');
   });
 });
 
