@@ -1,6 +1,9 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { CopyBudget } from '../../../src/node/redis/scripts/copy-budget.js';
+import { decodeJson, encodeJson } from '../../../src/node/redis/scripts/json.js';
 import { Lua, ScriptTimeout } from '../../../src/node/redis/scripts/lua.js';
 import { compileLua } from '../../../src/node/redis/scripts/lua-module.js';
+import { decodeMessagePack, encodeMessagePack } from '../../../src/node/redis/scripts/message-pack.js';
 import { plainAt } from '../../../src/node/redis/scripts/plain-values.js';
 import { writeResult } from '../../../src/node/redis/scripts/replies.js';
 import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
@@ -19,12 +22,22 @@ it('Lua itself reaches neither files nor other programs nor the environment', as
   expect(run('return os.getenv("PATH") == nil and 2')).toBe(2);
 });
 
-const LIMIT_MS = 20;
+/** Runs work until it has read the clock a hundred times. */
+function withinLimit(lua: Lua, work: () => unknown): void {
+  let now = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now++);
+  try {
+    lua.until(100, work);
+  } finally {
+    clock.mockRestore();
+  }
+}
+
 /** Compiling it takes seconds. */
 const LONG_CONDITION = `local a; if ${'a or '.repeat(60_000)} a then end`;
 
 async function aLua(): Promise<Lua> {
-  return new Lua(await compileLua(), { null: () => 0, checkTime: () => 0 });
+  return new Lua(await compileLua(), { null: () => 0 });
 }
 
 it.each([
@@ -33,12 +46,44 @@ it.each([
 ])('a script that spends its time in %s is interrupted', async (_, script) => {
   const lua = await aLua();
   lua.compile(Buffer.from(script), 'test');
-  expect(() => lua.within(LIMIT_MS, () => lua.call(1, 1))).toThrow(ScriptTimeout);
+  expect(() => withinLimit(lua, () => lua.call(1, 1))).toThrow(ScriptTimeout);
+});
+
+it.each([
+  'local _ = text < other',
+  'local _ = text + 1',
+  'text:upper()',
+  'text:reverse()',
+  'text:find("%d2")',
+  'text:gsub("1", "2")',
+  'string.format("%q", text)',
+  'text:rep(2)',
+  'table.concat(list)',
+  'table.maxn(list)',
+  'table.insert(list, 1, "")',
+])('one instruction or library call is interrupted: %s', async (call) => {
+  const lua = await aLua();
+  const values = `local text, list = ("1"):rep(4e5), {}; local other = text .. "2"; for i = 1, 2e5 do list[i] = "" end`;
+  lua.compile(Buffer.from(`${values}; return function() ${call} end`), 'test');
+  lua.call(1, 1);
+  expect(() => withinLimit(lua, () => lua.call(0, 0))).toThrow(ScriptTimeout);
+});
+
+const MANY = Array.from({ length: 150_000 }, () => 1);
+
+it.each<[string, (budget: CopyBudget) => unknown]>([
+  ['cjson.encode', (budget) => encodeJson(MANY, budget)],
+  ['cjson.decode', (budget) => decodeJson(JSON.stringify(MANY), budget)],
+  ['cmsgpack.pack', (budget) => encodeMessagePack(MANY, budget)],
+  ['cmsgpack.unpack', (budget) => decodeMessagePack(Buffer.from(MANY), budget)],
+])('one call of %s is interrupted', async (_, call) => {
+  const lua = await aLua();
+  expect(() => withinLimit(lua, () => call(new CopyBudget(lua)))).toThrow(ScriptTimeout);
 });
 
 it('the compiler is interrupted', async () => {
   const lua = await aLua();
-  expect(() => lua.within(LIMIT_MS, () => lua.compile(Buffer.from(LONG_CONDITION), 'test'))).toThrow(ScriptTimeout);
+  expect(() => withinLimit(lua, () => lua.compile(Buffer.from(LONG_CONDITION), 'test'))).toThrow(ScriptTimeout);
 });
 
 it.each([
@@ -48,5 +93,5 @@ it.each([
   const lua = await aLua();
   lua.compile(Buffer.from('local t = {}; for _ = 1, 22 do t = { t, t } end; return t'), 'test');
   lua.call(1, 1);
-  expect(() => lua.within(LIMIT_MS, () => convert(lua))).toThrow(ScriptTimeout);
+  expect(() => withinLimit(lua, () => convert(lua))).toThrow(ScriptTimeout);
 });

@@ -141,7 +141,7 @@ it('an invalid pattern is an error of the script', async () => {
   expect(String(await run('local at = ("a"):find("[a"); return at'))).toMatch(
     "ERR user_script:1: malformed pattern (missing ']')",
   );
-  expect(await run('return { pcall(string.gsub, "a", "(a", "") }')).toEqual([null, 'unfinished capture']);
+  expect(await run('return { pcall(string.gsub, "a", "(a", "%1") }')).toEqual([null, 'unfinished capture']);
   expect(String(await run('local text = string.match(nil, "a"); return text'))).toMatch(
     "bad argument #1 to 'match' (string expected",
   );

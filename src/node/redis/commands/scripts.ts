@@ -143,7 +143,7 @@ export function isReady({ server, store }: Context): boolean {
 export function whenReady(execute: (context: Context, request: Request) => void): Command['run'] {
   const run = (context: Context, request: Request): void => {
     context.client.permissions.checkAny(['read', 'write', 'delete']);
-    execute(context, request);
+    context.server.scripts.withinLimit(() => execute(context, request));
   };
   function* wait(context: Context, request: Request): Steps<void> {
     while (!isReady(context)) yield LATER;

@@ -1,21 +1,38 @@
 /**
  * Limits the memory that one call of a script takes outside of its interpreter, where the limit of Lua does not apply.
  * A table can contain the same text or table many times, so a small value in Lua can be huge as a copy. A short text in
- * JSON or MessagePack can also stand for very many values.
+ * JSON or MessagePack can also stand for very many values. The work on these values also counts towards the time of the
+ * script.
  */
 import { RedisError } from '../redis-error.js';
+import type { LuaStack } from './lua.js';
 
 const MAX_COPIED_BYTES = 64 << 20;
 /** Approximate memory for a value in JavaScript, besides the bytes of a text. */
 const VALUE_BYTES = 128;
 
-export class CopyBudget {
-  #usedBytes = 0;
+/** The time is checked after so many values, and after each text with as many bytes. */
+const UNCHECKED = 1024;
 
-  /** Counts a value. Errors: an error for the script if the budget is used up. */
+export class CopyBudget {
+  readonly #script: Pick<LuaStack, 'checkTime'>;
+  #usedBytes = 0;
+  #steps = 0;
+
+  constructor(script: Pick<LuaStack, 'checkTime'>) {
+    this.#script = script;
+  }
+
+  /** Counts a value. Errors: an error for the script if the budget is used up; `ScriptTimeout`. */
   countValue(textBytes = 0): void {
     this.#usedBytes += VALUE_BYTES + textBytes;
     if (this.#usedBytes > MAX_COPIED_BYTES)
       throw new RedisError(`the values of one call take more than ${MAX_COPIED_BYTES >> 20} MB; pass less at once`);
+    this.countStep(textBytes);
+  }
+
+  /** Counts work on a value that takes no further memory. Errors: `ScriptTimeout`. */
+  countStep(textBytes = 0): void {
+    if (textBytes >= UNCHECKED || ++this.#steps % UNCHECKED === 0) this.#script.checkTime();
   }
 }

@@ -13,11 +13,14 @@ const FLAGS: ReadonlySet<string> = new Set([
   'allow-cross-slot-keys',
 ]);
 
+const MAX_LINE_BYTES = 4096;
+
 /** Whether a script promises to change nothing. Errors: ERR for an invalid first line. */
 export function promisesNoWrites(source: Buffer): boolean {
   if (source.toString('latin1', 0, 2) !== '#!') return false;
-  const end = source.indexOf('\n');
-  const line = source.toString('utf8', '#!'.length, end < 0 ? source.length : end);
+  const end = source.includes('\n') ? source.indexOf('\n') : source.length;
+  if (end > MAX_LINE_BYTES) throw new RedisError(`ERR the shebang can have at most ${MAX_LINE_BYTES} bytes`);
+  const line = source.toString('utf8', '#!'.length, end);
   const [language, ...options] = line.trim().split(/\s+/);
   if (language !== 'lua') throw new RedisError(`ERR Unexpected engine in script shebang: ${language}`);
   const flags = options.flatMap((option) => {

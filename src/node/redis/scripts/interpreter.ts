@@ -16,12 +16,9 @@ import { decodeJson, encodeJson } from './json.js';
 import { Lua, type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
 import type { CompiledLua } from './lua-module.js';
 import { decodeMessagePack, encodeMessagePack, MAX_ENCODED_DEPTH } from './message-pack.js';
-import { PatternSearch } from './pattern-search.js';
 import { plainAt, pushPlain } from './plain-values.js';
-import { pushReply, textField } from './replies.js';
+import { lineAtTop, pushReply, textField } from './replies.js';
 
-/** The longest time of a script. Compiling it and reading its result can each take as long. */
-export const MAX_MS = 1000;
 /** When the texts of the compiled scripts exceed this size, all are forgotten, and compiled again on their next use. */
 const MAX_COMPILED_BYTES = 4 << 20;
 /** Memory for a script beside its text. */
@@ -39,8 +36,6 @@ const BYTECODE = 0x1b;
 const LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
 /** A text of `redis.log` is cut to this length, as in Redis. */
 const MAX_LOGGED_BYTES = 1024;
-/** Positions of the parameters of the function `find` on the stack. */
-const [TEXT, PATTERN, FROM, CAN_BE_ANCHORED, IS_PLAIN] = [1, 2, 3, 4, 5];
 
 /** A script with its arguments. */
 export interface ScriptCall {
@@ -77,9 +72,14 @@ export class Interpreter {
     return this.#lua.peakBytes;
   }
 
+  /** See `Lua.until`. */
+  until<T>(endsAt: number, work: () => T): T {
+    return this.#lua.until(endsAt, work);
+  }
+
   /**
    * Executes a script. Errors: those of the script, and of `Lua.call`.
-   * @param take reads the result at the top of the stack
+   * @param readResult reads the result at the top of the stack
    */
   run<T>(script: ScriptCall, source: Buffer, readResult: (stack: LuaStack) => T): T {
     const { hash, keys, parameters, functionName } = script;
@@ -94,8 +94,8 @@ export class Interpreter {
     if (functionName === undefined) stack.pushNil();
     else stack.pushText(functionName);
     const [parameterCount, resultCount] = [4, 1];
-    if (!this.#lua.within(MAX_MS, () => this.#lua.call(parameterCount, resultCount))) throw scriptError(stack, hash);
-    return this.#lua.within(MAX_MS, () => readResult(stack));
+    if (!this.#lua.call(parameterCount, resultCount)) throw scriptError(stack, hash);
+    return readResult(stack);
   }
 
   /** Adds a script to the table of compiled ones. Errors: ERR if it is invalid; `ScriptTimeout`. */
@@ -111,8 +111,8 @@ export class Interpreter {
     // compiled[hash] = the compiled script
     stack.pushCopy(COMPILED);
     stack.pushText(hash);
-    if (!this.#lua.within(MAX_MS, () => this.#lua.compile(withoutLanguage(source), 'user_script')))
-      throw new RedisError(`ERR Error compiling script (new function): ${stack.bytes(TOP).toString()}`);
+    if (!this.#lua.compile(withoutLanguage(source), 'user_script'))
+      throw new RedisError(`ERR Error compiling script (new function): ${lineAtTop(stack)}`);
     stack.setField();
     stack.pop();
   }
@@ -129,29 +129,6 @@ export class Interpreter {
   clean(): void {
     this.#current = undefined;
     this.#lua.stack.size = COMPILED;
-  }
-
-  /**
-   * The search behind `string.find` and the other functions for patterns. Pushes the first and the last position of the
-   * match, and its captures; nil if there is no match. Positions in Lua count from 1.
-   */
-  #find(stack: LuaStack): number {
-    const search = new PatternSearch(stack.view(TEXT), stack.view(PATTERN), () => this.#lua.checkTime());
-    const from = stack.number(FROM) - 1;
-    const found = stack.boolean(IS_PLAIN) ? search.findPlain(from) : search.find(from, stack.boolean(CAN_BE_ANCHORED));
-    if (found === undefined) {
-      stack.pushNil();
-      return 1;
-    }
-    stack.reserve(search.captures.length + 3);
-    stack.pushNumber(found.start + 1);
-    stack.pushNumber(found.end);
-    for (const { start, end } of search.captures) {
-      // An empty capture `()` stands for its position.
-      if (end < 0) stack.pushNumber(start + 1);
-      else stack.pushPart(TEXT, start, end);
-    }
-    return search.captures.length + 2;
   }
 
   /** The functions of the node, which the prelude passes on to scripts. Each returns its number of results. */
@@ -172,8 +149,6 @@ export class Interpreter {
         this.#log[level]({ text }, 'a script has logged a text');
         return 0;
       },
-      // Needs no code, because the time is checked before each of these functions.
-      checkTime: () => 0,
       null: (stack) => {
         stack.pushNull();
         return 1;
@@ -183,25 +158,26 @@ export class Interpreter {
         stack.pushText(sha1(textIn(stack, 1)));
         return 1;
       },
-      find: (stack) => this.#find(stack),
       encodeJson: (stack) => {
-        stack.pushBytes(Buffer.from(encodeJson(plainAt(stack, 1)), 'latin1'));
+        stack.pushBytes(Buffer.from(encodeJson(plainAt(stack, 1), new CopyBudget(stack)), 'latin1'));
         return 1;
       },
       decodeJson: (stack) => {
-        pushPlain(stack, decodeJson(textIn(stack, 1).toString('latin1')));
+        pushPlain(stack, decodeJson(textIn(stack, 1).toString('latin1'), new CopyBudget(stack)));
         return 1;
       },
       encodeMessagePack: (stack) => {
-        const limits = { maxDepth: MAX_ENCODED_DEPTH, budget: new CopyBudget() };
-        const values = Array.from({ length: stack.size }, (_, i) => encodeMessagePack(plainAt(stack, i + 1, limits)));
+        const limits = { maxDepth: MAX_ENCODED_DEPTH, budget: new CopyBudget(stack) };
+        const values = Array.from({ length: stack.size }, (_, i) =>
+          encodeMessagePack(plainAt(stack, i + 1, limits), limits.budget),
+        );
         stack.pushBytes(Buffer.concat(values));
         return 1;
       },
       decodeMessagePack: (stack) => {
         const count = stack.size >= 2 ? stack.number(2) : undefined;
         const start = stack.size >= 3 ? stack.number(3) : undefined;
-        const { values, end } = decodeMessagePack(textIn(stack, 1), start, count);
+        const { values, end } = decodeMessagePack(textIn(stack, 1), new CopyBudget(stack), start, count);
         stack.pushNumber(end);
         for (const value of values) pushPlain(stack, value);
         return values.length + 1;
@@ -256,7 +232,7 @@ function textOfNumber(n: number): string {
 /** The request for a command that a script calls. */
 function requestIn(stack: LuaStack): Request {
   if (stack.size === 0) throw new RedisError('Please specify at least one argument for this redis.call()');
-  const budget = new CopyBudget();
+  const budget = new CopyBudget(stack);
   const parts = Array.from({ length: stack.size }, (_, i) => {
     const part = textIn(stack, i + 1);
     budget.countValue(part.length);
@@ -276,7 +252,7 @@ function requestIn(stack: LuaStack): Request {
 /** Converts the error at the top of the stack: a text, or the table `{ err = … }` of a command that has failed. */
 function scriptError(stack: LuaStack, hash: string): RedisError {
   const type = stack.type(TOP);
-  const message = type === STRING ? stack.bytes(TOP).toString() : '';
+  const message = type === STRING ? lineAtTop(stack) : '';
   const text = type === TABLE ? textField(stack, 'err') : `ERR ${message}`;
   return new RedisError(`${text ?? 'ERR unknown error'} script: ${hash}`);
 }

@@ -3,7 +3,8 @@
  * byte.
  */
 import { RedisError } from '../redis-error.js';
-import { CopyBudget } from './copy-budget.js';
+import type { CopyBudget } from './copy-budget.js';
+import { ScriptTimeout } from './lua.js';
 import type { Plain } from './plain-values.js';
 
 /** Numbers are written with this many significant digits, as Lua shows them. */
@@ -17,12 +18,29 @@ const ESCAPES = /\\(?:u(?<code>[\da-f]{4})(?:\\u(?<low>d[c-f][\da-f]{2}))?|.)/gi
 const ESCAPE_BYTES = 6;
 const RARE_CONTROL = /[^\t\n\r -\xff]/;
 
-/** Errors: ERR. */
-export function decodeJson(text: string): Plain {
-  countValues(text, new CopyBudget());
+/**
+ * V8 hashes a longer text by its length alone, and compares it with all other names of that length. So each such name
+ * counts as a megabyte, which limits their number.
+ */
+const MAX_HASHED_CHARACTERS = 16_383;
+const LONG_NAME_BYTES = 1 << 20;
+
+/** Errors: ERR; `ScriptTimeout`. */
+export function decodeJson(text: string, budget: CopyBudget): Plain {
+  countValues(text, budget);
+  const revive = (_key: string, value: unknown): unknown => {
+    budget.countStep();
+    const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
+    return isObject ? new Map(Object.entries(value)) : value;
+  };
+  const unescape = (escape: string, code?: string, low?: string): string => {
+    budget.countStep();
+    return inUtf8(escape, code, low);
+  };
   try {
-    return JSON.parse(text.replaceAll(ESCAPES, inUtf8), objectToMap) as Plain;
-  } catch {
+    return JSON.parse(text.replaceAll(ESCAPES, unescape), revive) as Plain;
+  } catch (error) {
+    if (error instanceof ScriptTimeout) throw error;
     throw new RedisError('Expected value but found invalid token');
   }
 }
@@ -30,19 +48,21 @@ export function decodeJson(text: string): Plain {
 /** Counts the values and escape sequences of a text in advance, because parsing cannot be interrupted. */
 function countValues(text: string, budget: CopyBudget): void {
   let isInString = false;
+  let valueStart = 0;
   for (let i = 0; i < text.length; i++) {
     const sign = text[i];
+    if (i % MAX_HASHED_CHARACTERS === 0) budget.countStep(i);
     if (sign === '"') isInString = !isInString;
     else if (sign === '\\') {
       budget.countValue();
       i++;
-    } else if (!isInString && (sign === ',' || sign === '[' || sign === '{')) budget.countValue();
+    } else if (isInString) continue;
+    else if (sign === ':' && i - valueStart > MAX_HASHED_CHARACTERS) budget.countValue(LONG_NAME_BYTES);
+    else if (sign === ',' || sign === '[' || sign === '{') {
+      budget.countValue();
+      valueStart = i;
+    }
   }
-}
-
-function objectToMap(_key: string, value: unknown): unknown {
-  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-  return isObject ? new Map(Object.entries(value)) : value;
 }
 
 /** Replaces an escaped character beyond ASCII by its bytes in UTF-8. Other escapes are left to `JSON.parse`. */
@@ -53,10 +73,10 @@ function inUtf8(escape: string, code?: string, low = ''): string {
 }
 
 /** Errors: ERR for a number that JSON lacks, or if the text may become too long. */
-export function encodeJson(value: Plain): string {
-  const budget = new CopyBudget();
+export function encodeJson(value: Plain, budget: CopyBudget): string {
   return JSON.stringify(value, (key, item: unknown) => {
     budget.countValue(escapedBytes(key) + escapedBytes(item));
+    if (typeof item === 'string') budget.countStep(item.length);
     if (typeof item === 'number') return rounded(item);
     return item instanceof Map ? objectOrArray(item as Map<string | number, Plain>) : item;
   });

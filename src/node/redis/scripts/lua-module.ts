@@ -12,6 +12,7 @@ import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../package-folder.js';
+import { meterLoops } from './metered-loops.js';
 
 /** The functions of Lua's C interface that are used. Pointers are positions in the memory. */
 export interface LuaFunctions {
@@ -20,8 +21,7 @@ export interface LuaFunctions {
   free(pointer: number): void;
   lua_newstate(allocate: number, data: number): number;
   luaL_openlibs(state: number): void;
-  lua_sethook(state: number, hook: number, events: number, count: number): void;
-  lua_load(state: number, reader: number, data: number, name: number): number;
+  luaL_loadbuffer(state: number, source: number, length: number, name: number): number;
   lua_pcall(state: number, parameters: number, results: number, handler: number): number;
   lua_checkstack(state: number, count: number): number;
   lua_gettop(state: number): number;
@@ -87,13 +87,19 @@ declare const WebAssembly: {
 };
 
 const PAGE_BYTES = 64 << 10;
+/** A copy is one round of a loop however long it is, so the time is checked before each longer one. */
+const UNCHECKED_COPY_BYTES = 16 << 10;
 /** Thrown when Lua calls `longjmp`, with which C code leaves several functions at once. */
 const JUMP = new Error('longjmp');
 
 /** Reads and compiles Lua. */
 export async function compileLua(): Promise<CompiledLua> {
   const require = createRequire(join(PACKAGE_FOLDER, 'package.json'));
-  return WebAssembly.compile(await readFile(require.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm')));
+  const original = await readFile(require.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
+  // All imports are functions. A new one would shift the indexes of the others, so loops call that for the clock.
+  const imports = WebAssembly.Module.imports(await WebAssembly.compile(original));
+  const clock = imports.findIndex(({ name }) => name === 'emscripten_date_now');
+  return WebAssembly.compile(meterLoops(original, clock));
 }
 
 export class LuaInstance {
@@ -102,8 +108,9 @@ export class LuaInstance {
   #bytes: Uint8Array;
   #words: Uint32Array;
 
-  constructor(module: CompiledLua) {
-    const { exports } = new WebAssembly.Instance(module, this.#imports(module));
+  /** @param checkTime is called regularly during all work of the instance, and may throw to end it */
+  constructor(module: CompiledLua, checkTime: () => void) {
+    const { exports } = new WebAssembly.Instance(module, this.#imports(module, checkTime));
     this.functions = this.#exports = exports as Exports;
     this.#bytes = new Uint8Array(this.#exports.memory.buffer);
     this.#words = new Uint32Array(this.#exports.memory.buffer);
@@ -134,12 +141,17 @@ export class LuaInstance {
   }
 
   /** What the compiled code needs from its environment. All other functions fail. */
-  #imports(module: CompiledLua): Imports {
+  #imports(module: CompiledLua, checkTime: () => void): Imports {
     const env: Record<string, unknown> = {
-      emscripten_date_now: Date.now,
+      emscripten_date_now() {
+        checkTime();
+        return Date.now();
+      },
       _emscripten_get_now_is_monotonic: () => 0,
-      emscripten_memcpy_js: (to: number, from: number, count: number) =>
-        void this.#bytes.copyWithin(to, from, from + count),
+      emscripten_memcpy_js: (to: number, from: number, count: number) => {
+        if (count > UNCHECKED_COPY_BYTES) checkTime();
+        this.#bytes.copyWithin(to, from, from + count);
+      },
       emscripten_resize_heap: (bytes: number) => this.#grow(bytes >>> 0),
       invoke_vii: (index: number, first: number, second: number) => this.#catchJump(index, first, second),
       _emscripten_throw_longjmp() {

@@ -3,8 +3,8 @@
  * exchange values. `Lua` is an interpreter with limits for the time and memory of scripts.
  *
  * An endless script is ended by a JavaScript exception, which no `pcall` of the script catches. The exception leaves
- * the interpreter in an undefined state, so the caller must create another one. Counting instructions is not enough to
- * notice such a script: the clock is also read by the compiler, and before each function of the node.
+ * the interpreter in an undefined state, so the caller must create another one. The clock is read in all loops of the
+ * interpreter (metered-loops.ts), and before each function of the node.
  *
  * Cost: 10 ms and 1 MB. The memory grows up to `MAX_BYTES` and is freed only with the interpreter.
  */
@@ -16,19 +16,10 @@ import { PRELUDE } from './prelude.js';
 export const MAX_BYTES: number = 128 << 20;
 /** Size of the scratch buffer in Lua's memory. Strings up to this size are passed through it without an allocation. */
 const BUFFER_BYTES = 64 << 10;
-/**
- * Instructions between two readings of the clock. The number is small because a single instruction can take 50 ms, such
- * as the comparison of two texts with 50 MB. A reading takes as long as about ten simple instructions.
- */
-const UNCHECKED_INSTRUCTIONS = 200;
-/** Bytes of a source between two readings. Compiling a long condition takes time in the square of its length. */
-const UNCHECKED_SOURCE_BYTES = 1024;
 /** Lua's pseudo-index of a function's first upvalue. For a function of the node, that is its index in `#functions`. */
 const FUNCTION_NUMBER = -10_003;
 /** Room on the stack that reading or writing one level of nested tables needs. */
 const LEVEL_VALUES = 4;
-/** LUA_MASKCOUNT: call the hook after a number of instructions. */
-const COUNT_EVENT = 8;
 const NO_ERROR_HANDLER = 0;
 
 /** The index of the value at the top of the stack. */
@@ -113,12 +104,6 @@ export class LuaStack {
     return this.#instance.bytes.subarray(start, start + length);
   }
 
-  /** Pushes a part of the string at an index. */
-  pushPart(index: number, start: number, end: number): void {
-    const { functions } = this.#instance;
-    functions.lua_pushlstring(this.#state, functions.lua_tolstring(this.#state, index, 0) + start, end - start);
-  }
-
   pushNil(): void {
     this.#instance.functions.lua_pushnil(this.#state);
   }
@@ -199,11 +184,7 @@ export class Lua {
   readonly #buffer: number;
   /** A C pointer to `#callFunction`, through which Lua calls all functions of the node. */
   readonly #callback: number;
-  /** A C pointer to `#readSource`. */
-  readonly #sourceReader: number;
   readonly #functions: LuaFunction[] = [];
-  /** The part of the memory that the compiler has yet to read. */
-  #source = { at: 0, end: 0 };
   #usedBytes = 0;
   #peakBytes = 0;
   /** Whether `MAX_BYTES` applies: only while a script runs. At other times, Lua could not report a lack of memory. */
@@ -215,23 +196,17 @@ export class Lua {
    * @param functions for the prelude, which passes them on to scripts
    */
   constructor(compiled: CompiledLua, functions: Readonly<Record<string, LuaFunction>>) {
-    const instance = (this.#instance = new LuaInstance(compiled));
+    const instance = (this.#instance = new LuaInstance(compiled, () => this.checkTime()));
     const lua = instance.functions;
     this.#buffer = lua.malloc(BUFFER_BYTES);
     const allocate = instance.pointerTo((_, pointer, before, after) => this.#allocate(pointer, before, after), {
       parameters: 4,
       results: 1,
     });
-    const hook = instance.pointerTo(() => this.checkTime(), { parameters: 2, results: 0 });
     this.#callback = instance.pointerTo((state) => this.#callFunction(state), { parameters: 1, results: 1 });
-    this.#sourceReader = instance.pointerTo((_state, _data, size) => this.#readSource(size), {
-      parameters: 3,
-      results: 1,
-    });
     this.#state = lua.lua_newstate(allocate, 0);
     this.stack = new LuaStack(instance, this.#state, this.#buffer, () => this.checkTime());
     lua.luaL_openlibs(this.#state);
-    lua.lua_sethook(this.#state, hook, COUNT_EVENT, UNCHECKED_INSTRUCTIONS);
     this.#runPrelude(functions);
   }
 
@@ -262,26 +237,14 @@ export class Lua {
     const start = functions.malloc(source.length + name.length + 2);
     this.#instance.bytes.set(source, start);
     this.#instance.bytes.set(Buffer.from(`@${name}\0`), start + source.length);
-    const end = start + source.length;
-    this.#source = { at: start, end };
-    const error = functions.lua_load(this.#state, this.#sourceReader, 0, end);
+    const error = functions.luaL_loadbuffer(this.#state, start, source.length, start + source.length);
     functions.free(start);
     return error === 0;
   }
 
-  /** Returns a pointer to the next piece of the source, and writes its length to the pointer `size`. */
-  #readSource(size: number): number {
-    this.checkTime();
-    const { at, end } = this.#source;
-    const length = Math.min(end - at, UNCHECKED_SOURCE_BYTES);
-    this.#instance.words[size >>> 2] = length;
-    this.#source.at += length;
-    return at;
-  }
-
-  /** Does work with the interpreter, which ends with `ScriptTimeout` if it takes longer than this. */
-  within<T>(timeoutMs: number, work: () => T): T {
-    this.#endsAt = performance.now() + timeoutMs;
+  /** Does work with the interpreter, which ends with `ScriptTimeout` at this value of `performance.now()`. */
+  until<T>(endsAt: number, work: () => T): T {
+    this.#endsAt = endsAt;
     try {
       return work();
     } finally {

@@ -3,7 +3,7 @@
  * string is one byte. The first byte of each encoded value names its format. Source: the specification at msgpack.org.
  */
 import { RedisError } from '../redis-error.js';
-import { CopyBudget } from './copy-budget.js';
+import type { CopyBudget } from './copy-budget.js';
 import type { Plain } from './plain-values.js';
 
 const [NIL, FALSE, TRUE, FLOAT_32, FLOAT_64] = [0xc0, 0xc2, 0xc3, 0xca, 0xcb];
@@ -31,13 +31,14 @@ const BINARY: Lengths = { short: 0, shortLimit: 0, long: [[0xc4, 1], [0xc5, 2], 
 const ARRAY: Lengths = { short: 0x90, shortLimit: 16, long: [[0xdc, 2], [0xdd, 4]] }; // prettier-ignore
 const MAP: Lengths = { short: 0x80, shortLimit: 16, long: [[0xde, 2], [0xdf, 4]] }; // prettier-ignore
 
-export function encodeMessagePack(value: Plain): Buffer {
+export function encodeMessagePack(value: Plain, budget: CopyBudget): Buffer {
   const parts: Buffer[] = [];
-  encode(value, parts);
+  encode(value, parts, budget);
   return Buffer.concat(parts);
 }
 
-function encode(value: Plain, parts: Buffer[]): void {
+function encode(value: Plain, parts: Buffer[], budget: CopyBudget): void {
+  budget.countStep();
   if (value === null || value === undefined) parts.push(Buffer.of(NIL));
   else if (typeof value === 'boolean') parts.push(Buffer.of(value ? TRUE : FALSE));
   else if (typeof value === 'number') parts.push(numberBytes(value));
@@ -45,14 +46,14 @@ function encode(value: Plain, parts: Buffer[]): void {
   else if (value instanceof Map && value.size > 0) {
     parts.push(lengthBytes(MAP, value.size));
     for (const [key, item] of value as ReadonlyMap<string | number, Plain>) {
-      encode(key, parts);
-      encode(item, parts);
+      encode(key, parts, budget);
+      encode(item, parts, budget);
     }
   } else {
     // An array, or an empty table, which arrives as a map and is encoded as an empty array.
     const items = [...(value as readonly Plain[])];
     parts.push(lengthBytes(ARRAY, items.length));
-    for (const item of items) encode(item, parts);
+    for (const item of items) encode(item, parts, budget);
   }
 }
 
@@ -86,12 +87,13 @@ function numberBytes(n: number): Buffer {
  */
 export function decodeMessagePack(
   bytes: Buffer,
+  budget: CopyBudget,
   start = 0,
   count: number = Number.POSITIVE_INFINITY,
 ): { readonly values: readonly Plain[]; readonly end: number } {
   if (count < 0 || start < 0) throw new RedisError('Invalid request to unpack with an offset or a limit below 0.');
   if (start > bytes.length) throw new RedisError(`Start offset ${start} greater than input length ${bytes.length}.`);
-  const reader = new Reader(bytes);
+  const reader = new Reader(bytes, budget);
   reader.at = start;
   const values: Plain[] = [];
   try {
@@ -107,9 +109,10 @@ export function decodeMessagePack(
 class Reader {
   at = 0;
   readonly #bytes: Buffer;
-  readonly #budget = new CopyBudget();
+  readonly #budget: CopyBudget;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, budget: CopyBudget) {
+    this.#budget = budget;
     this.#bytes = bytes;
   }
 
@@ -130,7 +133,9 @@ class Reader {
     if (itemCount !== undefined) return this.#items(itemCount, () => this.value(depth + 1));
     const fieldCount = this.#length(MAP, first);
     if (fieldCount === undefined) throw new RedisError('Bad data format in input.');
-    return new Map(this.#items(fieldCount, () => [this.value(depth + 1) as string, this.value(depth + 1)]));
+    const fields = new Map<string, Plain>();
+    for (let left = fieldCount; left > 0; left--) fields.set(this.value(depth + 1) as string, this.value(depth + 1));
+    return fields;
   }
 
   #integer(first: number): number {
@@ -150,6 +155,7 @@ class Reader {
 
   #text(length: number): string {
     const start = this.#skip(length);
+    this.#budget.countStep(length);
     return this.#bytes.toString('latin1', start, this.at);
   }
 

@@ -54,7 +54,7 @@ export function pushPlain(stack: LuaStack, value: Plain, depth = 0): void {
 export function plainAt(
   stack: LuaStack,
   index: number,
-  limits: Limits = { budget: new CopyBudget() },
+  limits: Limits = { budget: new CopyBudget(stack) },
   depth = 0,
 ): Plain {
   checkDepth(stack, depth);
@@ -72,7 +72,6 @@ export function plainAt(
       return null;
     case TABLE:
       if (depth === limits.maxDepth) return null;
-      stack.checkTime();
       stack.pushCopy(index);
       return takeTable(stack, limits, depth);
     default:

@@ -3,7 +3,7 @@
  * the node (`host`, from interpreter.ts), and returns the function that executes a script. In this order, it
  *
  * 1. builds the libraries that scripts see, such as `redis` and `cjson`;
- * 2. replaces standard functions that could run for long without being interrupted, or damage the interpreter;
+ * 2. replaces standard functions that are slow, or could damage the interpreter or change the libraries;
  * 3. makes the libraries read-only, because all scripts share them;
  * 4. defines how scripts and libraries of functions are executed.
  *
@@ -40,8 +40,6 @@ local function results(isDone, ...)
   error((...), 3)
 end
 
--- search(text, pattern, from, canBeAnchored, isPlain) keeps that form. The others are wrapped to raise their errors.
-local search = host.find
 for name, work in pairs(host) do
   host[name] = function(...) return results(work(...)) end
 end
@@ -110,10 +108,8 @@ function unpack(list, from, to)
   return originalUnpack(list, first, last)
 end
 
--- Only Lua code can be interrupted. The original functions are written in C, and can move billions of items or repeat
--- an empty text as often. So the following ones loop in Lua.
 table.foreach, table.foreachi = nil, nil
-local rep, sub, insert, remove, sort = string.rep, string.sub, table.insert, table.remove, table.sort
+local rep, insert, sort = string.rep, table.insert, table.sort
 
 -- The original rep is slow for very many repetitions. So a short text is first repeated to a piece of this size.
 local PIECE_BYTES = 10000
@@ -129,150 +125,12 @@ end
 
 function table.insert(list, ...)
   checkChange(list)
-  if select('#', ...) ~= 2 then return insert(list, ...) end
-  local position, value = ...
-  for i = #list, position, -1 do list[i + 1] = list[i] end
-  list[position] = value
-end
-
-function table.remove(list, position)
-  local size = #list
-  if position == nil or position == size then return remove(list) end
-  if position < 1 or position > size then return end
-  local value = list[position]
-  for i = position, size - 1 do list[i] = list[i + 1] end
-  list[size] = nil
-  return value
+  return insert(list, ...)
 end
 
 function table.sort(list, isBefore)
   checkChange(list)
-  -- Always with a comparison in Lua, so that the sort can be interrupted.
-  sort(list, function(a, b)
-    if isBefore then return isBefore(a, b) end
-    return a < b
-  end)
-end
-
--- Each coroutine counts its own instructions, so many short ones would never be interrupted. The clock is therefore
--- read whenever another coroutine continues.
-local create, resume = coroutine.create, coroutine.resume
-
-local function inTime(...)
-  host.checkTime()
-  return ...
-end
-
-local function resumed(isDone, ...)
-  if isDone then return ... end
-  error((...), 0)
-end
-
-function coroutine.resume(...) return inTime(resume(inTime(...))) end
-
-function coroutine.wrap(work)
-  local thread = create(work)
-  return function(...) return resumed(coroutine.resume(thread, ...)) end
-end
-
--- The original functions for patterns cannot be interrupted, so scripts get ones that use search (pattern-search.ts).
--- These two originals serve only for fixed patterns that take little time.
-local find, gsub = string.find, string.gsub
-
--- Returns an argument of a function as a text.
-local function textOf(value, position, name)
-  if type(value) == 'string' or type(value) == 'number' then return value .. '' end
-  error(('bad argument #%d to \'%s\' (string expected, got %s)'):format(position, name, type(value)), 3)
-end
-
--- The position at which a search starts. A negative one counts from the end.
-local function startIn(text, from)
-  from = from or 1
-  if from < 0 then from = #text + from + 1 end
-  return math.max(1, math.min(from, #text + 1))
-end
-
--- Returns the captures of a match, or the whole match if the pattern has none.
-local function captured(text, isDone, start, stop, ...)
-  if not isDone then error(start, 3) end
-  if not start then return nil end
-  if select('#', ...) == 0 then return sub(text, start, stop) end
-  return ...
-end
-
-function string.find(text, pattern, from, isPlain)
-  text, pattern = textOf(text, 1, 'find'), textOf(pattern, 2, 'find')
-  return results(search(text, pattern, startIn(text, from), true, isPlain))
-end
-
-function string.match(text, pattern, from)
-  text, pattern = textOf(text, 1, 'match'), textOf(pattern, 2, 'match')
-  return captured(text, search(text, pattern, startIn(text, from), true))
-end
-
-function string.gmatch(text, pattern)
-  text, pattern = textOf(text, 1, 'gmatch'), textOf(pattern, 2, 'gmatch')
-  local from = 1
-  local function continue(isDone, start, stop, ...)
-    -- The next search begins after the match, or one byte later if the match is empty. No match ends the iteration.
-    from = start and isDone and math.max(start, stop) + 1
-    return captured(text, isDone, start, stop, ...)
-  end
-  return function()
-    if from and from <= #text + 1 then return continue(search(text, pattern, from)) end
-  end
-end
-string.gfind = string.gmatch
-
--- The texts that string.gsub inserts, by the type of its third argument.
-local replacements = {
-  ['function'] = function(work, whole, ...)
-    if select('#', ...) == 0 then return work(whole) end
-    return work(...)
-  end,
-  table = function(values, whole, first)
-    if first == nil then return values[whole] end
-    return values[first]
-  end,
-  string = function(template, whole, ...)
-    if not find(template, '%', 1, true) then return template end
-    local captures = { ... }
-    return (gsub(template, '%%(.?)', function(sign)
-      local number = tonumber(sign)
-      if not number then return sign end
-      if number == 0 or (number == 1 and #captures == 0) then return whole end
-      return captures[number] or error('invalid capture index', 0)
-    end))
-  end,
-}
-replacements.number = replacements.string
-
-function string.gsub(text, pattern, replacement, most)
-  text, pattern = textOf(text, 1, 'gsub'), textOf(pattern, 2, 'gsub')
-  local replacementOf = replacements[type(replacement)]
-  if not replacementOf then error('bad argument #3 to \'gsub\' (string/function/table expected)', 2) end
-  -- parts has size pieces of the result, for the text before position copied. The next search begins at from.
-  local parts, size, copied, from, count = {}, 0, 1, 1, 0
-  local function replace(isDone, start, stop, ...)
-    if not isDone then error(start, 3) end
-    from = start and math.max(start, stop) + 1
-    if not start then return end
-    count = count + 1
-    local whole = sub(text, start, stop)
-    local new = replacementOf(replacement, whole, ...) or whole
-    if type(new) ~= 'string' and type(new) ~= 'number' then
-      error('invalid replacement value (a ' .. type(new) .. ')', 3)
-    end
-    parts[size + 1], parts[size + 2] = sub(text, copied, start - 1), new
-    size, copied = size + 2, stop + 1
-  end
-  local isAnchored = sub(pattern, 1, 1) == '^'
-  while from and from <= #text + 1 and count < (most or math.huge) do
-    replace(search(text, pattern, from, true))
-    if isAnchored then break end
-  end
-  parts[size + 1] = sub(text, copied)
-  return table.concat(parts), count
+  return sort(list, isBefore)
 end
 
 for _, name in pairs({
@@ -287,15 +145,10 @@ for _, name in pairs({
   libraries[name] = _G[name]
 end
 
--- Refuses bytecode, which begins with the byte 27. Compiles in pieces, between which it can be interrupted.
-local SOURCE_BYTES = 256
+-- Refuses bytecode, which begins with the byte 27.
 function libraries.loadstring(source, name)
   if type(source) ~= 'string' or source:byte(1) == 27 then return nil, 'source must be a text' end
-  local at = 0
-  local compiled, message = load(function()
-    at = at + SOURCE_BYTES
-    return sub(source, at - SOURCE_BYTES + 1, at)
-  end, name or source)
+  local compiled, message = loadstring(source, name)
   if not compiled then return nil, message end
   return setfenv(compiled, current)
 end

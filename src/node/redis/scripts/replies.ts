@@ -18,6 +18,7 @@ import { BOOLEAN, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.j
 const LINE_END = '\r\n';
 /** The most tables within each other. Each takes a value of the stack. */
 const MAX_DEPTH = 1000;
+const MAX_LINE_BYTES = 64 << 10;
 
 /**
  * Pushes the reply that begins at `at`, and returns the position after it. The reply is in RESP 2, where the first byte
@@ -71,8 +72,6 @@ export function writeResult(reply: ReplyWriter, stack: LuaStack): void {
 
 function writeTable(reply: ReplyWriter, stack: LuaStack): void {
   if (stack.size > MAX_DEPTH || !stack.reserve()) throw new RedisError('ERR reached lua stack limit');
-  // Tables that contain another one twice can stand for billions.
-  stack.checkTime();
   const error = textField(stack, 'err');
   if (error !== undefined) return reply.error(error.replace(/^-/, ''));
   const status = textField(stack, 'ok');
@@ -93,9 +92,14 @@ function writeTable(reply: ReplyWriter, stack: LuaStack): void {
 /** A field of the table at the top; undefined if it is no text. */
 export function textField(stack: LuaStack, name: string): string | undefined {
   stack.pushField(name);
-  const text = stack.type(TOP) === STRING ? stack.bytes(TOP).toString() : undefined;
+  const text = stack.type(TOP) === STRING ? lineAtTop(stack) : undefined;
   stack.pop();
   return text;
+}
+
+/** The text at the top, for an error or a status. A long one is cut, because replacing its line breaks takes long. */
+export function lineAtTop(stack: LuaStack): string {
+  return Buffer.from(stack.view(TOP).subarray(0, MAX_LINE_BYTES)).toString();
 }
 
 /** Number of items before the first `nil`. */

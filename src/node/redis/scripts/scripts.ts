@@ -11,12 +11,14 @@
 import type { NodeLog } from '../../log.js';
 import { RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
-import { Interpreter, MAX_MS, SCRIPT_BYTES, type ScriptCall, sha1 } from './interpreter.js';
+import { Interpreter, SCRIPT_BYTES, type ScriptCall, sha1 } from './interpreter.js';
 import { type LuaStack, MAX_BYTES, ScriptTimeout, TOP } from './lua.js';
 import { type CompiledLua, compileLua } from './lua-module.js';
 import { plainAt, type Plain } from './plain-values.js';
 import { writeResult } from './replies.js';
 
+/** The longest time of a command, with the compiling of its script and the conversion of its arguments and result. */
+const MAX_MS = 1000;
 /** The least recently used interpreters beyond this number are closed. */
 const MAX_INTERPRETERS = 64;
 /** The least recently used scripts beyond this size are forgotten. Clients send them again after NOSCRIPT. */
@@ -32,6 +34,8 @@ export class Scripts {
   /** The texts by their hash, the most recently used one last. */
   readonly #sources = new Map<string, Buffer>();
   #keptBytes = 0;
+  /** The value of `performance.now()` at which the present command has used its time. */
+  #endsAt: number | undefined;
 
   constructor(log: NodeLog) {
     this.#log = log;
@@ -59,6 +63,16 @@ export class Scripts {
       this.#loadingError = error as Error;
     }
     this.#isLoading = false;
+  }
+
+  /** Runs a command. All its work with Lua shares one limit for the time. */
+  withinLimit(command: () => void): void {
+    this.#endsAt = performance.now() + MAX_MS;
+    try {
+      command();
+    } finally {
+      this.#endsAt = undefined;
+    }
   }
 
   /** Number of scripts that are kept. */
@@ -152,7 +166,7 @@ export class Scripts {
     this.#interpreters.delete(credential);
     let result: T;
     try {
-      result = work(interpreter);
+      result = interpreter.until(this.#endsAt ?? performance.now() + MAX_MS, () => work(interpreter));
     } catch (error) {
       if (error instanceof RedisError) this.#keep(credential, interpreter);
       throw error;
