@@ -1,35 +1,44 @@
 /**
  * Runs long tasks one after the other, for a few milliseconds in each turn of the event loop, so that clients are
- * served in between. A task begins at once if the queue is empty, so a short task is done when `add` returns.
+ * served in between. A task begins at once if the queue is empty and the turn is not full, so a short task is usually
+ * done when `add` returns.
  */
 import { LATER, type Steps } from '../base/steps.js';
-
-const TURN_MS = 5;
+import type { TurnQueue } from './clients/turn-queue.js';
+import { TurnShare } from './clients/turn-share.js';
 
 export class TaskQueue {
   readonly #tasks: Steps<void>[] = [];
-  #isWorking = false;
-  #next: NodeJS.Immediate | undefined;
+  readonly #turns: TurnQueue;
+  readonly #share: TurnShare;
+  /** Whether tasks are running, or wait for a later turn. */
+  #isBusy = false;
+
+  constructor(turns: TurnQueue) {
+    this.#turns = turns;
+    this.#share = new TurnShare(turns);
+  }
 
   /** The task handles its own errors. */
   add(task: Steps<void>): void {
     this.#tasks.push(task);
-    if (!this.#isWorking && this.#next === undefined) this.#work();
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    if (this.#turns.isFull) this.#turns.addArrived(() => this.#work());
+    else this.#work();
   }
 
   #work(): void {
-    this.#next = undefined;
-    this.#isWorking = true;
-    const began = performance.now();
-    for (let task = this.#tasks[0]; task !== undefined; task = this.#tasks[0]) {
+    this.#share.beginWork();
+    let mustPause = false;
+    for (let task = this.#tasks[0]; task !== undefined && !mustPause; task = this.#tasks[0]) {
       const step = task.next();
       if (step.done === true) this.#tasks.shift();
       // A task yields LATER if it cannot continue before other work has progressed.
-      if (step.value === LATER || performance.now() - began >= TURN_MS) {
-        this.#next = setImmediate(() => this.#work());
-        break;
-      }
+      mustPause = step.value === LATER || this.#share.renewIfUsedUp();
     }
-    this.#isWorking = false;
+    this.#share.endWork();
+    this.#isBusy = mustPause;
+    if (mustPause) this.#turns.add(() => this.#work());
   }
 }

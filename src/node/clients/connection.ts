@@ -67,7 +67,7 @@ export class ClientConnection implements RequestConnection {
   readonly #gateway: ConnectionGateway;
   readonly #outlet: Outlet;
   readonly #requests: ClientRequests;
-  readonly #turnShare = new TurnShare();
+  readonly #turnShare: TurnShare;
   /** The long operation that was interrupted. */
   #interruptedOperation: SteppedOperation | undefined;
   /** Messages that wait, oldest first. The first one may be executed in part. */
@@ -95,6 +95,7 @@ export class ClientConnection implements RequestConnection {
   /** @param address the IP address of the client */
   constructor(gateway: ConnectionGateway, socket: WebSocket, address: string) {
     this.#gateway = gateway;
+    this.#turnShare = new TurnShare(gateway.turns);
     this.address = address;
     this.#outlet = new Outlet(socket, gateway.turns, {
       progressed: () => {
@@ -200,7 +201,7 @@ export class ClientConnection implements RequestConnection {
     const workError = this.#catchError(work);
     // Also after an error: earlier writes of the message were executed.
     const answerError = this.#catchError(() => this.#requests.finishTurn());
-    this.#gateway.turns.countTime(this.#turnShare.endWork());
+    this.#turnShare.endWork();
     this.#measureMessage();
     const error = workError ?? answerError;
     if (error === undefined) this.push();
@@ -305,7 +306,7 @@ export class ClientConnection implements RequestConnection {
       this.#outlet.sendIfMany();
       this.#pauseIfTimeIsUp();
     }
-    this.#gateway.turns.countTime(this.#turnShare.endWork());
+    this.#turnShare.endWork();
     this.#outlet.send();
   }
 

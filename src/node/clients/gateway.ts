@@ -101,7 +101,7 @@ export class Gateway implements ConnectionGateway {
     this.slowLog = new SlowLog(options.slowMs);
     this.longWrites = new LongWrites(options.store);
     this.topics = new Topics(options);
-    this.rooms = new Rooms(options);
+    this.rooms = new Rooms(options, this.turns);
     this.sessions = new ClientSessions({ ...options, wall: Date.now });
     this.#durability = new DurabilityQueue(options.copies);
     this.#countSharedMemory();

@@ -1,7 +1,8 @@
 /**
  * Shares the event loop between busy clients. A turn is one round of the event loop. In each turn, the clients that
  * have waited longest continue, until `TURN_MS` have passed. So a new request of any other client is served after some
- * milliseconds, however many clients are busy.
+ * milliseconds, however many clients are busy. If new requests fill a turn, further ones wait too, ahead of the busy
+ * clients.
  */
 
 /**
@@ -10,8 +11,13 @@
  */
 export const TURN_MS = 5;
 
+/** Less time than this is not worth a callback at the end of its turn, and counts towards the next turn as well. */
+const CARRIED_MS = 1;
+
 export class TurnQueue {
-  #waiting: (() => void)[] = [];
+  /** Requests that have arrived in a full turn, and work that has paused. */
+  readonly #arrived: (() => void)[] = [];
+  readonly #waiting: (() => void)[] = [];
   #isScheduled = false;
   /** The number of the present turn. Only turns in which `number` is read are counted, so idling costs nothing. */
   #number = 0;
@@ -22,20 +28,24 @@ export class TurnQueue {
 
   /** The number of the present turn of the event loop. */
   get number(): number {
-    if (!this.#isCounted) {
-      this.#isCounted = true;
-      setImmediate(() => {
-        this.#number++;
-        this.#isCounted = false;
-        this.#usedMs = 0;
-      });
-    }
+    this.#countTurn();
     return this.#number;
+  }
+
+  #countTurn(): void {
+    if (this.#isCounted) return;
+    this.#isCounted = true;
+    setImmediate(() => {
+      this.#number++;
+      this.#isCounted = false;
+      this.#usedMs = 0;
+    });
   }
 
   /** Counts time that a client has used in the present turn. */
   countTime(ms: number): void {
     this.#usedMs += ms;
+    if (this.#usedMs >= CARRIED_MS) this.#countTurn();
   }
 
   /**
@@ -52,26 +62,42 @@ export class TurnQueue {
     this.#schedule();
   }
 
+  /** Like `add`, for a request that has not begun. It may be short, so it goes before the work that has paused. */
+  addArrived(work: () => void): void {
+    this.#arrived.push(work);
+    this.#schedule();
+  }
+
   #schedule(): void {
-    if (this.#isScheduled || this.#waiting.length === 0) return;
+    if (this.#isScheduled || this.#arrived.length + this.#waiting.length === 0) return;
     this.#isScheduled = true;
     setImmediate(() => this.#run());
   }
 
   #run(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
     this.#isScheduled = false;
+    // Work that is added from now on belongs to the next turn.
+    const [arrived, waiting] = [this.#arrived.length, this.#waiting.length];
+    try {
+      this.#runSome(this.#arrived, arrived);
+      this.#runSome(this.#waiting, waiting);
+    } finally {
+      this.#schedule();
+    }
+  }
+
+  /** Executes up to `count` entries of a queue, until `TURN_MS` have passed. */
+  #runSome(queue: (() => void)[], count: number): void {
+    if (count === 0) return;
     // The waiting clients get their time even if others have used up this turn. Otherwise they might never continue.
     this.#usedMs = 0;
     const end = performance.now() + TURN_MS;
     let next = 0;
     try {
-      while (next < waiting.length && performance.now() < end) waiting[next++]?.();
+      while (next < count && performance.now() < end) queue[next++]?.();
     } finally {
       // The remaining work keeps its place at the front of the queue, also after an exception.
-      this.#waiting = [...waiting.slice(next), ...this.#waiting];
-      this.#schedule();
+      queue.splice(0, next);
     }
   }
 }

@@ -16,7 +16,7 @@
  * the client pauses after 8 operations.
  */
 import { performance } from 'node:perf_hooks';
-import { TURN_MS } from './turn-queue.js';
+import { TURN_MS, type TurnQueue } from './turn-queue.js';
 
 /** Number of fast operations after which the time is checked. */
 const UNCHECKED_OPERATIONS = 1024;
@@ -28,6 +28,7 @@ const CHECK_MS = 4;
 const GROUP_OPERATIONS = 4;
 
 export class TurnShare {
+  readonly #turns: TurnQueue;
   /** Time used before the current work, since others were last served. */
   #usedMs = 0;
   #workBegan = 0;
@@ -40,16 +41,21 @@ export class TurnShare {
   /** Time of the groups since the last check. A slow group counts as `SLOW_MS`: the process may have been suspended. */
   #groupsMs = 0;
 
+  /** @param turns is told all time that the client uses */
+  constructor(turns: TurnQueue) {
+    this.#turns = turns;
+  }
+
   /** Starts measuring some work for this client. */
   beginWork(): void {
     this.#workBegan = performance.now();
   }
 
-  /** Adds the work since `beginWork` to the used time, and returns its duration. */
-  endWork(): number {
+  /** Adds the work since `beginWork` to the used time. */
+  endWork(): void {
     const ms = performance.now() - this.#workBegan;
     this.#usedMs += ms;
-    return ms;
+    this.#turns.countTime(ms);
   }
 
   /** Ends the work, and begins a new share if the present one is used up. Returns whether it was used up. */
@@ -91,6 +97,7 @@ export class TurnShare {
     this.#groupsMs = 0;
     const now = performance.now();
     if (this.#usedMs + now - this.#workBegan < TURN_MS) return false;
+    this.#turns.countTime(now - this.#workBegan);
     this.#usedMs = 0;
     this.#workBegan = now;
     return true;

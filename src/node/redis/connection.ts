@@ -74,7 +74,7 @@ export class RedisConnection implements ClientConnection {
   readonly #direct: DirectSocket;
   readonly #reader = new RequestReader();
   readonly #context: Context;
-  readonly #turnShare = new TurnShare();
+  readonly #turnShare: TurnShare;
   /** The remaining steps of a long command that has begun. */
   #steps: Steps<void> | undefined;
   /** Whether the command in `#steps` changes data. */
@@ -103,6 +103,7 @@ export class RedisConnection implements ClientConnection {
   constructor(host: ConnectionHost, socket: Socket, id: number) {
     const { server, strings, replies: reply } = host;
     this.#host = host;
+    this.#turnShare = new TurnShare(server.gateway.turns);
     this.#socket = socket;
     this.address = `${socket.remoteAddress}:${socket.remotePort}`;
     this.localAddress = `${socket.localAddress}:${socket.localPort}`;
@@ -261,8 +262,17 @@ export class RedisConnection implements ClientConnection {
     if (!this.client.isAuthenticated && this.#reader.usedBytes > MAX_UNAUTHENTICATED_BYTES) return this.destroy();
     if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#host.noteGrowth();
     if (this.#socket.destroyed) return;
-    if (!this.#isBusy) this.#work();
+    if (!this.#isBusy) this.#workUnlessTurnIsFull();
     else if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#socket.pause();
+  }
+
+  /** Many connections that each stay within their share must not add up to a long turn. */
+  #workUnlessTurnIsFull(): void {
+    const { turns } = this.#host.server.gateway;
+    if (!turns.isFull) return this.#work();
+    this.#isPaused = true;
+    this.#socket.pause();
+    turns.addArrived(() => this.#unpause());
   }
 
   /** Whether no request can be executed now. */

@@ -25,6 +25,7 @@ import { type ErrorCode, MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 import type { Doc } from '../../store/handles/doc.js';
 import type { Engine } from '../../store/engine.js';
+import type { TurnQueue } from '../clients/turn-queue.js';
 import type { Timers } from '../timers.js';
 import { closeToFreeMemory, type TcpConnection } from '../memory/connection-memory.js';
 import { TaskQueue } from '../task-queue.js';
@@ -65,6 +66,7 @@ export interface RoomOptions {
   readonly store: Engine;
   readonly key: string;
   readonly timers: Timers;
+  readonly turns: TurnQueue;
   readonly graceMs: number;
   /** Runs a function of the room and handles its errors. */
   readonly guard: (work: () => void) => void;
@@ -85,7 +87,7 @@ export class Room {
   readonly #stateRequests = new Map<Editor, Uint8Array>();
   /** The editors whose connection broke, each with a function that cancels the end of its grace period. */
   readonly #graceTimers = new Map<Editor, () => void>();
-  readonly #tasks = new TaskQueue();
+  readonly #tasks: TaskQueue;
   /** Whether a task of `#follow` is queued and has not begun. */
   #isFollowing = false;
   /** Whether the room ends to free its memory. */
@@ -96,6 +98,7 @@ export class Room {
   constructor(options: RoomOptions) {
     const { store, key, timers } = options;
     this.#options = options;
+    this.#tasks = new TaskQueue(options.turns);
     this.#doc = store.doc(key);
     // The first step fails if the name is in use as another type.
     const opening = this.#doc.followInSteps();

@@ -12,6 +12,7 @@ import type { InternalErrors } from '../internal-errors.js';
 import type { NodeLog } from '../log.js';
 import type { ConnectionMemory, TcpConnection } from '../memory/connection-memory.js';
 import { logSocketError } from '../socket-error.js';
+import type { TurnQueue } from '../clients/turn-queue.js';
 import type { Timers } from '../timers.js';
 import { Room } from './room.js';
 
@@ -47,13 +48,15 @@ export interface Visitor {
 
 export class Rooms {
   readonly #options: RoomsOptions;
+  readonly #turns: TurnQueue;
   readonly #rooms = new Map<string, Room>();
   #isStopping = false;
   /** Called when the last room has ended. */
   #onLastEnded: (() => void) | undefined;
 
-  constructor(options: RoomsOptions) {
+  constructor(options: RoomsOptions, turns: TurnQueue) {
     this.#options = options;
+    this.#turns = turns;
   }
 
   /** Number of connected editors. */
@@ -166,6 +169,7 @@ export class Rooms {
       store,
       key,
       timers,
+      turns: this.#turns,
       graceMs: times.graceMs,
       guard: (work) => internalErrors.run(work),
       isStopping: () => this.#isStopping,

@@ -1,4 +1,6 @@
 /** Tests that the work of one client is interrupted for others, by the order of answers instead of time. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
 import * as Y from 'yjs';
 import type { TypeName } from '../../../src/crdt/crdt.js';
@@ -7,8 +9,10 @@ import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { Op } from '../../../src/protocol/methods.js';
 import type { Operation } from '../../../src/protocol/operands.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
+import { Register } from '../../../src/store/handles/register.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { operation, RawClient } from '../raw-client.js';
+import { RawClient as RedisClient } from '../redis/raw-client.js';
 
 /** Returns the number of answers to the busy client before the first answer to the other one. */
 async function overtakes(busy: RawClient, other: RawClient): Promise<number> {
@@ -50,6 +54,45 @@ it('many clients that subscribe at the same time do so in several turns of the e
   }
   expect(most).toBeLessThan((keys * clients.length) / 2);
   await Promise.all(clients.map((client) => client.hears('subscriptionValue', keys)));
+});
+
+it.each<[string, (url: string) => Promise<() => Promise<unknown>>]>([
+  [
+    'HTTP',
+    async (url) => {
+      const socket = connect(Number(new URL(url).port), '127.0.0.1');
+      atTheEnd(() => void socket.destroy());
+      const read = (): Promise<unknown> => {
+        socket.write('GET /v1/registers/key HTTP/1.1\r\nhost: localhost\r\n\r\n');
+        return once(socket, 'data');
+      };
+      await read();
+      return read;
+    },
+  ],
+  [
+    'Redis',
+    async (url) => {
+      const client = await RedisClient.open(url);
+      await client.call('PING');
+      return () => client.call('GET', 'key');
+    },
+  ],
+])('many connections whose %s requests are slow are served in several turns of the event loop', async (_, open) => {
+  const node = await aNode();
+  node.store.register('key').set({ is: 'slow' });
+  const reads = await Promise.all(Array.from({ length: 20 }, () => open(urlOf(node))));
+  let [now, count, most] = [performance.now(), 0, 0];
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
+  const slow = vi.spyOn(Register.prototype, 'getInSteps').mockImplementation(() => {
+    now += 4;
+    most = Math.max(most, ++count);
+    setImmediate(() => (count = 0));
+    return 'value';
+  });
+  atTheEnd(() => [clock, slow].forEach((spy) => spy.mockRestore()));
+  await Promise.all(reads.map((read) => read()));
+  expect([slow.mock.calls.length, most < 10]).toEqual([20, true]);
 });
 
 describe('a client with many requests in one message', () => {

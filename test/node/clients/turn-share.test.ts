@@ -1,11 +1,12 @@
 import { expect, it, vi } from 'vitest';
+import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 
 /** Returns the number of operations before the time is checked, if each takes this many milliseconds. */
 function operationsBeforeCheck(ms: number): number {
   let now = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
-  const share = new TurnShare();
+  const share = new TurnShare(new TurnQueue());
   share.beginWork();
   share.beginBatch();
   let operations = 0;
@@ -24,7 +25,7 @@ it('the time is checked after about 4 ms of work, or a thousand fast operations'
 it('quick operations do not read the clock, and do not delay the check after slow ones', () => {
   let now = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
-  const share = new TurnShare();
+  const share = new TurnShare(new TurnQueue());
   share.beginWork();
   share.beginBatch();
   let slow = 0;
@@ -39,7 +40,7 @@ it('quick operations do not read the clock, and do not delay the check after slo
 });
 
 it('a small batch is not interrupted, however much its client has done before', () => {
-  const share = new TurnShare();
+  const share = new TurnShare(new TurnQueue());
   let now = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
   share.beginWork();

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import * as decoding from 'lib0/decoding';
 import { describe, expect, it } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
+import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { InternalErrors } from '../../../src/node/internal-errors.js';
 import { Rooms } from '../../../src/node/yjs/rooms.js';
 import { silentLog } from '../../../src/node/log.js';
@@ -21,16 +22,19 @@ const GRACE_MS = 1000;
 /** Returns documents behind a real listener, with manual timers. */
 async function someRooms(): Promise<{ rooms: Rooms; timers: ManualTimers; url: string }> {
   const timers = new ManualTimers();
-  const rooms = new Rooms({
-    access: openAccess,
-    store: new Engine({ node: 'us-1', incarnation: 1, clock: Date.now }),
-    log: silentLog,
-    internalErrors: new InternalErrors(silentLog),
-    timers,
-    times: { graceMs: GRACE_MS },
-    isReady: () => true,
-    connectionMemory: new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog),
-  });
+  const rooms = new Rooms(
+    {
+      access: openAccess,
+      store: new Engine({ node: 'us-1', incarnation: 1, clock: Date.now }),
+      log: silentLog,
+      internalErrors: new InternalErrors(silentLog),
+      timers,
+      times: { graceMs: GRACE_MS },
+      isReady: () => true,
+      connectionMemory: new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog),
+    },
+    new TurnQueue(),
+  );
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
   server.on('connection', (socket, { url = '', socket: wire }) =>
     rooms.accept(socket, wire, url.slice('/doc/'.length), { refusal: undefined, token: undefined }),

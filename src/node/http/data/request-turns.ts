@@ -8,7 +8,7 @@
 import type { Socket } from 'node:net';
 import { LATER, type Steps } from '../../../base/steps.js';
 import type { LongWrites } from '../../clients/long-writes.js';
-import type { Turns } from '../../clients/outlet.js';
+import type { TurnQueue } from '../../clients/turn-queue.js';
 import { TurnShare } from '../../clients/turn-share.js';
 
 /** Executes a request, or begins it and returns the rest as a generator that can pause. It answers errors itself. */
@@ -16,9 +16,9 @@ export type RequestWork = () => Steps<void> | undefined;
 
 export class RequestTurns {
   readonly #socket: Pick<Socket, 'destroyed'>;
-  readonly #turns: Turns;
+  readonly #turns: TurnQueue;
   /** Measures the working time that this connection has used since its last pause. */
-  readonly #share = new TurnShare();
+  readonly #share: TurnShare;
   /** Whether this connection waits for others. `#interrupted` and `#next` hold work only for the end of a pause. */
   #isPaused = false;
   /** The rest of the request that was interrupted. */
@@ -26,9 +26,10 @@ export class RequestTurns {
   /** Work that was requested during the pause. */
   #next: RequestWork | undefined;
 
-  constructor(socket: Socket, turns: Turns, longWrites: LongWrites) {
+  constructor(socket: Socket, turns: TurnQueue, longWrites: LongWrites) {
     this.#socket = socket;
     this.#turns = turns;
+    this.#share = new TurnShare(turns);
     socket.once('close', () => {
       this.#next = undefined;
       if (longWrites.isHalfDone(socket)) return;
@@ -38,11 +39,14 @@ export class RequestTurns {
     });
   }
 
-  /** Executes a request now, or after the pause. Does nothing if the connection has closed. */
+  /** Executes a request now, or after the pause or a full turn. Does nothing if the connection has closed. */
   execute(work: RequestWork): void {
     if (this.#socket.destroyed) return;
-    if (this.#isPaused) this.#next = work;
-    else this.#run(work);
+    if (!this.#isPaused && !this.#turns.isFull) return this.#run(work);
+    this.#next = work;
+    if (this.#isPaused) return;
+    this.#isPaused = true;
+    this.#turns.addArrived(() => this.#resume());
   }
 
   #run(work: RequestWork): void {
