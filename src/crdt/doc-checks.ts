@@ -5,10 +5,12 @@
  * In the terms of Yjs, a *client* is one editor, a *struct* one operation, and a *clock* the position of an operation
  * among those of its client. `ds` is the set of deleted ranges.
  */
+import * as decoding from 'lib0/decoding';
 import * as Y from 'yjs';
 import { isBytes } from '../base/byte-array.js';
 import { MerganserError } from '../base/error.js';
 import type { Steps } from '../base/steps.js';
+import { isGap, skipOperation } from './doc-operations.js';
 import { type DecodedUpdate, decodeInSteps, notAStateVector, type Reserve } from './doc-update.js';
 
 /** Decodes an update that every replica can merge and apply. Errors: BAD_VALUE. */
@@ -31,6 +33,54 @@ export function* decodeUpdateInSteps(bytes: Uint8Array, reserve?: Reserve): Step
     return decoded;
   } catch (error) {
     throw notAnUpdate(error);
+  }
+}
+
+/** Receives the clocks of a client from `start` to `end` (exclusive). */
+export type OnRange = (client: number, start: number, end: number) => void;
+
+/**
+ * Checks an update like `decodeUpdate`, but much faster, and reports the ranges of its operations and of its deletions.
+ * It can report a range twice. Errors: BAD_VALUE.
+ */
+export function scanUpdate(bytes: Uint8Array, onOperations: OnRange, onDeletion: OnRange): void {
+  try {
+    const reader = decoding.createDecoder(bytes);
+    scanOperations(reader, onOperations);
+    scanDeletions(reader, onDeletion);
+  } catch {
+    // The scan refuses some oddities that Yjs accepts, and that may be stored already. So Yjs decides.
+    const { structs, ds } = decodeUpdate(bytes);
+    for (const struct of structs)
+      if (!(struct instanceof Y.Skip)) onOperations(struct.id.client, struct.id.clock, struct.id.clock + struct.length);
+    for (const [client, ranges] of ds.clients)
+      for (const { clock, len } of ranges) onDeletion(client, clock, clock + len);
+  }
+}
+
+function scanOperations(reader: decoding.Decoder, onOperations: OnRange): void {
+  for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
+    const count = decoding.readVarUint(reader);
+    const position = { client: decoding.readVarUint(reader), clock: decoding.readVarUint(reader) };
+    for (let left = count; left > 0; left--) {
+      const { clock } = position;
+      const isMissing = isGap(reader);
+      skipOperation(reader, position, JSON.parse);
+      checkRange(clock, position.clock - clock);
+      if (!isMissing) onOperations(position.client, clock, position.clock);
+    }
+  }
+}
+
+function scanDeletions(reader: decoding.Decoder, onDeletion: OnRange): void {
+  for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
+    const client = decoding.readVarUint(reader);
+    for (let left = decoding.readVarUint(reader); left > 0; left--) {
+      const clock = decoding.readVarUint(reader);
+      const length = decoding.readVarUint(reader);
+      checkRange(clock, length);
+      onDeletion(client, clock, clock + length);
+    }
   }
 }
 

@@ -9,7 +9,6 @@
  *     first dot  as the distance below the last one
  *     bytes      the Yjs update
  */
-import * as Y from 'yjs';
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
@@ -18,8 +17,8 @@ import type { WireContext } from './crdt.js';
 import { checkGeneration } from './generation.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
-import { decodeUpdate } from './doc-checks.js';
-import { type DocState, mergedUpdate, type UpdateRange } from './doc-state.js';
+import { scanUpdate } from './doc-checks.js';
+import { type DocState, type UpdateRange } from './doc-state.js';
 
 const NO_STATE = 0;
 const HAS_STATE = 1;
@@ -78,18 +77,14 @@ function readUpdateRange(r: Reader, actor: number, context: WireContext, previou
     throw new MerganserError('MALFORMED_MESSAGE', 'the updates of a document are out of order');
   const bytes = r.bytes(r.left);
   try {
-    decodeUpdate(bytes);
+    scanUpdate(bytes, ignore, ignore);
   } catch (error) {
     throw new MerganserError('MALFORMED_MESSAGE', (error as Error).message);
   }
   return { from, dot, bytes };
 }
 
-/** Consecutive operations of one Yjs client (editor), which numbers them by its `clock`. */
-interface Range {
-  readonly clock: number;
-  readonly len: number;
-}
+function ignore(): void {}
 
 /** Encodes the operations per client and the deletions, regardless of how they are divided into updates. */
 export function canonical(slots: Slots, head: number, w: Writer): void {
@@ -97,38 +92,47 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
   if (state === undefined) return;
   w.uint(state.generation);
   if (state.logs.size === 0) return;
-  const { structs, ds } = Y.decodeUpdate(mergedUpdate(state.logs));
-  const rangesOf = new Map<number, Range[]>();
-  for (const struct of structs) {
-    if (struct instanceof Y.Skip) continue;
-    const { client, clock } = struct.id;
-    const ranges = rangesOf.get(client);
-    if (ranges === undefined) rangesOf.set(client, [{ clock, len: struct.length }]);
-    else ranges.push({ clock, len: struct.length });
-  }
-  writeRanges(rangesOf, w);
-  writeRanges(ds.clients, w);
+  const [operations, deletions] = [new ClockRanges(), new ClockRanges()];
+  for (const log of state.logs.values()) for (const { bytes } of log) scanUpdate(bytes, operations.add, deletions.add);
+  operations.write(w);
+  deletions.write(w);
 }
 
-/** Encodes the ranges of each client, after joining those that touch or overlap. */
-function writeRanges(byClient: ReadonlyMap<number, readonly Range[]>, w: Writer): void {
-  w.uint(byClient.size);
-  for (const [client, ranges] of [...byClient].sort(([a], [b]) => a - b)) {
-    w.uint(client);
-    for (const { start, end } of joinRanges(ranges)) {
-      w.uint(start);
-      w.uint(end - start);
+/** Consecutive operations of one Yjs client (editor), which numbers them by its clock. */
+interface Range {
+  readonly start: number;
+  end: number;
+}
+
+/** Collects ranges of operations by client. */
+class ClockRanges {
+  readonly #byClient = new Map<number, Range[]>();
+
+  readonly add = (client: number, start: number, end: number): void => {
+    const ranges = this.#byClient.get(client);
+    if (ranges === undefined) this.#byClient.set(client, [{ start, end }]);
+    else append(ranges, start, end);
+  };
+
+  /** Encodes the ranges in order. Example: the operations 0 to 4, 5 to 7, and 9 give [0, 8) and [9, 10). */
+  write(w: Writer): void {
+    w.uint(this.#byClient.size);
+    for (const client of Float64Array.from(this.#byClient.keys()).sort()) {
+      w.uint(client);
+      const joined: Range[] = [];
+      for (const { start, end } of (this.#byClient.get(client) as Range[]).sort((a, b) => a.start - b.start))
+        append(joined, start, end);
+      for (const { start, end } of joined) {
+        w.uint(start);
+        w.uint(end - start);
+      }
     }
   }
 }
 
-/** Example: the operations 0 to 4, 5 to 7, and 9 give the ranges [0, 8) and [9, 10). */
-function joinRanges(ranges: readonly Range[]): { readonly start: number; end: number }[] {
-  const joined: { readonly start: number; end: number }[] = [];
-  for (const { clock, len } of ranges.toSorted((a, b) => a.clock - b.clock)) {
-    const last = joined.at(-1);
-    if (last !== undefined && clock <= last.end) last.end = Math.max(last.end, clock + len);
-    else joined.push({ start: clock, end: clock + len });
-  }
-  return joined;
+/** Adds a range, or extends the last one if the new one begins within it or at its end. */
+function append(ranges: Range[], start: number, end: number): void {
+  const last = ranges.at(-1);
+  if (last !== undefined && start >= last.start && start <= last.end) last.end = Math.max(last.end, end);
+  else ranges.push({ start, end });
 }

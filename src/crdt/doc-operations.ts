@@ -1,6 +1,7 @@
 /**
- * Skips one encoded Yjs operation without decoding it, and estimates the memory that decoding would take. So an update
- * can be cut between its operations, and refused before it fills the memory (doc-update.ts).
+ * Checks and skips encoded Yjs operations without decoding them, and estimates the memory that decoding would take. So
+ * an update can be cut between its operations, refused before it fills the memory (doc-update.ts), and checked in a
+ * tenth of the time that Yjs takes (doc-checks.ts).
  *
  * An operation consists of a byte with flags and the kind of its content, its place in the document, and the content.
  * Each `skip…` function advances the reader, and returns the memory of what it has skipped, in bytes.
@@ -10,6 +11,7 @@
 import * as decoding from 'lib0/decoding';
 import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING } from '../base/bytes.js';
 import { BYTE_ARRAY_BYTES, CONTAINER_BYTES, FIELD_BYTES, ITEM_BYTES } from '../base/limited-decoding.js';
+import { fromUtf8, isUtf8 } from '../base/text.js';
 
 /** Measured memory of an operation without its content, and of an empty document. */
 export const OPERATION_BYTES = 400;
@@ -36,12 +38,11 @@ const Kind = {
   gap: 10,
 } as const;
 
-/** An operation is identified by two numbers: its client (editor), and its position among that client's operations. */
-const ID_NUMBERS = 2;
 /** The parent is a top-level type of the document, and not another operation. */
 const PARENT_IS_NAMED = 1;
 /** The codes of the nested types that have a name: elements and hooks of XML. */
 const NAMED_TYPES: readonly number[] = [3, 5];
+const LAST_TYPE = 6;
 
 /** The memory for what each of these characters begins in a JSON text, at most. */
 const JSON_BYTES: Readonly<Record<number, number>> = {
@@ -51,49 +52,92 @@ const JSON_BYTES: Readonly<Record<number, number>> = {
   [','.charCodeAt(0)]: ITEM_BYTES,
 };
 
-export function skipOperation(reader: decoding.Decoder): number {
+/** The identity of an operation: its client (editor), and its position among the operations of that client. */
+export interface Position {
+  readonly client: number;
+  clock: number;
+}
+
+type OnJson = (text: string) => unknown;
+
+/**
+ * Skips an operation, and advances `position` to the next one. Throws if the operation is invalid.
+ * @param onJson receives the texts in JSON, which are not checked, because parsing takes their memory
+ */
+export function skipOperation(reader: decoding.Decoder, position: Position, onJson?: OnJson): number {
   const flags = decoding.readUint8(reader);
   const kind = flags & KIND_MASK;
   const hasOnlyLength = flags === Kind.gap || kind === Kind.discarded;
-  if (hasOnlyLength) return OPERATION_BYTES + skipNumbers(reader, 1);
-  skipPlace(reader, flags);
-  return OPERATION_BYTES + skipContent(reader, kind);
+  if (!hasOnlyLength) skipPlace(reader, flags, position);
+  const start = reader.pos;
+  const bytes = skipContent(reader, hasOnlyLength ? Kind.deleted : kind, onJson);
+  const end = reader.pos;
+  reader.pos = start;
+  position.clock += lengthOfContent(reader, hasOnlyLength ? Kind.deleted : kind, end);
+  reader.pos = end;
+  return OPERATION_BYTES + bytes;
+}
+
+/** Whether the next operation only stands for others that the update lacks. */
+export function isGap({ arr, pos }: decoding.Decoder): boolean {
+  return arr[pos] === Kind.gap;
 }
 
 /** Skips the origins of an operation or, if it has none, its parent. */
-function skipPlace(reader: decoding.Decoder, flags: number): void {
-  if ((flags & HAS_LEFT_ORIGIN) !== 0) skipNumbers(reader, ID_NUMBERS);
-  if ((flags & HAS_RIGHT_ORIGIN) !== 0) skipNumbers(reader, ID_NUMBERS);
+function skipPlace(reader: decoding.Decoder, flags: number, position: Position): void {
+  if ((flags & HAS_LEFT_ORIGIN) !== 0) skipReference(reader, position);
+  if ((flags & HAS_RIGHT_ORIGIN) !== 0) skipReference(reader, position);
   if ((flags & (HAS_LEFT_ORIGIN | HAS_RIGHT_ORIGIN)) !== 0) return;
-  if (decoding.readVarUint(reader) === PARENT_IS_NAMED) skipBytes(reader);
-  else skipNumbers(reader, ID_NUMBERS);
-  if ((flags & HAS_NAME) !== 0) skipBytes(reader);
+  if (decoding.readVarUint(reader) === PARENT_IS_NAMED) skipText(reader);
+  else skipReference(reader, position);
+  if ((flags & HAS_NAME) !== 0) skipText(reader);
 }
 
-function skipContent(reader: decoding.Decoder, kind: number): number {
+/** Skips the identity of another operation, which must be an earlier one if it is of the same client. */
+function skipReference(reader: decoding.Decoder, { client, clock }: Position): void {
+  const isOwn = decoding.readVarUint(reader) === client;
+  const referred = decoding.readVarUint(reader);
+  if (isOwn && referred >= clock) throw new Error(`operation ${clock} refers to the later operation ${referred}`);
+}
+
+function skipContent(reader: decoding.Decoder, kind: number, onJson: OnJson | undefined): number {
   switch (kind) {
     case Kind.deleted:
       return skipNumbers(reader, 1);
     case Kind.jsonTexts:
-      return skipItems(reader, skipJson);
+      return skipItems(reader, () => skipJson(reader, onJson));
     case Kind.bytes:
     case Kind.text:
       return skipBytes(reader);
     case Kind.embeddedObject:
-      return skipJson(reader);
+      return skipJson(reader, onJson);
     case Kind.format:
       // Its name and value.
-      return skipBytes(reader) + skipJson(reader);
-    case Kind.nestedType:
-      return NAMED_TYPES.includes(decoding.readVarUint(reader)) ? skipBytes(reader) : 0;
+      return skipText(reader) + skipJson(reader, onJson);
+    case Kind.nestedType: {
+      const type = decoding.readVarUint(reader);
+      if (type > LAST_TYPE) throw new Error(`unknown type ${type}`);
+      return NAMED_TYPES.includes(type) ? skipText(reader) : 0;
+    }
     case Kind.plainValues:
       return skipItems(reader, skipValue);
-    case Kind.subdocument:
-      // Its id and options.
-      return DOCUMENT_BYTES + skipBytes(reader) + skipValue(reader);
+    case Kind.subdocument: {
+      const idBytes = skipText(reader);
+      if (reader.arr[reader.pos] !== ANY_OBJECT) throw new Error('the options of a subdocument are no object');
+      return DOCUMENT_BYTES + idBytes + skipValue(reader);
+    }
     default:
       throw new Error(`unknown content ${kind}`);
   }
+}
+
+/** The number of clocks that the content up to `end` takes. For a text, that is its length in UTF-16. */
+function lengthOfContent(reader: decoding.Decoder, kind: number, end: number): number {
+  if (kind === Kind.deleted || kind === Kind.jsonTexts || kind === Kind.plainValues)
+    return decoding.readVarUint(reader);
+  if (kind !== Kind.text) return 1;
+  skipNumbers(reader, 1);
+  return fromUtf8(reader.arr, reader.pos, end).length;
 }
 
 /** Skips a count, and as many items. */
@@ -108,11 +152,11 @@ function skipValue(reader: decoding.Decoder): number {
     case ANY_ARRAY:
       return CONTAINER_BYTES + skipItems(reader, skipValue);
     case ANY_OBJECT:
-      return CONTAINER_BYTES + skipItems(reader, () => FIELD_BYTES + skipBytes(reader) + skipValue(reader));
+      return CONTAINER_BYTES + skipItems(reader, skipField);
     case ANY_BYTES:
       return BYTE_ARRAY_BYTES + skipBytes(reader);
     case ANY_STRING:
-      return skipBytes(reader);
+      return skipText(reader);
     default:
       // A number or constant. `readAny` must read its first byte again.
       reader.pos--;
@@ -121,9 +165,14 @@ function skipValue(reader: decoding.Decoder): number {
   }
 }
 
-function skipJson(reader: decoding.Decoder): number {
+function skipField(reader: decoding.Decoder): number {
+  return FIELD_BYTES + skipText(reader) + skipValue(reader);
+}
+
+function skipJson(reader: decoding.Decoder, onJson: OnJson | undefined): number {
   const from = reader.pos;
   let bytes = skipBytes(reader);
+  onJson?.(fromUtf8(reader.arr, reader.pos - bytes, reader.pos));
   for (let at = from; at < reader.pos; at++) bytes += JSON_BYTES[reader.arr[at] as number] ?? 0;
   return bytes;
 }
@@ -131,6 +180,12 @@ function skipJson(reader: decoding.Decoder): number {
 export function skipNumbers(reader: decoding.Decoder, count: number): number {
   for (let left = count; left > 0; left--) decoding.readVarUint(reader);
   return 0;
+}
+
+function skipText(reader: decoding.Decoder): number {
+  const length = skipBytes(reader);
+  if (!isUtf8(reader.arr, reader.pos - length, reader.pos)) throw new Error('a text is not encoded in UTF-8');
+  return length;
 }
 
 /** Skips a text or byte array. */

@@ -12,10 +12,11 @@ import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import * as Y from 'yjs';
 import { wrongArgument } from '../base/argument.js';
+import { joinBytes } from '../base/byte-array.js';
 import type { MerganserError } from '../base/error.js';
 import { CONTAINER_BYTES } from '../base/limited-decoding.js';
 import type { Steps } from '../base/steps.js';
-import { skipNumbers, skipOperation } from './doc-operations.js';
+import { type Position, skipNumbers, skipOperation } from './doc-operations.js';
 
 export type DecodedUpdate = ReturnType<typeof Y.decodeUpdate>;
 
@@ -51,17 +52,17 @@ export function* decodeInSteps(
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
     let remaining = decoding.readVarUint(reader);
     const client = decoding.readVarUint(reader);
-    let clock = decoding.readVarUint(reader);
+    const position = { client, clock: decoding.readVarUint(reader) };
     // Clients can be listed without any operation.
     if (clients % CLIENTS_PER_STEP === 0) yield;
     while (remaining > 0) {
-      const from = reader.pos;
-      const count = skipOneStep(reader, remaining, reserve);
+      const [from, clock] = [reader.pos, position.clock];
+      const count = skipOneStep(reader, position, remaining, reserve);
+      if (reader.pos - from > 2 * BYTES_PER_STEP) yield;
       const part = encodeUpdate([{ client, clock, count, operations: bytes.subarray(from, reader.pos) }], NO_DELETIONS);
       for (const struct of Y.decodeUpdate(part).structs) {
         check(struct);
         structs.push(struct);
-        clock = struct.id.clock + struct.length;
       }
       remaining -= count;
       yield;
@@ -71,11 +72,11 @@ export function* decodeInSteps(
 }
 
 /** Skips as many of the `remaining` operations as one step can decode. Returns their number. */
-function skipOneStep(reader: decoding.Decoder, remaining: number, reserve: Reserve): number {
+function skipOneStep(reader: decoding.Decoder, position: Position, remaining: number, reserve: Reserve): number {
   const maxCount = Math.min(remaining, OPERATIONS_PER_STEP);
   const end = reader.pos + BYTES_PER_STEP;
   let count = 0;
-  for (; count < maxCount && reader.pos < end; count++) reserve(skipOperation(reader));
+  for (; count < maxCount && reader.pos < end; count++) reserve(skipOperation(reader, position));
   return count;
 }
 
@@ -197,16 +198,12 @@ const NO_DELETIONS = Uint8Array.of(0);
 
 /** Encodes an update. @param deletions encoded */
 function encodeUpdate(parts: readonly Part[], deletions: Uint8Array): Uint8Array {
-  const encoder = encoding.createEncoder();
-  encoding.writeVarUint(encoder, parts.length);
-  for (const { client, clock, count, operations } of parts) {
-    encoding.writeVarUint(encoder, count);
-    encoding.writeVarUint(encoder, client);
-    encoding.writeVarUint(encoder, clock);
-    encoding.writeUint8Array(encoder, operations);
-  }
-  encoding.writeUint8Array(encoder, deletions);
-  return encoding.toUint8Array(encoder);
+  const encoded = parts.flatMap(({ client, clock, count, operations }) => [numbers(count, client, clock), operations]);
+  return joinBytes([numbers(parts.length), ...encoded, deletions]);
+}
+
+function numbers(...values: readonly number[]): Uint8Array {
+  return encoding.encode((encoder) => values.forEach((value) => encoding.writeVarUint(encoder, value)));
 }
 
 /**

@@ -9,7 +9,10 @@ import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_ANSWER_BYTES } from '../base/limits.js';
 import { isSteps, type Batches, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
+import { namesOf } from '../base/wide-objects.js';
 import { PIECE_BYTES, type Pieces, PieceWriter } from './pieces.js';
+
+type Fields = Readonly<Record<string, unknown>>;
 
 /** Copying this many bytes takes as long as encoding a small item. */
 const BYTES_PER_ITEM = 1 << 10;
@@ -41,11 +44,11 @@ export class ValueEncoder {
       this.#out.writer.array(value.length);
       yield* this.#items(value);
     } else {
-      const fields = Object.entries(value as object);
-      this.#out.writer.object(fields.length);
-      for (const [name, field] of fields) {
+      const names = namesOf(value as object);
+      this.#out.writer.object(names.length);
+      for (const name of names) {
         this.#out.writer.string(name);
-        yield* this.#items([field]);
+        yield* this.#items([(value as Fields)[name]]);
       }
     }
   }
@@ -103,14 +106,15 @@ function isSmall(value: unknown): boolean {
   if (EncodedValue.is(value)) return false;
   const isList = Array.isArray(value);
   if (!isList && isSteps(value)) return false;
-  const items = isList ? value : Object.values(value as object);
-  return items.length <= ITEMS_PER_STEP && items.every(isScalar);
+  if (isList) return value.length <= ITEMS_PER_STEP && value.every(isScalar);
+  const names = namesOf(value as object);
+  return names.length <= ITEMS_PER_STEP && names.every((name) => isScalar((value as Fields)[name]));
 }
 
 /** Number of values that are encoded for an item: itself, and its own elements or fields. */
 function countItems(item: unknown): number {
   if (isScalar(item) || EncodedValue.is(item)) return 1;
-  return 1 + (Array.isArray(item) ? item.length : Object.keys(item as object).length);
+  return 1 + (Array.isArray(item) ? item.length : namesOf(item as object).length);
 }
 
 /** The size of a long text or of encoded bytes. */

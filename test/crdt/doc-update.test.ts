@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { finish } from '../../src/base/steps.js';
-import { decodeUpdateInSteps } from '../../src/crdt/doc-checks.js';
+import { decodeUpdate, decodeUpdateInSteps, scanUpdate } from '../../src/crdt/doc-checks.js';
 import { type DecodedUpdate, decodeInSteps, encodeInSteps } from '../../src/crdt/doc-update.js';
 
 /** Returns a document with every kind of content, by two clients, with deletions. */
@@ -40,6 +40,44 @@ function contentOf({ structs, ds }: DecodedUpdate): unknown {
 }
 
 function accept(): void {}
+
+it('a scan of an update accepts the same bytes as decoding, and finds the same ranges', () => {
+  const doc = new Y.Doc({ guid: 'a' });
+  doc.clientID = 1;
+  doc.getText('text').insert(0, 'déjà 🦆', { bold: true });
+  doc.getText('text').insertEmbed(1, { a: 1 });
+  doc.getText('text').delete(2, 1);
+  doc.getArray('list').push([{ a: ['b', 0.1] }, Uint8Array.of(1), new Y.XmlElement('p'), new Y.Doc({ guid: 'b' })]);
+  const update = Y.encodeStateAsUpdate(doc);
+  const rangesBy = (find: (ranges: Set<string>) => void): Set<string> | undefined => {
+    const ranges = new Set<string>();
+    try {
+      find(ranges);
+      return ranges;
+    } catch {
+      return undefined;
+    }
+  };
+  for (const [at, byte] of update.entries())
+    for (const changed of [0, 7, 10, 126, 200, byte + 1]) {
+      const bytes = update.with(at, changed);
+      const scanned = rangesBy((ranges) =>
+        scanUpdate(
+          bytes,
+          (...range) => ranges.add(range.join()),
+          (...range) => ranges.add(`-${range.join()}`),
+        ),
+      );
+      const decoded = rangesBy((ranges) => {
+        const { structs, ds } = decodeUpdate(bytes);
+        for (const { id, length } of structs.filter((struct) => !(struct instanceof Y.Skip)))
+          ranges.add([id.client, id.clock, id.clock + length].join());
+        for (const [client, deleted] of ds.clients)
+          for (const { clock, len } of deleted) ranges.add(`-${[client, clock, clock + len].join()}`);
+      });
+      expect(scanned).toEqual(decoded);
+    }
+});
 
 describe('an update that is handled in steps', () => {
   it('contains the same operations and deletions as one that Yjs decodes', () => {

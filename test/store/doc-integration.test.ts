@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { finish } from '../../src/base/steps.js';
-import { DocIntegration } from '../../src/store/yjs/doc-integration.js';
+import { DocIntegration, sortUpdate } from '../../src/store/yjs/doc-integration.js';
 import { Random } from '../../src/testing/random.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
@@ -60,7 +60,7 @@ describe('integrating updates in steps', () => {
       const doc = new Y.Doc();
       const integration = new DocIntegration(doc);
       for (const update of random.below(2) === 0 ? updates : [Y.mergeUpdates(updates)]) {
-        integration.add(Y.decodeUpdate(update));
+        integration.add(finish(sortUpdate(Y.decodeUpdate(update))));
         finish(
           integration.run((error) => {
             throw error;
@@ -94,4 +94,8 @@ describe('an update with very many concurrent insertions at one position', () =>
     Y.applyUpdate(expected, tangledUpdate(200));
     expect(doc.toJSON()).toEqual({ body: expected.getText('body').toJSON() });
   });
+});
+
+it('the operations of a large update are sorted in steps', () => {
+  expect([...sortUpdate(Y.decodeUpdate(tangledUpdate(1000)))].length).toBeGreaterThan(20);
 });

@@ -11,10 +11,11 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_DOC_BYTES } from '../../base/limits.js';
 import * as type from '../../crdt/doc.js';
 import { checkStateVector, decodeUpdate, decodeUpdateInSteps } from '../../crdt/doc-checks.js';
-import { type DecodedUpdate, encodeInSteps, type Reserve } from '../../crdt/doc-update.js';
+import { encodeInSteps, type Reserve } from '../../crdt/doc-update.js';
 import type { Access } from '../access.js';
 import { finish, LATER, type Steps } from '../../base/steps.js';
 import { NO_CELL } from '../cells.js';
+import { type SortedUpdate, sortUpdate } from '../yjs/doc-integration.js';
 import { docToJson, docToJsonInSteps } from '../yjs/doc-json.js';
 import { LiveDoc } from '../yjs/live-doc.js';
 import type { DocumentFunction } from '../yjs/yjs-document.js';
@@ -52,7 +53,7 @@ export class Doc extends Handle {
   apply(update: Uint8Array, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.apply(update));
     const bytes = copyOf(update);
-    finish(this.#apply(bytes, decodeUpdate(bytes)));
+    finish(this.#apply(bytes, finish(sortUpdate(decodeUpdate(bytes)))));
   }
 
   *applyInSteps(update: Uint8Array): Steps<void> {
@@ -63,7 +64,7 @@ export class Doc extends Handle {
   }
 
   *#decodeAndApply(bytes: Uint8Array, reserve: Reserve): Steps<void> {
-    const decoded = yield* decodeUpdateInSteps(bytes, reserve);
+    const decoded = yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
     while (this.#live.isBusy) yield LATER;
     yield* this.#apply(bytes, decoded);
   }
@@ -167,7 +168,7 @@ export class Doc extends Handle {
     yield* this.#applyNewUpdates();
   }
 
-  *#apply(bytes: Uint8Array, decoded: DecodedUpdate): Steps<void> {
+  *#apply(bytes: Uint8Array, decoded: SortedUpdate): Steps<void> {
     yield* this.#applyNewUpdates();
     const newPart = yield* this.#live.apply(bytes, decoded);
     // The stored update needs its own copy, because Yjs keeps references into `bytes`.

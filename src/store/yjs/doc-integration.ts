@@ -21,8 +21,9 @@
  */
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
-import type { Steps } from '../../base/steps.js';
+import { forEachInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import type { DecodedUpdate } from '../../crdt/doc-update.js';
+import { valueBytes } from './doc-value-bytes.js';
 
 /** A Yjs type of any class: the last item of each field, and the first item of its sequence. */
 type Parent = Pick<Y.AbstractType<unknown>, '_map' | '_start'>;
@@ -41,6 +42,46 @@ interface Range {
 const OPERATIONS_PER_STEP = 200;
 /** This many comparisons count as one operation. */
 const COMPARISONS_PER_OPERATION = 50;
+
+/** The operations and deletions of an update by client, the next one last. */
+export interface SortedUpdate {
+  readonly structs: ReadonlyMap<number, Struct[]>;
+  readonly deletions: ReadonlyMap<number, Range[]>;
+  /** Approximate memory of its plain values. */
+  readonly valueBytes: number;
+}
+
+/** Prepares an update for `DocIntegration.add`, which then takes no time for each operation. */
+export function* sortUpdate(update: DecodedUpdate): Steps<SortedUpdate> {
+  const sorted = { structs: new Map<number, Struct[]>(), deletions: new Map<number, Range[]>(), valueBytes: 0 };
+  yield* forEachInSteps(update.structs, (struct) => {
+    if (struct instanceof Y.Skip) return;
+    sorted.valueBytes += valueBytes([struct]);
+    const structs = sorted.structs.get(struct.id.client);
+    if (structs === undefined) sorted.structs.set(struct.id.client, [struct]);
+    else structs.push(struct);
+  });
+  // An update lists everything in ascending order, unless it is unusual. So the sort finds little to do.
+  for (const structs of sorted.structs.values()) yield* sortInSteps(structs.reverse(), compareStructs);
+  for (const [client, deleted] of update.ds.clients) {
+    const ranges: Range[] = [];
+    yield* forEachInSteps(deleted, ({ clock, len }) => ranges.push({ clock, end: clock + len }));
+    sorted.deletions.set(client, yield* sortInSteps(ranges.reverse(), compareRanges));
+  }
+  return sorted;
+}
+
+function compareStructs(a: Struct, b: Struct): number {
+  return b.id.clock - a.id.clock || a.length - b.length;
+}
+
+function compareRanges(a: Range, b: Range): number {
+  return b.clock - a.clock;
+}
+
+function addSorted<T>(all: Map<number, T[]>, added: ReadonlyMap<number, T[]>, compare: (a: T, b: T) => number): void {
+  for (const [client, items] of added) all.set(client, all.get(client)?.concat(items).sort(compare) ?? items);
+}
 
 export class DocIntegration {
   readonly #doc: Y.Doc;
@@ -70,36 +111,9 @@ export class DocIntegration {
   }
 
   /** Adds an update, which `run` integrates. */
-  add({ structs, ds }: DecodedUpdate): void {
-    this.#addStructs(structs);
-    this.#addDeletions(ds);
-  }
-
-  #addStructs(structs: DecodedUpdate['structs']): void {
-    const changed = new Set<Struct[]>();
-    let list: Struct[] = [];
-    let lastClient: number | undefined;
-    for (const struct of structs) {
-      if (struct instanceof Y.Skip) continue;
-      const { client } = struct.id;
-      if (client !== lastClient) {
-        lastClient = client;
-        list = this.#structs.get(client) ?? [];
-        this.#structs.set(client, list);
-        changed.add(list);
-      }
-      list.push(struct);
-    }
-    for (const pending of changed) pending.sort((a, b) => b.id.clock - a.id.clock || a.length - b.length);
-  }
-
-  #addDeletions({ clients }: DecodedUpdate['ds']): void {
-    for (const [client, ranges] of clients) {
-      const pending = this.#deletions.get(client) ?? [];
-      this.#deletions.set(client, pending);
-      for (const { clock, len } of ranges) pending.push({ clock, end: clock + len });
-      pending.sort((a, b) => b.clock - a.clock);
-    }
+  add({ structs, deletions }: SortedUpdate): void {
+    addSorted(this.#structs, structs, compareStructs);
+    addSorted(this.#deletions, deletions, compareRanges);
   }
 
   /** Integrates everything that is possible. Each step is one transaction of the document. */

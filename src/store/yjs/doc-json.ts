@@ -12,7 +12,8 @@
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOC_DEPTH } from '../../base/limits.js';
-import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { finish, forEachInSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { namesOf, objectInSteps } from '../../base/wide-objects.js';
 
 /** A Yjs type of any class: fields or attributes, and a sequence. */
 type AnyType = Pick<Y.AbstractType<unknown>, '_map' | '_start'>;
@@ -30,20 +31,22 @@ export function docToJson(doc: Y.Doc): Record<string, unknown> {
 
 /** Each piece of the document is shown as of the moment at which it is read. */
 export function* docToJsonInSteps(doc: Y.Doc): Steps<Record<string, unknown>> {
-  const roots: [string, unknown][] = [];
+  const [names, values]: [string[], unknown[]] = [[], []];
   for (const [name, root] of doc.share) {
     const value = yield* rootToJson(root);
-    if (value !== undefined) roots.push([name, value]);
+    yield;
+    if (value === undefined) continue;
+    names.push(name);
+    values.push(value);
   }
-  // `fromEntries` creates own properties, even for the name `__proto__`.
-  return Object.fromEntries(roots);
+  return yield* objectInSteps(names, values);
 }
 
 /** A root that the application has not opened as a type has the class AbstractType. Its content then decides. */
 function* rootToJson(root: AnyType): Steps<unknown> {
   if ((root.constructor as unknown) !== Y.AbstractType) return yield* typeToJson(root, 1);
   const contents = contentsOf(root);
-  const hasFields = fieldsOf(root).length > 0;
+  const hasFields = (yield* fieldsOf(root)).length > 0;
   if (contents.length === 0) return hasFields ? yield* mapToJson(root, 1) : undefined;
   if (hasFields || contents.some(isOfText)) return yield* textToJson(root, 1);
   if (contents.every((content) => content instanceof Y.ContentType && isPlainXml(content.type)))
@@ -56,9 +59,12 @@ function* rootToJson(root: AnyType): Steps<unknown> {
  */
 let untilPause = ITEMS_PER_STEP;
 
-/** Converts items one by one, with pauses. */
-function* convertEach<T, Result>(items: readonly T[], convert: (item: T) => Steps<Result>): Steps<Result[]> {
-  const results: Result[] = [];
+/** Converts items one by one, with pauses, and appends them to `results`. */
+function* convertEach<T, Result>(
+  items: readonly T[],
+  convert: (item: T) => Steps<Result>,
+  results: Result[] = [],
+): Steps<Result[]> {
   for (const item of items) {
     results.push(yield* convert(item));
     if (--untilPause > 0) continue;
@@ -88,18 +94,21 @@ function* toJson(value: unknown, depth: number): Steps<unknown> {
 
 function* fieldsToJson(fields: readonly [string, unknown][], depth: number): Steps<Record<string, unknown>> {
   const values = yield* convertEach(fields, ([, value]) => toJson(value, depth + 1));
-  return Object.fromEntries(fields.map(([name], i) => [name, values[i]]));
+  return yield* objectInSteps(
+    fields.map(([name]) => name),
+    values,
+  );
 }
 
-function mapToJson(type: AnyType, depth: number): Steps<Record<string, unknown>> {
-  return fieldsToJson(fieldsOf(type), depth);
+function* mapToJson(type: AnyType, depth: number): Steps<Record<string, unknown>> {
+  return yield* fieldsToJson(yield* fieldsOf(type), depth);
 }
 
 function* arrayToJson(type: AnyType, depth: number): Steps<unknown[]> {
-  const values = yield* convertEach(contentsOf(type), (content) =>
-    convertEach(content.getContent(), (value) => toJson(value, depth + 1)),
-  );
-  return values.flat();
+  const values: unknown[] = [];
+  for (const content of contentsOf(type))
+    yield* convertEach(content.getContent(), (value) => toJson(value, depth + 1), values);
+  return values;
 }
 
 function* textToJson(type: AnyType, depth: number): Steps<unknown> {
@@ -110,13 +119,13 @@ function* textToJson(type: AnyType, depth: number): Steps<unknown> {
     else if (!(content instanceof Y.ContentFormat)) {
       if (text !== '') pieces.push(text);
       text = '';
-      pieces.push(...(yield* convertEach(content.getContent(), (embedded) => toJson(embedded, depth + 1))));
+      yield* convertEach(content.getContent(), (embedded) => toJson(embedded, depth + 1), pieces);
     }
   }
   // Without embedded objects, the content is a plain string.
   const content = pieces.length === 0 ? text : text === '' ? pieces : [...pieces, text];
   const attributes = yield* mapToJson(type, depth);
-  return Object.keys(attributes).length === 0 ? content : { attributes, content };
+  return namesOf(attributes).length === 0 ? content : { attributes, content };
 }
 
 /** Converts to markup like Yjs, but escapes special characters. */
@@ -161,10 +170,11 @@ function checkDepth(depth: number): void {
 }
 
 /** The fields or attributes of a type. */
-function fieldsOf(type: AnyType): [string, unknown][] {
+function* fieldsOf(type: AnyType): Steps<[string, unknown][]> {
   const fields: [string, unknown][] = [];
-  for (const [name, item] of type._map)
+  yield* forEachInSteps(type._map, ([name, item]) => {
     if (!item.deleted) fields.push([name, item.content.getContent()[item.length - 1]]);
+  });
   return fields;
 }
 
@@ -197,6 +207,6 @@ function isOfText(content: Y.Item['content']): boolean {
 /** Whether markup represents the type without loss. */
 function isPlainXml(type: AnyType): boolean {
   if (type instanceof Y.XmlText)
-    return fieldsOf(type).length === 0 && !piecesOf(type).some((piece) => 'embedded' in piece);
+    return finish(fieldsOf(type)).length === 0 && !piecesOf(type).some((piece) => 'embedded' in piece);
   return type instanceof Y.XmlElement;
 }

@@ -17,8 +17,7 @@ import type { Steps } from '../../base/steps.js';
 import { decodeUpdateInSteps } from '../../crdt/doc-checks.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
 import type { UpdateRange } from '../../crdt/doc-state.js';
-import type { DecodedUpdate } from '../../crdt/doc-update.js';
-import { DocIntegration } from './doc-integration.js';
+import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration.js';
 import { valueBytes } from './doc-value-bytes.js';
 
 /** The state of the cell. */
@@ -119,15 +118,15 @@ export class LiveDoc {
     }
   }
 
-  #add(decoded: DecodedUpdate): void {
-    this.#addedBytes += valueBytes(decoded.structs);
+  #add(decoded: SortedUpdate): void {
+    this.#addedBytes += decoded.valueBytes;
     this.#integration.add(decoded);
   }
 
-  *#decode(bytes: Uint8Array): Steps<DecodedUpdate> {
+  *#decode(bytes: Uint8Array): Steps<SortedUpdate> {
     this.isBusy = true;
     try {
-      return yield* decodeUpdateInSteps(bytes);
+      return yield* sortUpdate(yield* decodeUpdateInSteps(bytes));
     } finally {
       this.isBusy = false;
     }
@@ -160,11 +159,13 @@ export class LiveDoc {
    * Applies an update of a Yjs client. Returns the part of it that is new; undefined if nothing is. If the work fails
    * or is interrupted, the document is rebuilt. Errors: BAD_VALUE, TOO_MANY_CONFLICTS.
    */
-  *apply(update: Uint8Array, decoded: DecodedUpdate): Steps<Uint8Array | undefined> {
+  *apply(update: Uint8Array, decoded: SortedUpdate): Steps<Uint8Array | undefined> {
     const stateVector = Y.encodeStateVector(this.#doc);
     const integration = this.#integration;
     const { store } = this.#doc;
-    const isAllNew = decoded.structs.every(({ id }) => id.clock >= Y.getState(store, id.client));
+    const isAllNew = [...decoded.structs].every(
+      ([client, structs]) => structs.at(-1)!.id.clock >= Y.getState(store, client),
+    );
     let isDone = false;
     try {
       integration.comparisons = 0;
