@@ -6,6 +6,7 @@ import { MerganserError } from '../../src/base/error.js';
 import { finish } from '../../src/base/steps.js';
 import { toValue } from '../../src/base/value.js';
 import { encodeJson } from '../../src/store/export/json-encoder.js';
+import { jsonPieces } from '../../src/store/export/json-text.js';
 import { BYTES, fromJson, OBJECT, toJson } from '../../src/store/export/json-value.js';
 
 const SPACES = ['', ' ', '\n', '\t\r '];
@@ -40,6 +41,18 @@ function resultOf(read: () => unknown): unknown {
     throw error;
   }
 }
+
+test('an encoded value becomes the JSON text that JSON.stringify returns', () => {
+  const long = ['é"\n🦆'.repeat(2000), new Uint8Array(10_000).map((_, i) => i), { [OBJECT]: Array(5000).fill(0.1) }];
+  const examples = long.map((value): [string] => [JSON.stringify(toJson(value))]);
+  fc.assert(
+    fc.property(jsonTexts(), (text) => {
+      const pieces = [...jsonPieces(finish(encodeJson(text)))];
+      expect(Buffer.concat(pieces).toString()).toBe(JSON.stringify(JSON.parse(text)));
+    }),
+    { examples },
+  );
+});
 
 test('a JSON text is encoded as the value that JSON.parse returns', () => {
   fc.assert(

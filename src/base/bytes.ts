@@ -308,15 +308,14 @@ export class Reader {
   }
 
   float(): number {
-    return this.#take(8).getFloat64(0);
+    this.#reversed(DOUBLE_BYTES);
+    return DOUBLE[0] as number;
   }
 
-  /** Returns a view of the next bytes, and advances beyond them. */
-  #take(bytes: number): DataView {
-    if (this.left < bytes) throwTruncated();
-    const { buffer, byteOffset } = this.source;
-    this.position += bytes;
-    return new DataView(buffer, byteOffset + this.position - bytes, bytes);
+  /** Reads the bytes of a floating-point number, which begin with the highest. */
+  #reversed(bytes: Uint8Array): void {
+    if (this.left < bytes.length) throwTruncated();
+    for (let i = bytes.length - 1; i >= 0; i--) bytes[i] = this.source[this.position++] as number;
   }
 
   /** A string of at most `max` bytes. */
@@ -380,7 +379,8 @@ export class Reader {
       case ANY_FLOAT64:
         return this.float();
       case ANY_FLOAT32:
-        return this.#take(4).getFloat32(0);
+        this.#reversed(FLOAT_BYTES);
+        return FLOAT[0];
       case ANY_NULL:
         return null;
       case ANY_TRUE:

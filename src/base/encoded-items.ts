@@ -53,13 +53,12 @@ export function fieldsOf(value: EncodedValue): Generator<[string, unknown], void
  */
 export function openValue(value: unknown): unknown {
   if (!EncodedValue.is(value)) return value;
-  const [kind] = value.encoded;
-  if (kind !== ANY_ARRAY && kind !== ANY_OBJECT) return value.decode();
+  if (!value.isNested) return value.decode();
   const count = new Reader(value.encoded.subarray(1)).uint();
   if (count > MAX_OPENED)
     throw new MerganserError('VALUE_TOO_LARGE', `an argument has more than ${MAX_OPENED} items or fields; divide it`);
   const r = new Reader(value.encoded);
-  return kind === ANY_ARRAY ? [...readItems(r)] : Object.fromEntries(readFields(r));
+  return value.isObject ? Object.fromEntries(readFields(r)) : [...readItems(r)];
 }
 
 function* readItems(r: Reader): Generator<unknown, void> {

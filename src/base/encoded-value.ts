@@ -5,7 +5,7 @@
  *
  * The constructor checks nothing. Its callers pass bytes that they have encoded or checked (`skipEncoded`).
  */
-import { ANY_OBJECT, Reader } from './bytes.js';
+import { ANY_ARRAY, ANY_OBJECT, Reader } from './bytes.js';
 
 export class EncodedValue {
   readonly #encoded: Uint8Array;
@@ -29,6 +29,11 @@ export class EncodedValue {
   /** Whether it is an object with fields. */
   get isObject(): boolean {
     return this.#encoded[0] === ANY_OBJECT;
+  }
+
+  /** Whether it is an array or an object. Only these take long to decode. */
+  get isNested(): boolean {
+    return this.isObject || this.#encoded[0] === ANY_ARRAY;
   }
 
   /** A new JavaScript value. */

@@ -18,7 +18,9 @@ import { checkPermissions } from './request-keys.js';
 /** The most keys of a request that must take effect as a whole. */
 const MAX_ATOMIC_KEYS = 1000;
 /** The most keys of a request that waits for them or combines them, which it opens in one step. */
-const MAX_OPENED_KEYS = 5000;
+export const MAX_OPENED_KEYS = 5000;
+/** The most characters of all these keys. Opening a key takes time for each of them. */
+const MAX_OPENED_CHARACTERS = 100 * MAX_OPENED_KEYS;
 /** The most arguments of a request that reads all of them in one step. */
 const MAX_ARGUMENTS = 10_000;
 
@@ -42,8 +44,10 @@ export function checkKeyCount(command: string, keys: number, maxKeys: number = M
 }
 
 /** Limits the keys of a request that opens all of them in one step. Errors: ERR. */
-export function checkOpenedKeyCount(keys: number): void {
-  checkKeyCount('this command', keys, MAX_OPENED_KEYS);
+export function checkOpenedKeys(keys: readonly string[]): void {
+  checkKeyCount('this command', keys.length, MAX_OPENED_KEYS);
+  if (keys.reduce((sum, key) => sum + key.length, 0) <= MAX_OPENED_CHARACTERS) return;
+  throw new RedisError(`ERR the keys of this command can have at most ${MAX_OPENED_CHARACTERS} characters together`);
 }
 
 /** Limits the arguments of a request that reads all of them in one step. Errors: ERR. */

@@ -7,11 +7,14 @@ import { finish, type Steps } from '../../base/steps.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import { atLeast, type Blocked, type Command, type Context, countedKeys, endOfCountedKeys } from './command.js';
 import { ITEMS_AT_ONCE } from './long-replies.js';
-import { checkOpenedKeyCount } from './long-requests.js';
+import { checkOpenedKeys } from './long-requests.js';
 import { bytesOfName } from './names.js';
 import { RedisError, syntaxError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
+
+/** Steps of the removal of an expired key in one attempt of a blocked command: about a millisecond. */
+const REMOVAL_STEPS = 8;
 
 /** How elements of a type are popped. `End` names the two ends: left and right, or min and max. */
 export interface Popping<End extends string> {
@@ -125,7 +128,7 @@ export function blockOnKeys(
   timeoutMs: number,
   attempt: (keys: readonly string[]) => boolean,
 ): Blocked {
-  checkOpenedKeyCount(keys.length);
+  checkOpenedKeys(keys);
   let isFirstAttempt = true;
   return {
     keys,
@@ -143,6 +146,42 @@ export function blockOnKeys(
       };
     },
   };
+}
+
+/**
+ * Makes a blocked command remove an expired key in portions before it writes that key. The write itself would remove
+ * all elements in one step. The key can expire at any time during the wait, so each attempt looks at it.
+ */
+export function afterExpiryOf(key: string, { store, client }: Context, blocked: Blocked): Blocked | Steps<void> {
+  if (client.mustFinishCommand || client.isInScript) return attemptOnce(store.removeExpiredInSteps(key), blocked);
+  let removal: Steps<void> | undefined;
+  let retry: (() => void) | undefined;
+  return {
+    ...blocked,
+    attempt() {
+      removal ??= store.removeExpiredInSteps(key);
+      for (let left = REMOVAL_STEPS; removal !== undefined && left > 0; left--)
+        if (removal.next().done === true) removal = undefined;
+      if (removal === undefined) return blocked.attempt();
+      retry?.();
+      return false;
+    },
+    watch(changed) {
+      retry = changed;
+      if (removal !== undefined) changed();
+      const unwatch = blocked.watch(changed);
+      return () => {
+        removal?.return();
+        unwatch();
+      };
+    },
+  };
+}
+
+/** For transactions and scripts, which do not wait for elements. */
+function* attemptOnce(removal: Steps<void> | undefined, blocked: Blocked): Steps<void> {
+  yield* removal ?? [];
+  if (!blocked.attempt()) blocked.replyTimeout();
 }
 
 /** The longest timeout in seconds, as in Redis. */

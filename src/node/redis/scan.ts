@@ -16,7 +16,7 @@ import { bytesOfName } from './names.js';
 import { NOT_INTEGER, RedisError, syntaxError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
-import type { Text } from './strings.js';
+import { type Text, textInSteps } from './strings.js';
 
 const DEFAULT_COUNT = 10;
 const MAX_VISITED_CELLS = 10_000;
@@ -126,17 +126,17 @@ export function* scanKeys({ replica }: Engine, options: ScanOptions, accepts: (c
 
 /**
  * Replies with the next cursor and the names of a page.
- * @param readValue if given, each name is followed by its value
+ * @param readValue if given, each name is followed by its value, which may still be encoded
  */
 export function* replyPage(
   reply: ReplyWriter,
   { next, names }: Page,
-  readValue?: (name: string) => Text | undefined,
+  readValue?: (name: string) => unknown,
 ): Steps<void> {
   const texts: Text[] = [];
   let bytes = 0;
   for (const [i, name] of names.entries()) {
-    const value = readValue?.(name);
+    const value = readValue && (yield* textInSteps(readValue(name)));
     if (readValue === undefined) texts.push(bytesOfName(name));
     // Another client may have removed the element during a pause.
     else if (value !== undefined) texts.push(bytesOfName(name), value);

@@ -12,7 +12,7 @@ import type { StreamEntry } from '../../store/handles/stream-cells.js';
 import type { Stream } from '../../store/handles/stream.js';
 import type { Context } from './command.js';
 import { writeInParts, writeItems } from './long-replies.js';
-import { checkOpenedKeyCount } from './long-requests.js';
+import { checkKeyCount, checkOpenedKeys, MAX_OPENED_KEYS } from './long-requests.js';
 import { bytesOfName } from './names.js';
 import { RedisError, syntaxError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -193,10 +193,11 @@ function keysAndIdsIn(request: Request, from: number, newEntriesSign: string): P
     const message = `for each stream key an ID or '${newEntriesSign}' must be specified.`;
     throw new RedisError(`ERR Unbalanced '${request.word(0)}' list of streams: ${message}`);
   }
-  checkOpenedKeyCount(keyCount);
+  checkKeyCount('this command', keyCount, MAX_OPENED_KEYS);
   const firstId = from + keyCount;
   const ids = Array.from({ length: keyCount }, (_, i) => request.text(firstId + i));
   const keys = request.keys(from, firstId);
+  checkOpenedKeys(keys);
   if (keys.length - new Set(keys).size > MAX_REPEATED_KEYS)
     throw new RedisError(`ERR the request names streams more than ${MAX_REPEATED_KEYS} times again; name each once`);
   return { keys, ids };

@@ -10,8 +10,9 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { EncodedValue } from '../../base/encoded-value.js';
-import { isSteps, type Steps } from '../../base/steps.js';
+import { finish, isSteps, type Steps } from '../../base/steps.js';
 import { toStorable } from '../../base/value.js';
+import { jsonPieces } from '../../store/export/json-text.js';
 import { toJson } from '../../store/export/json-value.js';
 import type { Engine } from '../../store/engine.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
@@ -52,7 +53,7 @@ export class Strings {
   get(key: string): Text | undefined {
     const type = this.#store.type(key);
     if (type === undefined) return undefined;
-    if (type === 'register') return textOf(this.#store.register(key).get());
+    if (type === 'register') return textOf(this.#store.register(key).getInSteps());
     if (type === 'counter') return `${this.#store.counter(key).value()}`;
     throw wrongType();
   }
@@ -213,10 +214,35 @@ export function storedValueOf(bytes: Uint8Array): Text {
 
 /** What Redis clients receive for the value of a register, or of a field. */
 export function textOf(value: unknown): Text | undefined {
-  // Long values of other regions stay encoded until they are read.
-  if (EncodedValue.is(value)) return textOf(value.decode());
+  if (EncodedValue.is(value)) return value.isNested ? finish(textInSteps(value)) : textOf(value.decode());
   if (value === undefined || typeof value === 'string' || value instanceof Uint8Array) return value;
   return JSON.stringify(toJson(value));
+}
+
+/** Like `textOf`, with pauses. @param value may still be encoded, or the steps that list a set */
+export function* textInSteps(value: unknown): Steps<Text | undefined> {
+  if (!needsSteps(value)) return textOf(value);
+  if (!EncodedValue.is(value)) return textOf(yield* value as Steps<unknown>);
+  const pieces: Uint8Array[] = [];
+  for (const piece of jsonPieces(value)) {
+    pieces.push(piece);
+    yield;
+  }
+  return Buffer.concat(pieces).toString();
+}
+
+/** Whether converting a value to a text can take long. */
+function needsSteps(value: unknown): boolean {
+  return typeof value === 'object' && (EncodedValue.is(value) ? value.isNested : isSteps(value));
+}
+
+/** Replies with one value, in steps if it is long. @param value as for `textInSteps` */
+export function replyValue(reply: ReplyWriter, value: unknown): Steps<void> | void {
+  return needsSteps(value) ? replyInSteps(reply, value) : reply.bulk(textOf(value));
+}
+
+function* replyInSteps(reply: ReplyWriter, value: unknown): Steps<void> {
+  reply.bulk(yield* textInSteps(value));
 }
 
 /**
@@ -236,8 +262,9 @@ export function* replyValues(
     return value;
   });
   for (const [i, value] of values.entries()) {
-    if (!isSteps(value)) continue;
-    const text = (values[i] = textOf(yield* value as Steps<unknown>));
+    if (!needsSteps(value)) continue;
+    if (EncodedValue.is(value)) bytes -= value.encoded.length;
+    const text = (values[i] = yield* textInSteps(value));
     reply.checkRoom((bytes += text?.length ?? 0));
   }
   yield* replyTexts(reply, values, textOf);

@@ -17,10 +17,13 @@ export function toJson(value: unknown): unknown {
   if (EncodedValue.is(value)) return toJson(value.decode());
   if (isBytes(value)) return { [BYTES]: toBase64url(value) };
   if (Array.isArray(value)) return value.map(toJson);
-  const fields = Object.entries(value).map(([name, field]) => [name, toJson(field)] as const);
-  const copy = Object.fromEntries(fields);
-  const isAmbiguous = fields.length === 1 && (fields[0]?.[0] === BYTES || fields[0]?.[0] === OBJECT);
-  return isAmbiguous ? { [OBJECT]: copy } : copy;
+  const copy = Object.fromEntries(Object.entries(value).map(([name, field]) => [name, toJson(field)]));
+  return isAmbiguous(Object.keys(copy)) ? { [OBJECT]: copy } : copy;
+}
+
+/** Whether an object with these fields would be misread as a special form. */
+export function isAmbiguous(names: readonly string[]): boolean {
+  return names.length === 1 && (names[0] === BYTES || names[0] === OBJECT);
 }
 
 /** Errors: BAD_ARGUMENT. */

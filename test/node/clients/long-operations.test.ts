@@ -301,4 +301,21 @@ describe('while a client operates on a large key, another one waits for at most 
     };
     expect(await longestWaitDuring(other, request)).toBeLessThan(LIMIT);
   });
+
+  it.each([
+    ['/v1/registers/key', { pairs }],
+    ['/v1/maps/map', { pairs }],
+  ])('GET %s with a large value', async (path, value) => {
+    const node = await aNode();
+    node.store.register('key').set({ pairs });
+    node.store.map('map').set('pairs', pairs);
+    // The entity tag is a hash of all bytes, each of which is much less work than another block.
+    vi.spyOn(engineOf(node.store), 'version').mockReturnValue('1');
+    const other = await aSocket(urlOf(node), 'a-session-of-the-other-client');
+    pace.stepsPerTurn = 3;
+    const request = async (): Promise<void> => {
+      expect(await (await fetch(`${urlOf(node).replace('ws', 'http')}${path}`)).json()).toEqual(value);
+    };
+    expect(await longestWaitDuring(other, request)).toBeLessThan(LIMIT);
+  });
 });

@@ -1,10 +1,13 @@
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { Reader } from '../../../src/base/bytes.js';
+import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { Request } from '../../../src/node/redis/request.js';
 import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
+import { WaitingClients } from '../../../src/node/redis/waiting-clients.js';
 import { Containers } from '../../../src/store/indexes/containers.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
@@ -132,7 +135,7 @@ it.each([
 it('no step of a command writes thousands of texts to its reply, or makes thousands of changes', async () => {
   const store = engineOf(node.store);
   const ids = items((i) => `${i + 1}-0`, 2500);
-  const expiring = ['expired-a', 'expired-b', 'expired-c', 'expired-d'];
+  const expiring = ['expired-a', 'expired-b', 'expired-c', 'expired-d', 'expired-e', 'expired-f'];
   for (const [i, id] of ids.entries()) {
     for (const name of ['set', 'a', 'b', 'c', 'd', ...expiring]) store.set(name).add(id);
     store.set(`small${i % 10}`).add(id);
@@ -176,6 +179,8 @@ it('no step of a command writes thousands of texts to its reply, or makes thousa
     'EXPIRE d -1',
     'SADD set element',
     'MSET expired-a text',
+    'MSETNX expired-e text',
+    'XGROUP CREATE expired-f group $ MKSTREAM',
     'SUNIONSTORE expired-b set',
     'SMOVE expired-b expired-d element',
     'RENAME set expired-c',
@@ -208,27 +213,75 @@ it('no step of a command reads thousands of arguments', async () => {
   expect(await client.call('XRANGE', 'stream', '-', '+')).toEqual([['1-1', pairs]]);
 });
 
-it.each(['MGET json json json', 'HMGET hash a b c', 'HSCAN hash 0', 'HGETALL hash'])(
-  'no step of %s decodes several long JSON values',
-  async (command) => {
-    const value = items((i) => i, 20_000);
-    node.store.register('json').set(value);
-    for (const field of ['a', 'b', 'c']) node.store.map('hash').set(field, value);
-    onTestFinished(() => void vi.restoreAllMocks());
-    const conversions = vi.spyOn(JSON, 'stringify');
-    let most = 0;
-    const endStep = (): boolean => {
-      most = Math.max(most, conversions.mock.calls.filter(([given]) => given?.length === value.length).length);
-      conversions.mockClear();
-      return false;
-    };
-    vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(endStep);
-    const reply = await client.call(...command.split(' '));
-    endStep();
-    expect(most).toBe(1);
-    expect([reply].flat(2).filter((text) => text === JSON.stringify(value))).toHaveLength(3);
-  },
-);
+it.each([
+  ['GET json', 1],
+  ['HGET hash a', 1],
+  ['MGET json json json', 3],
+  ['HMGET hash a b c', 3],
+  ['HSCAN hash 0', 3],
+  ['HGETALL hash', 3],
+])('no step of %s converts a long JSON value as a whole', async (command, count) => {
+  const value = items((i) => i, 20_000);
+  node.store.register('json').set(value);
+  for (const field of ['a', 'b', 'c']) node.store.map('hash').set(field, value);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const numbers = vi.spyOn(Reader.prototype, 'int');
+  let most = 0;
+  const endStep = (): boolean => {
+    most = Math.max(most, numbers.mock.calls.length);
+    numbers.mockClear();
+    return false;
+  };
+  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(endStep);
+  const reply = await client.call(...command.split(' '));
+  endStep();
+  expect(most).toBeLessThan(2000);
+  expect([reply].flat(2).filter((text) => text === JSON.stringify(value))).toHaveLength(count);
+});
+
+it.each([false, true])('BLMOVE removes a large expired target in portions; it has waited: %s', async (hasWaited) => {
+  const store = engineOf(node.store);
+  await client.call('RPUSH', 'target', ...keys, ...keys, ...keys);
+  vi.spyOn(store, 'runBackgroundWork').mockReturnValue();
+  onTestFinished(() => void vi.restoreAllMocks());
+  const move = (): Promise<Reply | Error> => client.call('BLMOVE', 'source', 'target', 'LEFT', 'LEFT', '0');
+  const other = await RawClient.open(urlOf(node));
+  const waiting = hasWaited ? move() : undefined;
+  await vi.waitFor(async () => expect(await other.call('INFO')).toMatch(`blocked_clients:${Number(hasWaited)}`));
+  store.expireAt('target', Date.now());
+  store.list('source').append('job');
+  let [before, most] = [store.dot, 0];
+  const endStep = (): void => void ([before, most] = [store.dot, Math.max(most, store.dot - before)]);
+  const add = Reflect.get(TurnQueue.prototype, 'add');
+  vi.spyOn(TurnQueue.prototype, 'add').mockImplementation(function later(this: TurnQueue, work) {
+    add.call(this, () => (endStep(), work()));
+  });
+  expect(await (waiting ?? move())).toBe('job');
+  endStep();
+  expect(most).toBeLessThan(2000);
+  expect(store.list('target').values()).toEqual(['job']);
+});
+
+it('a write serves only some of the clients that wait for thousands of keys, and the others follow', async () => {
+  const waiters = await Promise.all(items(() => RawClient.open(urlOf(node)), 8));
+  const replies = waiters.map((waiter) => waiter.call('BLPOP', ...keys, '0'));
+  await vi.waitFor(async () => expect(await client.call('INFO')).toMatch('blocked_clients:8'));
+  const left: number[] = [];
+  const serve = Reflect.get(WaitingClients.prototype, 'serve');
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(WaitingClients.prototype, 'serve').mockImplementation(function served(this: WaitingClients) {
+    serve.call(this);
+    left.push(this.count);
+  });
+  await client.call('RPUSH', 'k0', ...items(() => 'job', 8));
+  expect(await Promise.all(replies)).toEqual(waiters.map(() => ['k0', 'job']));
+  expect(left[0]).toBe(3);
+});
+
+it('a command that waits refuses keys that are too long together', async () => {
+  const long = keys.map((key) => key.padEnd(500));
+  expect(String(await client.call('BLPOP', ...long, '0'))).toMatch('at most 500000 characters together');
+});
 
 it.each(['GET text', 'GET json', 'STRLEN json'])('a pipeline of %s can pause after each command', async (command) => {
   node.store.register('text').set('x'.repeat(100_000));

@@ -1,10 +1,10 @@
 /** Tests documents that are larger than one message of other clients; they are sent in one message. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type * as Y from 'yjs';
+import * as Y from 'yjs';
 import type { WebSocket } from 'ws';
 import { Editor as Connection } from '../../../src/node/yjs/editor.js';
 import { Doc } from '../../../src/store/handles/doc.js';
-import { aNode, urlOf } from '../nodes.js';
+import { aCluster, aNode, urlOf } from '../nodes.js';
 import { anEditor, type Editor, textOf, until } from './editors.js';
 
 /** Returns the close codes of the provider's lost connections. */
@@ -19,6 +19,32 @@ function lengthOf({ doc }: Editor): number {
 }
 
 describe('a large document', () => {
+  it('is received and compared by another node without decoding its operations', async () => {
+    const [us, eu] = await aCluster('us', 'eu');
+    us!.store.doc('book').transact((page: Y.Doc) => {
+      for (let i = 0; i < 1000; i++) page.getText('body').insert(0, 'x');
+    });
+    // Yjs calls this for each operation that it creates.
+    const decoded = vi.spyOn(Y.ContentString.prototype, 'getLength');
+    onTestFinished(() => decoded.mockRestore());
+    await eu!.waitFor(us!.store.token());
+    expect([eu!.store.version('book'), decoded.mock.calls.length]).toEqual([us!.store.version('book'), 0]);
+  });
+
+  it('becomes JSON without a step that lists all fields of a map', async () => {
+    const node = await aNode();
+    const fields = Object.fromEntries(Array.from({ length: 2000 }, (_, i) => [`field ${i}`, i]));
+    node.store
+      .doc('book')
+      .transact((page: Y.Doc) => page.getMap('root').set('wide', new Y.Map(Object.entries(fields))));
+    const lists = (['keys', 'values', 'entries', 'fromEntries'] as const).map((name) => vi.spyOn(Object, name));
+    const text = await (await fetch(`${urlOf(node).replace('ws', 'http')}/v1/docs/book`)).text();
+    const results = lists.flatMap(({ mock }) => mock.results.map(({ value }): object => value));
+    for (const list of lists) list.mockRestore();
+    expect(results.filter((result) => Object.keys(result).length >= 2000)).toHaveLength(0);
+    expect(JSON.parse(text)).toEqual({ root: { wide: fields } });
+  });
+
   it('that grew by small edits is available at another node to editors and readers', async () => {
     const [first, second] = [await aNode(), await aNode()];
     const [ann, bob] = [anEditor(urlOf(first), 'book'), anEditor(urlOf(first), 'book')];

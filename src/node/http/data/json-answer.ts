@@ -4,20 +4,39 @@
  * memory budget of connections while they are made.
  */
 import { isBytes } from '../../../base/byte-array.js';
+import { Writer } from '../../../base/bytes.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
-import { isSteps, LATER, type Batches, ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
-import { type Pieces, PIECE_BYTES } from '../../../protocol/pieces.js';
+import { isSteps, LATER, type Batches, type Steps } from '../../../base/steps.js';
+import { namesOf } from '../../../base/wide-objects.js';
+import { type Pieces, PIECE_BYTES, PieceWriter } from '../../../protocol/pieces.js';
 import { checkAnswer } from '../../../protocol/value-encoder.js';
-import { toJson } from '../../../store/export/json-value.js';
+import { jsonPieces } from '../../../store/export/json-text.js';
+import { isAmbiguous, OBJECT, toJson } from '../../../store/export/json-value.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 
-/** The JSON of a result that is a single value or a short list; undefined if it must be encoded in steps. */
+/** Approximate characters that are encoded in one step, and how many of them a value counts at least. */
+const STEP_CHARACTERS = 16 << 10;
+const ITEM_CHARACTERS = 32;
+/** The encoder pauses when it has collected so many characters from short values. */
+const FLUSHED_CHARACTERS = 1 << 10;
+
+/** The JSON of a short result; undefined if it must be encoded in steps. */
 export function shortJson(value: unknown): string | undefined {
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  if (isSteps(value) || (Array.isArray(value) && value.length > ITEMS_PER_STEP)) return undefined;
-  if (EncodedValue.is(value) || isBytes(value)) return JSON.stringify(toJson(value));
-  const items = Object.values(value);
-  return items.length > ITEMS_PER_STEP || items.some(isSteps) ? undefined : JSON.stringify(toJson(value));
+  return roomAfter(value, STEP_CHARACTERS) < 0 ? undefined : JSON.stringify(toJson(value));
+}
+
+/** Subtracts the approximate length of a value's JSON from `room`. Stops as soon as the result is negative. */
+function roomAfter(value: unknown, room: number): number {
+  let left = room - ITEM_CHARACTERS;
+  if (typeof value === 'string' || isBytes(value)) return left - value.length;
+  if (typeof value !== 'object' || value === null) return left;
+  if (isSteps(value) || EncodedValue.is(value)) return -1;
+  if (!Array.isArray(value) && namesOf(value).length * ITEM_CHARACTERS > left) return -1;
+  for (const item of Array.isArray(value) ? value : Object.values(value)) {
+    if (left < 0) break;
+    left = roomAfter(item, left);
+  }
+  return left;
 }
 
 /**
@@ -32,11 +51,9 @@ export function encodeJson(memory: ConnectionMemory, value: unknown, isMap = fal
 }
 
 class JsonEncoder {
-  #pieces: Uint8Array[] = [];
-  /** The JSON after the last piece. */
+  readonly #pieces = new PieceWriter();
+  /** The JSON that was not added to the pieces yet. */
   #text = '';
-  /** The size of all pieces. */
-  #bytes = 0;
 
   /** Errors: VALUE_TOO_LARGE, and those of the value's own steps. */
   *encode(value: unknown): Steps<Pieces> {
@@ -63,7 +80,6 @@ class JsonEncoder {
     return this.#finish();
   }
 
-  /** @param separator `{` before the first field, and a comma before the others */
   *#field(separator: string, [name, value]: readonly [string, unknown]): Steps<void> {
     this.#add(`${separator}${JSON.stringify(name)}:`);
     yield* this.#encodeAny(value);
@@ -72,30 +88,54 @@ class JsonEncoder {
   /** Ends the text with a line break, for terminals. */
   #finish(): Pieces {
     this.#add('\n');
-    this.#endPiece();
-    return this.#pieces;
+    this.#flush();
+    return this.#pieces.take();
   }
 
   /** Bytes that were encoded so far. */
   get size(): number {
-    return this.#bytes + this.#text.length;
+    return this.#pieces.size + this.#text.length;
   }
 
   *#encodeAny(value: unknown): Steps<void> {
     const short = shortJson(value);
     if (short !== undefined) this.#add(short);
     else if (isSteps(value)) yield* this.#computed(value);
-    else if (Array.isArray(value)) {
+    else if (EncodedValue.is(value)) yield* this.#encoded(value);
+    else if (typeof value === 'string' || isBytes(value)) {
+      const w = new Writer();
+      w.any(value);
+      yield* this.#encoded(new EncodedValue(w.buffer));
+    } else if (Array.isArray(value)) {
       this.#add('[');
       yield* this.#items(value, true);
       this.#add(']');
-    } else {
-      for (const [i, field] of Object.entries(value as object).entries()) {
-        yield* this.#field(i === 0 ? '{' : ',', field);
-        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
-      }
-      this.#add('}');
+    } else yield* this.#object(value as Readonly<Record<string, unknown>>);
+    if (this.#text.length < FLUSHED_CHARACTERS) return;
+    this.#flush();
+    yield;
+  }
+
+  *#encoded(value: EncodedValue): Steps<void> {
+    this.#flush();
+    for (const piece of jsonPieces(value)) {
+      this.#addBytes(piece);
+      yield;
     }
+  }
+
+  *#object(fields: Readonly<Record<string, unknown>>): Steps<void> {
+    const names = namesOf(fields);
+    const isWrapped = isAmbiguous(names);
+    if (isWrapped) this.#add(`{"${OBJECT}":`);
+    this.#add('{');
+    let separator = '';
+    for (const name of names) {
+      if (fields[name] === undefined) continue;
+      yield* this.#field(separator, [name, fields[name]]);
+      separator = ',';
+    }
+    this.#add(isWrapped ? '}}' : '}');
   }
 
   /** Encodes the items of a list, or of a part of it. @param isFirst whether the list has no items before these */
@@ -103,7 +143,6 @@ class JsonEncoder {
     for (const [i, item] of items.entries()) {
       if (i > 0 || !isFirst) this.#add(',');
       yield* this.#encodeAny(item);
-      if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
     }
   }
 
@@ -134,16 +173,18 @@ class JsonEncoder {
 
   #add(text: string): void {
     this.#text += text;
-    if (this.#text.length >= PIECE_BYTES) this.#endPiece();
   }
 
-  /** Makes a piece of the JSON since the last one. Errors: VALUE_TOO_LARGE. */
-  #endPiece(): void {
-    if (this.#text === '') return;
-    const piece = Buffer.from(this.#text);
+  /** Adds the text so far to the pieces. Errors: VALUE_TOO_LARGE. */
+  #flush(): void {
+    this.#addBytes(Buffer.from(this.#text));
     this.#text = '';
-    this.#pieces.push(piece);
-    this.#bytes += piece.length;
-    checkAnswer(this.#bytes);
+  }
+
+  /** Errors: VALUE_TOO_LARGE. */
+  #addBytes(bytes: Uint8Array): void {
+    this.#pieces.add([bytes]);
+    if (this.#pieces.writer.length >= PIECE_BYTES) this.#pieces.endPiece();
+    checkAnswer(this.#pieces.size);
   }
 }

@@ -9,10 +9,10 @@
  */
 import { createHash } from 'node:crypto';
 import { joinBytes } from '../../../base/byte-array.js';
-import { itemsOf } from '../../../base/encoded-items.js';
+import { itemsOf, openValue } from '../../../base/encoded-items.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
-import { listInSteps, type Batches, ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
+import { listInSteps, type Batches, type Steps } from '../../../base/steps.js';
 import { Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
 import type { Pieces } from '../../../protocol/pieces.js';
@@ -97,24 +97,17 @@ function* eventOf(memory: ConnectionMemory, value: Pieces, isMap: boolean): Step
     yield;
   }
   const encoded = new EncodedValue(joinBytes(value));
-  // A list is decoded and converted part by part. `items` is undefined for any other value.
-  const items = itemsOf(encoded);
-  const json = yield* items === undefined
-    ? encodeJson(memory, encoded)
-    : encodeJson(memory, itemsInParts(items), isMap);
+  const fields = isMap ? itemsOf(encoded) : undefined;
+  const json = yield* encodeJson(memory, fields === undefined ? encoded : namesAndValues(fields), fields !== undefined);
   return { id: hash.digest('base64url').slice(0, ID_CHARACTERS), json };
 }
 
-/** Decodes items, and groups them into parts for the encoder. */
-function* itemsInParts(items: Generator<unknown, void>): Batches<unknown> {
-  let part: unknown[] = [];
-  for (const item of items) {
-    part.push(EncodedValue.is(item) ? item.decode() : item);
-    if (part.length < ITEMS_PER_STEP) continue;
-    yield part;
-    part = [];
+/** Opens the encoded fields of a map, each a name and a value. Long values stay encoded. */
+function* namesAndValues(fields: Generator<unknown, void>): Batches<unknown> {
+  for (const field of fields) {
+    const [name, value] = openValue(field) as readonly unknown[];
+    yield [[openValue(name), value]];
   }
-  yield part;
 }
 
 /** The new entries of a log, after `cursor`: the id of the last event that the client has. Errors: as `LiveValue`. */

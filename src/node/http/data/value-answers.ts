@@ -57,7 +57,7 @@ export class ValueAnswers {
     if (notModified !== undefined) return void response.writeHead(304, notModified).end();
 
     const result = read === undefined ? performRead(this.#store, target, operation) : read(this.#store);
-    const value = EncodedValue.is(result) ? result.decode() : result;
+    const value = EncodedValue.is(result) && !result.isNested ? result.decode() : result;
     const isBinary = isBytes(value);
     const headers = headersWith(tag, isBinary ? form : undefined);
     if (page !== undefined) {

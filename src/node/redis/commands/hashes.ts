@@ -3,7 +3,7 @@
  * SDK clients can also create fields that are sets or flags; Redis clients see these as JSON.
  */
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
-import { isSteps, LATER, listInSteps, type Steps } from '../../../base/steps.js';
+import { LATER, listInSteps, type Steps } from '../../../base/steps.js';
 import { map as mapType } from '../../../crdt/map.js';
 import type { MapHandle } from '../../../store/handles/map.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
@@ -14,7 +14,17 @@ import { randomItems } from '../random-items.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import type { Request } from '../request.js';
 import { replyPage, scanElements, scanOptions } from '../scan.js';
-import { addFloat, addTo, BOTH_COUNT, replyValues, type Text, textOf, storedValueOf } from '../strings.js';
+import {
+  addFloat,
+  addTo,
+  BOTH_COUNT,
+  replyValue,
+  replyValues,
+  type Text,
+  textInSteps,
+  textOf,
+  storedValueOf,
+} from '../strings.js';
 import { checkType } from '../types.js';
 
 const LAST_WINS = 'fields merge one by one; of each, the last write wins';
@@ -70,7 +80,7 @@ export const HASHES: Commands = {
       reply.integer(count);
     },
   },
-  hget: read(3, (map, request, { reply }) => reply.bulk(fieldOf(map, request.name(2)))),
+  hget: read(3, (map, request, { reply }) => replyValue(reply, map.getInSteps(request.name(2)))),
   hmget: {
     ...read(atLeast(3), (map, request, { reply }) =>
       replyValues(reply, request.names(2), (field) => map.getInSteps(field)),
@@ -107,7 +117,7 @@ export const HASHES: Commands = {
       checkType(map);
       const options = scanOptions(request, 2, 'novalues');
       const page = yield* scanElements(store, mapType.tag, key, options);
-      const readValue = options.omitsValues ? undefined : (field: string): Text | undefined => fieldOf(map, field);
+      const readValue = options.omitsValues ? undefined : (field: string): unknown => map.getInSteps(field);
       yield* replyPage(reply, page, readValue);
     },
   },
@@ -135,7 +145,8 @@ function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
 }
 
 function fieldOf(map: MapHandle, field: string): Text | undefined {
-  return textOf(map.get(field));
+  // A long value stays encoded, which is faster to convert.
+  return textOf(map.type(field) === 'register' ? map.getInSteps(field) : map.get(field));
 }
 
 /** All fields with their values. Errors: ERR as soon as they are too large for a reply. */
@@ -147,10 +158,8 @@ function* fieldsOf(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: T
       yield LATER;
       continue;
     }
-    for (const [name, valueOrSteps] of batch ?? []) {
-      // The value of a field that is a set is listed in steps.
-      const value = isSteps(valueOrSteps) ? yield* valueOrSteps : valueOrSteps;
-      const text = textOf(value) as Text;
+    for (const [name, value] of batch ?? []) {
+      const text = (yield* textInSteps(value)) as Text;
       bytes += text.length;
       reply.checkRoom(bytes);
       fields.push([bytesOfName(name), text]);

@@ -2,12 +2,13 @@
  * Commands for lists. Each element in the store has an ID. Commands find an element by its index or text, and then
  * change it by its ID, which stays valid while other clients insert and remove elements.
  */
-import { finish, forEachInSteps, listInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
+import { finish, forEachInSteps, LATER, listInSteps, type Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
-import { atLeast, type Blocked, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
+import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import {
+  afterExpiryOf,
   beginPopped,
   blockOnKeys,
   blockingMultiPop,
@@ -19,7 +20,7 @@ import {
 } from '../pops.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { bytesOf, type Text, textOf, storedValueOf } from '../strings.js';
+import { bytesOf, type Text, textInSteps, textOf, storedValueOf } from '../strings.js';
 
 interface Item {
   readonly id: string;
@@ -136,7 +137,14 @@ function add(list: List, end: End, value: unknown): void {
 
 /** The elements with indexes in [from, to). */
 function* itemsIn(list: List, from: number, to: number): Steps<Item[]> {
-  return yield* mapInSteps(list.rangeInSteps(from, to), ({ id, value }) => ({ id, text: textOf(value) as Text }));
+  const items: Item[] = [];
+  for (const batch of list.rangeInSteps(from, to)) {
+    if (batch !== LATER)
+      for (const { id, value } of batch ?? [])
+        items.push({ id, text: (typeof value === 'string' ? value : yield* textInSteps(value)) as Text });
+    yield batch === LATER ? LATER : undefined;
+  }
+  return items;
 }
 
 /** An element by its index. Negative indexes count from the end. */
@@ -239,7 +247,7 @@ function* popAll(
     begin,
     write: ({ text }) => reply.bulk(text),
     remove: ({ id }) => list.delete(id),
-    isThere: ({ id, text }) => isSame(textOf(list.get(id)), text),
+    isThere: ({ id, text }) => isSame(textOf(list.getInSteps(id)), text),
     sizeOf: ({ text }) => Buffer.byteLength(text),
   });
 }
@@ -304,10 +312,11 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
     keys: TWO_KEYS,
     effects: ['read', 'write'],
     mergeNote: MOVES,
-    run(context, request): Blocked {
+    run(context, request) {
       const [source, target, ends] = [request.key(1), request.key(2), endsIn(request)];
       const timeoutMs = timeoutIn(request, arity - 1);
-      return blockOnKeys(context, 'list', [source], timeoutMs, () => moveOne(context, source, target, ends));
+      const move = (): boolean => moveOne(context, source, target, ends);
+      return afterExpiryOf(target, context, blockOnKeys(context, 'list', [source], timeoutMs, move));
     },
   };
 }

@@ -2,7 +2,7 @@
 import { forEachInSteps, ITEMS_PER_STEP, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import type { Scored } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, countedKeys, endOfCountedKeys } from '../command.js';
-import { checkOpenedKeyCount } from '../long-requests.js';
+import { checkOpenedKeys } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { membersIn } from '../sorted-ranges.js';
@@ -79,7 +79,7 @@ function* difference([first = new Map(), ...others]: readonly Scores[]): Steps<S
 
 /** The members of sorted sets and sets, with their scores times the weight of their key. Errors: WRONGTYPE, ERR. */
 function* inputsOf({ store }: Context, keys: readonly string[], weights: readonly number[]): Steps<Scores[]> {
-  checkOpenedKeyCount(keys.length);
+  checkOpenedKeys(keys);
   let count = 0;
   yield* forEachInSteps(keys, (key) => {
     count += (store.type(key) === 'set' ? store.set(key) : store.sorted(key)).size();

@@ -8,7 +8,7 @@ import { type Expiry, MILLISECONDS, PAST, positiveExpiryIn, SECONDS, type TimeUn
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { addFloat, BOTH_COUNT, isString, replyValues } from '../strings.js';
+import { addFloat, BOTH_COUNT, isString, replyValue, replyValues } from '../strings.js';
 
 /** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
 const readValue = new EncodedPrimitive();
@@ -22,7 +22,7 @@ export const STRINGS: Commands = {
     keys: ONE_KEY,
     effects: ['read'],
     runQuickly: getQuickly,
-    run: ({ strings, reply }, request) => reply.bulk(strings.get(request.key(1))),
+    run: ({ strings, reply }, request) => replyValue(reply, strings.lazyValue(request.key(1))),
   },
   set: { arity: atLeast(3), keys: ONE_KEY, effects: ['write'], mergeNote: LAST_WINS, runQuickly: setQuickly, run: set },
   setnx: {
@@ -107,10 +107,11 @@ export const STRINGS: Commands = {
     keys: PAIRS,
     effects: ['write'],
     mergeNote: 'both may succeed; the last write wins',
-    run(context, request) {
+    *run(context, request) {
       checkPairs(request);
       checkKeyCount('MSETNX', (request.count - 1) / 2);
       const [keys, texts] = pairsIn(request);
+      for (const key of keys) yield* context.store.removeExpiredInSteps(key) ?? [];
       const isAnyThere = keys.some((key) => context.store.type(key) !== undefined);
       if (!isAnyThere) setAll(context, keys, texts);
       context.reply.oneOrZero(!isAnyThere);

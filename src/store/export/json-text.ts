@@ -1,0 +1,135 @@
+/**
+ * Translates an encoded value (base/encoded-value.ts) to a JSON text, piece by piece and without creating its arrays and
+ * objects: the reverse of json-encoder.ts. Bytes get the form that json-value.ts describes. Fields keep the order in
+ * which they were written.
+ *
+ * Cost: 5 to 30 ms for a megabyte, most for fractions. Through JavaScript objects it would take up to 300 ms.
+ */
+import { toBase64url } from '../../base/base64url.js';
+import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING, ANY_UNDEFINED, Reader, Writer } from '../../base/bytes.js';
+import type { EncodedValue } from '../../base/encoded-value.js';
+import { charCodeAt } from '../../base/text.js';
+import { BYTES, isAmbiguous, OBJECT } from './json-value.js';
+
+/** Encoded bytes that are translated to one piece. A multiple of three, because base64 encodes three bytes together. */
+const STEP_BYTES = 3 << 10;
+const [QUOTE, BACKSLASH, COMMA, SPACE, DOLLAR] = [0x22, 0x5c, 0x2c, 0x20, 0x24];
+/** By the code of a character. */
+const ESCAPES = Array.from({ length: BACKSLASH + 1 }, (_, code) =>
+  JSON.stringify(String.fromCharCode(code)).slice(1, -1),
+);
+
+/** The JSON of a value in UTF-8. A piece takes about 0.1 ms, and may end within a character. */
+export function* jsonPieces({ encoded }: EncodedValue): Generator<Uint8Array, void> {
+  const text = new JsonText(encoded);
+  while (!text.isDone) yield text.nextPiece();
+}
+
+/** An array, an object, a text or a byte array that has begun. */
+interface Open {
+  readonly kind: number;
+  /** Items, fields or bytes that have not begun. */
+  left: number;
+  /** Whether the next item is the first, which has no comma before it. */
+  isFirst: boolean;
+  /** The characters that close it. */
+  readonly end: string;
+}
+
+class JsonText {
+  readonly #reader: Reader;
+  readonly #writer = new Writer();
+  readonly #open: Open[] = [];
+
+  constructor(encoded: Uint8Array) {
+    this.#reader = new Reader(encoded);
+    this.#beginValue();
+  }
+
+  get isDone(): boolean {
+    return this.#open.length === 0 && this.#writer.length === 0;
+  }
+
+  nextPiece(): Uint8Array {
+    const pauseAt = this.#reader.position + STEP_BYTES;
+    while (this.#open.length > 0 && this.#reader.position < pauseAt) this.#continue(this.#open.at(-1) as Open);
+    const piece = this.#writer.finish();
+    this.#writer.restart();
+    return piece;
+  }
+
+  /** Writes the next item, field or some bytes of a value, or its end. */
+  #continue(open: Open): void {
+    const r = this.#reader;
+    if (open.left === 0) {
+      this.#open.pop();
+      return this.#ascii(open.end);
+    }
+    if (open.kind === ANY_STRING || open.kind === ANY_BYTES) {
+      const start = r.position;
+      r.position += Math.min(open.left, STEP_BYTES);
+      open.left -= r.position - start;
+      if (open.kind === ANY_STRING) return this.#escaped(start, r.position);
+      return this.#ascii(toBase64url(r.source.subarray(start, r.position)));
+    }
+    open.left--;
+    const nameStart = open.kind === ANY_OBJECT ? r.skipBytes(r.left) : undefined;
+    // As in `JSON.stringify`, a field without a value is left out.
+    if (nameStart !== undefined && r.source[r.position] === ANY_UNDEFINED) return void r.byte();
+    if (!open.isFirst) this.#writer.byte(COMMA);
+    open.isFirst = false;
+    if (nameStart !== undefined) {
+      this.#writer.byte(QUOTE);
+      this.#escaped(nameStart, r.position);
+      this.#ascii('":');
+    }
+    return this.#beginValue();
+  }
+
+  /** Writes a scalar, or the beginning of any other value. */
+  #beginValue(): void {
+    const kind = this.#reader.source[this.#reader.position] as number;
+    if (kind === ANY_STRING) this.#begin('"', '"');
+    else if (kind === ANY_ARRAY) this.#begin('[', ']');
+    else if (kind === ANY_BYTES) this.#begin(`{"${BYTES}":"`, '"}');
+    else if (kind !== ANY_OBJECT) this.#ascii(scalarText(this.#reader.any()));
+    else if (this.#isAmbiguous()) this.#begin(`{"${OBJECT}":{`, '}}');
+    else this.#begin('{', '}');
+  }
+
+  #begin(start: string, end: string): void {
+    this.#ascii(start);
+    this.#open.push({ kind: this.#reader.byte(), left: this.#reader.uint(), isFirst: true, end });
+  }
+
+  /** Whether the next value, an object, has one field with the name of a special form. */
+  #isAmbiguous(): boolean {
+    const { source, position } = this.#reader;
+    // The kind is followed by the number of fields, the length of the first name, and that name.
+    if (source[position + 1] !== 1 || source[position + 3] !== DOLLAR) return false;
+    this.#reader.position += 2;
+    const name = this.#reader.string(this.#reader.left);
+    this.#reader.position = position;
+    return isAmbiguous([name]);
+  }
+
+  /** Writes a part of the encoded value as the content of a JSON string. */
+  #escaped(start: number, end: number): void {
+    const { source } = this.#reader;
+    for (let at = start; at < end; at++) {
+      const byte = source[at] as number;
+      if (byte < SPACE || byte === QUOTE || byte === BACKSLASH) this.#ascii(ESCAPES[byte] as string);
+      else this.#writer.byte(byte);
+    }
+  }
+
+  #ascii(text: string): void {
+    const start = this.#writer.extend(text.length);
+    const { buffer } = this.#writer;
+    for (let i = 0; i < text.length; i++) buffer[start + i] = charCodeAt.call(text, i);
+  }
+}
+
+function scalarText(value: unknown): string {
+  return typeof value === 'boolean' || Number.isFinite(value) ? `${value as boolean | number}` : 'null';
+}
