@@ -22,6 +22,9 @@ import { isInteger, mayHaveSums, plus, sumOfIncrements, valueWithSums } from './
 import { hasValue, headerOf, isLater, readerOf, recentWrite, shownSlot, showsValue } from './register-writes.js';
 import { NO_SLOT, type Slots } from './slots.js';
 
+/** `valueOnce` leaves longer arrays, objects and bytes encoded. Decoding this much can take half a millisecond. */
+const MAX_DECODED_BYTES = 4096;
+
 /** Reused by each call, so that reads allocate less. */
 const draft = new Writer();
 const primitive = new EncodedPrimitive();
@@ -43,7 +46,7 @@ export function isNumber(slots: Slots, head: number): boolean {
   return shown === undefined || isInteger(shown);
 }
 
-export function valueOnce(slots: Slots, head: number): Value | undefined {
+export function valueOnce(slots: Slots, head: number): LazyValue | undefined {
   if (readPrimitive(slots, head, primitive)) return primitive.value;
   const slot = shownSlot(slots, head);
   if (slot === NO_SLOT) return undefined;
@@ -51,6 +54,7 @@ export function valueOnce(slots: Slots, head: number): Value | undefined {
   if (isDecoded) return valueWithSums(slots, head, slot);
   const r = readerOf(slots, slot);
   const { time } = readHeader(r);
+  if (r.left > MAX_DECODED_BYTES) return new EncodedValue(r.rest().slice());
   const written = readCheckedValue(r);
   return mayHaveSums(written) ? plus(written, sumOfIncrements(slots, head, time)) : written;
 }

@@ -149,6 +149,13 @@ export class Collection<T extends object = AnyDocument> {
     return document === NO_CELL ? undefined : (documents.read(document) as Readonly<T>);
   }
 
+  /** Like `get`, for a client: large values stay encoded. */
+  getInSteps(id: string): object | undefined {
+    const { documents } = this.#catalog;
+    const document = documents.find(documentKey(this.#prefix, id));
+    return document === NO_CELL ? undefined : documents.read(document, 'for a client');
+  }
+
   /** A number that changes with every visible change of a document; undefined if there is none. Errors: as `get`. */
   stampOf(id: string): number | undefined {
     const { documents } = this.#catalog;
@@ -269,11 +276,12 @@ export class Collection<T extends object = AnyDocument> {
       let part: Entry<T>[] = [];
       let fields = 0;
       for (const document of found) {
+        const { extraReads } = documents;
         // The document may have changed during a pause.
         if (dropped.cells.has(document) || !documents.matches(document, checked.filters)) continue;
-        const entry = this.#entryOf(document);
+        const entry = documents.readEntry(document, this.#prefix, 'for a client') as Entry<T>;
         part.push(entry);
-        fields += Object.keys(entry.doc).length;
+        fields += Object.keys(entry.doc).length + documents.extraReads - extraReads;
         if (part.length < ITEMS_PER_STEP && fields < FIELDS_PER_STEP) continue;
         yield part;
         part = [];

@@ -9,7 +9,8 @@
  */
 import { ANY_STRING } from '../../base/bytes.js';
 import { EncodedPrimitive } from '../../base/encoded-primitive.js';
-import { copyForCaller, type Value } from '../../base/value.js';
+import { EncodedValue } from '../../base/encoded-value.js';
+import { copyForCaller, type LazyValue, type Value } from '../../base/value.js';
 import { map } from '../../crdt/map.js';
 import * as registers from '../../crdt/register.js';
 import { NO_SLOT } from '../../crdt/slots.js';
@@ -27,6 +28,9 @@ const REGISTER = registers.register.tag;
 /** A stamp (`stampOf`) is below this number, which is small enough that sums of stamps are exact. */
 const STAMPS = 2 ** 45;
 
+/** Reading this many bytes of a value takes as long as reading a small document. */
+const BYTES_PER_READ = 256;
+
 const MAX_CACHED = 16_384;
 const MAX_CACHED_CHARACTERS = 256;
 /** Up to this many fields are sorted by insertion, which is faster for few. */
@@ -34,6 +38,9 @@ const MAX_INSERTION_SORT = 64;
 
 /** The fields of a document by name. */
 export type Fields = Readonly<Record<string, Value>>;
+
+/** In a document for a client, large values stay encoded: the node copies their bytes into its answer. */
+export type Form = 'decoded' | 'for a client';
 
 /** A document with its id. */
 export interface IdentifiedDocument {
@@ -53,6 +60,8 @@ export class Documents {
   readonly #cache = new Map<number, CachedDocument>();
   readonly #names: FieldNames;
   readonly #primitive = new EncodedPrimitive();
+  /** Counts the work on large values, in reads of small documents. Queries pause earlier if it grows. */
+  extraReads = 0;
 
   constructor(access: Access) {
     this.#access = access;
@@ -85,17 +94,17 @@ export class Documents {
   }
 
   /** A document with its id, frozen. @param prefix the part of its key before the id */
-  readEntry(document: number, prefix: string): IdentifiedDocument {
+  readEntry(document: number, prefix: string, form: Form = 'decoded'): IdentifiedDocument {
     const known = this.#cache.get(document)?.entry;
     if (known !== undefined) return known;
-    const entry = Object.freeze({ id: this.keyOf(document).slice(prefix.length), doc: this.read(document) });
+    const entry = Object.freeze({ id: this.keyOf(document).slice(prefix.length), doc: this.read(document, form) });
     const kept = this.#cache.get(document);
     if (kept !== undefined) kept.entry = entry;
     return entry;
   }
 
   /** All fields of a document, frozen, in the order of their names. */
-  read(document: number): Fields {
+  read(document: number, form: Form = 'decoded'): Fields {
     const kept = this.#cache.get(document);
     if (kept !== undefined) return kept.doc;
     const { cells, changes, containers, slots } = this.#access.replica;
@@ -108,12 +117,12 @@ export class Documents {
       const isLive = cells.hasFlag(cell, LIVE);
       // This method reads only registers. The handle of a map reads all types.
       const needsHandle = cells.hasFlag(cell, CONTESTED) || (isLive && !isRegister);
-      if (needsHandle) return Object.freeze(this.#handle(document).value());
+      if (needsHandle) return this.#readByHandle(document, form);
       // No caching if `onMove` could miss a change: the cell has just changed, or is a set that can change below its
       // cell. This includes removed fields, because they can return.
       if (changes.hasJustChanged(cell) || !isRegister) mayCache = false;
       if (!isLive) continue;
-      const value = copyForCaller(registers.valueOnce(slots, cells.head(cell))) as Value;
+      const value = inForm(this.#counted(registers.valueOnce(slots, cells.head(cell))), form);
       addField(names, values, this.#names.of(cell), value);
       characters += charactersOf(value);
     }
@@ -123,6 +132,24 @@ export class Documents {
       this.#cache.set(document, { doc: fields, entry: undefined });
     }
     return Object.freeze(fields);
+  }
+
+  #readByHandle(document: number, form: Form): Fields {
+    const handle = this.#handle(document);
+    const fields = handle.fields().map((name) => [name, inForm(this.#fieldOf(handle, name), form)]);
+    return Object.freeze(Object.fromEntries(fields) as Fields);
+  }
+
+  #fieldOf(handle: MapHandle, name: string): LazyValue | undefined {
+    const value = handle.type(name) === 'register' ? handle.getInSteps(name) : handle.get(name);
+    return this.#counted(value as LazyValue | undefined);
+  }
+
+  /** Returns the value, and adds its size to `extraReads`. */
+  #counted(value: LazyValue | undefined): LazyValue | undefined {
+    if (typeof value === 'string') this.extraReads += Math.floor(value.length / BYTES_PER_READ);
+    else if (EncodedValue.is(value)) this.extraReads += Math.floor(value.encoded.length / BYTES_PER_READ);
+    return value;
   }
 
   /**
@@ -147,8 +174,11 @@ export class Documents {
     const { cells, slots } = this.#access.replica;
     const [name] = field.path;
     const cell = this.#cellOf(document, field);
-    const value = cell === undefined ? this.#handle(document).get(name) : registers.valueOnce(slots, cells.head(cell));
-    return field.path.length === 1 ? value : valueWithin(field, value);
+    const value =
+      cell === undefined
+        ? this.#fieldOf(this.#handle(document), name)
+        : this.#counted(registers.valueOnce(slots, cells.head(cell)));
+    return field.path.length === 1 && typeof value !== 'object' ? value : valueWithin(field, value);
   }
 
   /** Like `valueOf`, but a short string stays encoded. The result is then valid only until the next call. */
@@ -186,6 +216,10 @@ export class Documents {
   #handle(document: number): MapHandle {
     return new MapHandle(this.#access, this.#access.replica.cells.name(document));
   }
+}
+
+function inForm(value: LazyValue | undefined, form: Form): Value {
+  return (form === 'for a client' && EncodedValue.is(value) ? value : copyForCaller(value)) as Value;
 }
 
 /** Adds a field to two parallel lists. While they are short, they stay sorted by name. */

@@ -3,8 +3,10 @@
  * in a field, and `skills[]` stands for each element of an array or set.
  */
 import { checkString, describeValue } from '../../base/argument.js';
+import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
+import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
-import type { Value } from '../../base/value.js';
+import type { LazyValue, Value } from '../../base/value.js';
 
 export interface Field {
   /** As given. */
@@ -48,13 +50,33 @@ function parse(name: string): Field {
   return { name, path: [field, ...within], isList, distance: 1 };
 }
 
-/** Follows the rest of the path: for `customer.city`, takes the value of `customer` and returns its `city`. */
-export function valueWithin({ path }: Field, value: Value | undefined): Value | undefined {
-  let found = value;
-  for (let i = 1; i < path.length; i++) {
-    const name = path[i] as string;
-    if (typeof found !== 'object' || found === null || !Object.hasOwn(found, name)) return undefined;
-    found = (found as Readonly<Record<string, Value>>)[name];
-  }
-  return found;
+/** Stands for an object, an array or bytes that a query need not decode: these have no order, and equal nothing. */
+const UNREAD: Value = Object.freeze({});
+
+/**
+ * Follows the rest of the path: for `customer.city`, takes the value of `customer` and returns its `city`. Of an encoded
+ * value, only the parts that a query can compare are decoded.
+ */
+export function valueWithin({ path, isList }: Field, value: LazyValue | undefined): Value | undefined {
+  let found: unknown = value;
+  for (let i = 1; i < path.length; i++) found = partOf(found, path[i] as string);
+  if (!EncodedValue.is(found)) return found as Value | undefined;
+  const items = isList ? itemsOf(found) : undefined;
+  return items === undefined ? comparable(found) : Array.from(items, comparable);
+}
+
+function partOf(value: unknown, name: string): unknown {
+  if (typeof value !== 'object' || value === null) return undefined;
+  if (!EncodedValue.is(value)) return Object.hasOwn(value, name) ? Reflect.get(value, name) : undefined;
+  const fields = fieldsOf(value);
+  if (fields === undefined) return partOf(value.isNested ? [...(itemsOf(value) ?? [])] : value.decode(), name);
+  let part: unknown;
+  // If a name is repeated, the last field counts, as in a decoded object.
+  for (const [each, field] of fields) if (each === name) part = field;
+  return part;
+}
+
+function comparable(value: unknown): Value {
+  if (!EncodedValue.is(value)) return value as Value;
+  return value.isNested ? UNREAD : (value.decode() as Value);
 }

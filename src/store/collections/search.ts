@@ -72,6 +72,7 @@ export class Search {
   #skipped = 0;
   /** Documents that `find` may still read. */
   #readsLeft: number = Number.POSITIVE_INFINITY;
+  #extraReadsAtPause = 0;
   /** Whether `findInSteps` has reached the limit, so that it may have left out documents that match. */
   hasReachedLimit = false;
 
@@ -176,7 +177,7 @@ export class Search {
       order === undefined || !hasPages || after === null ? undefined : { ...after, id: this.#keyOf(after.id) };
     const items: Item[] = [];
     for (let i = 0; i < candidates.length && items.length < maxItems; i++) {
-      if (i % ITEMS_PER_STEP === 0) yield;
+      if (i % ITEMS_PER_STEP === 0 || this.#hasReadMuch()) yield;
       const document = candidates[i] as number;
       if (dropped.has(document) || !this.#documents.matches(document, filters)) {
         this.#countSkipped();
@@ -196,11 +197,19 @@ export class Search {
   *#confirm(items: readonly Item[], limit: number, dropped: ReadonlySet<number>): Steps<number[]> {
     const found: number[] = [];
     for (let i = 0; i < items.length && found.length < limit; i++) {
-      if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
+      if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || this.#hasReadMuch()) yield;
       const { document } = items[i] as Item;
       if (!dropped.has(document) && this.#documents.matches(document, this.#query.filters)) found.push(document);
     }
     return found;
+  }
+
+  /** Whether large values have taken the time of a step since the last call that returned true. */
+  #hasReadMuch(): boolean {
+    const { extraReads } = this.#documents;
+    if (extraReads - this.#extraReadsAtPause < ITEMS_PER_STEP) return false;
+    this.#extraReadsAtPause = extraReads;
+    return true;
   }
 
   #keyOf(id: string): string {
@@ -294,9 +303,12 @@ export class Search {
       if (--this.#readsLeft < 0) return false;
       if (seen?.has(document) === true) return true;
       seen?.add(document);
-      if (this.#documents.isShown(document) && this.#tests.every((test) => test(document))) return accept(document);
-      this.#countSkipped();
-      return true;
+      const { extraReads } = this.#documents;
+      const isFound = this.#documents.isShown(document) && this.#tests.every((test) => test(document));
+      if (!isFound) this.#countSkipped();
+      const mayContinue = !isFound || accept(document);
+      this.#readsLeft -= this.#documents.extraReads - extraReads;
+      return mayContinue;
     };
     if (index === undefined) this.#collection.documents.every(visit);
     else {
@@ -344,7 +356,14 @@ export class Search {
     const { order } = this.#query;
     if (order === undefined) return;
     const sign = order.isDescending ? -1 : 1;
-    const items = found.map((document) => ({ document, value: this.#documents.valueOf(document, order.field) }));
+    const items: { readonly document: number; readonly value: Place['value'] }[] = [];
+    for (const document of found) {
+      // `findWithin` discards the result.
+      if (this.#readsLeft < 0) return;
+      const { extraReads } = this.#documents;
+      items.push({ document, value: this.#documents.valueOf(document, order.field) });
+      this.#readsLeft -= this.#documents.extraReads - extraReads;
+    }
     items.sort((a, b) => sign * compareValues(a.value, b.value));
     items.forEach(({ document }, i) => (found[i] = document));
   }

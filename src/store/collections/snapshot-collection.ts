@@ -17,7 +17,7 @@ import { NO_CELL } from '../cells.js';
 import type { SnapshotView } from '../snapshots/snapshot-view.js';
 import { catalogOf } from './catalog.js';
 import type { AnyDocument, Entry } from './collection.js';
-import { Documents, type Fields } from './documents.js';
+import { Documents, type Fields, type Form } from './documents.js';
 import { type Field, valueWithin } from './field.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
 import { type CheckedQuery, checkQuery, comparePlaces, isMatch, type Order, type Place, type Query } from './query.js';
@@ -58,11 +58,11 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   /** Like `Collection.find`. Errors: those, and SNAPSHOT_CLOSED. */
   find(query?: Query<T>): Entry<T>[] {
     this.#view.present.replica.finishMerging();
-    return finish(this.findInSteps(query));
+    return finish(this.findInSteps(query, 'decoded'));
   }
 
   /** Like `find`. Documents that change between two steps are read from the snapshot. */
-  *findInSteps(query: Query<T> = NO_OPTIONS as Query<T>): Steps<Entry<T>[]> {
+  *findInSteps(query: Query<T> = NO_OPTIONS as Query<T>, form: Form = 'for a client'): Steps<Entry<T>[]> {
     const checked = checkQuery(query);
     const { replica } = this.#view.present;
     const dropped = replica.watchDrops();
@@ -75,11 +75,11 @@ export class SnapshotCollection<T extends object = AnyDocument> {
         const search = catalogOf(this.#view.present).search(this.name, { ...checked, limit });
         const documents = yield* search.findInSteps();
         this.#view.noteChanges();
-        const found = yield* this.#readUnchanged(documents, dropped.cells);
+        const found = yield* this.#readUnchanged(documents, dropped.cells, form);
         // More documents have changed during the search, so too few are left. The search is repeated with a higher
         // limit.
         if (search.hasReachedLimit && found.size < checked.limit) continue;
-        yield* this.#addChanged(found, checked);
+        yield* this.#addChanged(found, checked, form);
         return yield* this.#sort([...found], checked);
       }
     } finally {
@@ -88,31 +88,34 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   }
 
   /** The present fields of the documents that have not changed, by key. */
-  *#readUnchanged(documents: readonly number[], dropped: ReadonlySet<number>): Steps<Map<string, Fields>> {
+  *#readUnchanged(documents: readonly number[], dropped: ReadonlySet<number>, form: Form): Steps<Map<string, Fields>> {
     const { present } = this.#view;
     const found = new Map<string, Fields>();
+    const reader = catalogOf(present).documents;
+    let { extraReads } = reader;
     for (let i = 0; i < documents.length; i++) {
-      if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) {
+      if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || reader.extraReads - extraReads >= ITEMS_PER_STEP) {
         yield;
+        ({ extraReads } = reader);
         this.#view.noteChanges();
       }
       const document = documents[i] as number;
       if (dropped.has(document)) continue;
       const key = present.replica.cells.name(document);
-      if (!this.#view.hasChanged(key)) found.set(key, catalogOf(present).documents.read(document));
+      if (!this.#view.hasChanged(key)) found.set(key, reader.read(document, form));
     }
     return found;
   }
 
   /** Adds the documents that have changed since, if they fulfilled the conditions then. */
-  *#addChanged(found: Map<string, Fields>, { filters, order, after }: CheckedQuery): Steps<void> {
+  *#addChanged(found: Map<string, Fields>, { filters, order, after }: CheckedQuery, form: Form): Steps<void> {
     while (this.#view.present.replica.overlay !== undefined) yield LATER;
     for (const key of this.#view.changedKeys(this.#prefix)) {
       if (found.has(key)) continue;
       const access = yield* this.#view.accessInSteps(key);
       if (access.typeOf(key) !== map.name) continue;
       const documents = new Documents(access);
-      const fields = documents.read(documents.find(key));
+      const fields = documents.read(documents.find(key), form);
       if (!filters.every((filter) => isMatch(filter, valueOf(fields, filter.field)))) continue;
       const isEarlier = order && after && comparePlaces(order, this.#placeIn(order, key, fields), after) <= 0;
       if (isEarlier !== true) found.set(key, fields);

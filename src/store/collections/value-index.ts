@@ -196,8 +196,9 @@ export class ValueIndex {
   #setPlaces(document: number, places: readonly number[]): void {
     const all = this.#listPlaces as Map<number, readonly number[]>;
     const before = all.get(document) ?? [];
-    for (const place of places) if (!before.includes(place)) this.#documents.add(place, document);
-    for (const place of before) if (!places.includes(place)) this.#leave(place, document);
+    const [old, present] = [new Set(before), new Set(places)];
+    for (const place of places) if (!old.has(place)) this.#documents.add(place, document);
+    for (const place of before) if (!present.has(place)) this.#leave(place, document);
     if (before.length > 0) this.size--;
     if (places.length > 0) this.size++;
     if (places.length === 0) all.delete(document);

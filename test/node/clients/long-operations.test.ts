@@ -305,10 +305,13 @@ describe('while a client operates on a large key, another one waits for at most 
   it.each([
     ['/v1/registers/key', { pairs }],
     ['/v1/maps/map', { pairs }],
+    ['/v1/collections/jobs/1', { pairs }],
+    ['/v1/collections/jobs?order=pairs', [{ id: '1', doc: { pairs } }]],
   ])('GET %s with a large value', async (path, value) => {
     const node = await aNode();
     node.store.register('key').set({ pairs });
     node.store.map('map').set('pairs', pairs);
+    node.store.collection('jobs').set('1', { pairs });
     // The entity tag is a hash of all bytes, each of which is much less work than another block.
     vi.spyOn(engineOf(node.store), 'version').mockReturnValue('1');
     const other = await aSocket(urlOf(node), 'a-session-of-the-other-client');

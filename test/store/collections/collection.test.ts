@@ -706,3 +706,13 @@ describe('a long query of a client', () => {
     expect(finish(listInSteps(collection.findInSteps({ n: 1001, scan: true })))).toEqual([]);
   });
 });
+
+it('a query compares the parts of large values, and pauses after each of them', () => {
+  const collection = store().collection('jobs');
+  const filler = Array.from({ length: 20_000 }, (_, i) => ({ i }));
+  for (let n = 0; n < 8; n++) collection.set(`${n}`, { large: { filler, n, tags: [`tag ${n}`, {}] } });
+  const idsOf = (query: Parameters<typeof collection.find>[0]): string[] => collection.find(query).map(({ id }) => id);
+  expect(idsOf({ 'large.n': { gte: 6 }, order: '-large.n' })).toEqual(['7', '6']);
+  expect([idsOf({ 'large.tags[]': 'tag 3' }), idsOf({ 'large.tags.0': 'tag 4' })]).toEqual([['3'], ['4']]);
+  expect([...collection.countInSteps({ 'large.n': 9 })].length).toBeGreaterThan(6);
+});

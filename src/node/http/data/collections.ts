@@ -81,7 +81,7 @@ function readDocument(name: string, id: string, parameters: Parameters): Command
   // Opened once, because the command is kept for further requests of the document (recent-reads.ts).
   let collection: Collection | undefined;
   const open = (store: Engine): Collection => (collection ??= store.collection(name));
-  return { target, operation, read: (store) => open(store).get(id), stamp: (store) => open(store).stampOf(id) };
+  return { target, operation, read: (store) => open(store).getInSteps(id), stamp: (store) => open(store).stampOf(id) };
 }
 
 /** Translates a PUT, POST, PATCH or DELETE. Errors: as `readCollection`; those of the document or the policy. */
