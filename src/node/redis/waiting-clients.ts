@@ -6,7 +6,9 @@
  *
  * Cost: nothing while no client waits; then a lookup for each key that a command changes.
  */
-import { MAX_OPENED_KEYS } from './long-requests.js';
+
+/** No further client is served at once if those before it wait for so many keys together. */
+const KEYS_AT_ONCE = 5000;
 
 interface Waiter {
   readonly keys: readonly string[];
@@ -47,7 +49,7 @@ export class WaitingClients {
   /** Records that a command has changed a key. */
   noteChange(key: string): void {
     for (const waiter of this.#waiters.get(key) ?? []) {
-      if (this.#readyKeys >= MAX_OPENED_KEYS) return;
+      if (this.#readyKeys >= KEYS_AT_ONCE) return;
       if (!this.#ready.has(waiter)) this.#readyKeys += waiter.keys.length;
       this.#ready.add(waiter);
     }
