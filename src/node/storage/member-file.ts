@@ -84,12 +84,11 @@ export class MemberFile {
     return false;
   }
 
-  #membersToSave({ table, own }: Membership): SavedMembers {
-    const { node, incarnation, forgotten } = own;
+  #membersToSave({ savedMembers, own: { node, incarnation } }: Membership): SavedMembers {
+    const table = savedMembers.tableToSave;
     // `complete`: this node knows every node that has ever written. A node that is alone only assumes that, and must
     // not rely on it after a restart with other settings.
-    const complete = own.complete && !this.#isAlone();
-    return { node, incarnation, complete, forgotten, rows: [...table.all()].filter((row) => row.node !== node) };
+    return { ...table, node, incarnation, complete: table.complete && !this.#isAlone() };
   }
 
   /** Notes that the folder was created again, without the file. */

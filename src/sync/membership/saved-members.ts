@@ -67,9 +67,37 @@ export class SavedMembers {
     this.#saved = undefined;
   }
 
+  /**
+   * The table that belongs on the disk now. It keeps the saved members that this process has not met yet, because the
+   * node may crash again before it does.
+   */
+  get tableToSave(): SavedTable {
+    const { node, complete, forgotten } = this.#own.current;
+    return {
+      complete: complete || this.canResume,
+      forgotten: Math.max(forgotten, this.#saved?.forgotten ?? 0),
+      rows: [...this.#table.all(), ...this.#onlyOnDisk].filter((row) => row.node !== node),
+    };
+  }
+
   /** Members on the disk that are not in the member table yet. */
   get unmet(): readonly MemberRow[] {
-    return (this.#saved?.rows ?? []).filter((row) => !hasEnded(row) && this.#table.get(row.node) === undefined);
+    return this.#onlyOnDisk.filter((row) => !hasEnded(row));
+  }
+
+  get #onlyOnDisk(): readonly MemberRow[] {
+    return this.#validRows.filter(({ node }) => this.#table.get(node) === undefined);
+  }
+
+  /**
+   * The saved rows, except those of processes that the cluster has forgotten since. The saved time `forgotten` excludes
+   * none: a member that has run for long is older than the forgotten ones.
+   */
+  get #validRows(): readonly MemberRow[] {
+    if (this.#saved === undefined) return [];
+    const { rows, forgotten: forgottenThen } = this.#saved;
+    const { forgotten } = this.#own.current;
+    return forgotten > forgottenThen ? rows.filter(({ incarnation }) => incarnation > forgotten) : rows;
   }
 
   /** The addresses of the `unmet` members. */
@@ -95,14 +123,15 @@ export class SavedMembers {
     const own = this.#own.current;
     const saved = this.#saved;
     if (saved === undefined || own.state !== 'alive') return false;
+    const rows = this.#validRows;
     this.#saved = undefined;
     this.hasResumed = true;
     if (saved.forgotten > own.forgotten) {
       this.#own.announce({ forgotten: saved.forgotten }, now);
       this.#members.setForgotten(saved.forgotten);
     }
-    for (const row of saved.rows) {
-      if (row.node === own.node || row.incarnation <= this.#own.current.forgotten) continue;
+    for (const row of rows) {
+      if (row.node === own.node) continue;
       // An eviction remains valid, but a suspicion from before the restart is outdated.
       const isNew = this.#table.put(hasEnded(row) ? row : withoutMark(row), now);
       if (isNew) this.#fromDisk.add(row.node);

@@ -10,7 +10,7 @@
  */
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { JournalWriter } from '../../sync/journal/journal-writer.js';
-import type { SavedTable } from '../../sync/membership/saved-members.js';
+
 import { BEGIN, CHUNK } from '../../sync/wire/message.js';
 import type { Random } from '../random.js';
 import type { Plan } from './plan.js';
@@ -57,7 +57,8 @@ export class Disks {
     const files = isUsable ? (before.old ?? readableFiles(before)) : [];
     for (const file of files) readFile(process, file);
     before?.writer.close();
-    if (isUsable) process.replicator.membership.savedMembers.load(membersOf(before.owner));
+    if (isUsable)
+      process.replicator.membership.savedMembers.load(before.owner.replicator.membership.savedMembers.tableToSave);
     const hasData = replica.vv.dots.some((n) => n > 0);
     const writer = this.#open(process, hasData ? replica.vv : undefined);
     this.#folders.set(name, { files: hasData ? [...files] : [], current: [], writer, owner: process });
@@ -132,12 +133,6 @@ function readFile({ release, store }: Process, file: File): void {
   for (const message of file) reader.read(message);
   reader.close();
   store.replica.finishMerging();
-}
-
-/** The members that a process has recorded on its disk. */
-function membersOf({ replicator }: Process): SavedTable {
-  const { own, table } = replicator.membership;
-  return { complete: own.complete, forgotten: own.forgotten, rows: [...table.all()].filter((row) => row !== own) };
 }
 
 /** The files that a restart reads. A checkpoint that is not complete is removed. */

@@ -2,8 +2,10 @@ import { expect, it, vi } from 'vitest';
 import { silentLog } from '../../../src/node/log.js';
 import type { Disk } from '../../../src/node/storage/disk.js';
 import { MemberFile } from '../../../src/node/storage/member-file.js';
+import type { Membership } from '../../../src/sync/membership/membership.js';
+import type { SavedTable } from '../../../src/sync/membership/saved-members.js';
 import { Random } from '../../../src/testing/random.js';
-import { pair } from '../../sync/lab.js';
+import { Lab, pair } from '../../sync/lab.js';
 import { FailingDisk } from './failing-disk.js';
 
 const { membership } = pair().a.replicator;
@@ -34,4 +36,27 @@ it('does not hold up a node whose disk fails or hangs', async () => {
   create.mockReturnValueOnce(new Promise(() => undefined));
   expect(file.ensureSaved(membership, 5000, () => undefined)).toBe(false);
   expect(file.ensureSaved(membership, 7000, () => undefined)).toBe(true);
+});
+
+/** Restarts the node `a` with a saved table, alone. */
+function restartWith(saved: SavedTable, joining: boolean): Membership {
+  const lab = new Lab();
+  const { membership: restarted } = lab.start('a', { incarnation: 900, joining, isFirst: () => false }).replicator;
+  restarted.savedMembers.load(saved);
+  lab.run(100);
+  return restarted;
+}
+
+it('keeps the members that a restarted node has not met yet, in case it crashes again', async () => {
+  const disk = new FailingDisk(Random.seeded(1));
+  const restarted = restartWith(membership.savedMembers.tableToSave, true);
+  await new Promise<void>((saved) => {
+    fileOn(disk).ensureSaved(restarted, 0, saved);
+  });
+  expect(await MemberFile.read(disk)).toMatchObject({ incarnation: 900, complete: true, rows: [{ node: 'b' }] });
+});
+
+it('lets a restarted node wait for a member that is older than the forgotten ones', () => {
+  const restarted = restartWith({ ...membership.savedMembers.tableToSave, forgotten: 500 }, false);
+  expect([restarted.own.complete, restarted.table.get('b')?.incarnation]).toEqual([true, 1]);
 });
