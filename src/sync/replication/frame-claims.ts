@@ -12,8 +12,9 @@
  * 2. Removals. A *full* frame has all cells of its sender. It removes the cells that it omits, if the sender claims to
  *    have dropped their tombstones: if its *ghost floor*, a version vector, covers them. A *newcomer*, a process that
  *    has just become a member, may not do that, because the other members would send real removals too. A newcomer's
- *    claim is honest in two cases only:
- *      - There were more tombstones than `maxGhosts`. The peer is then refused until `newcomerMs` has passed.
+ *    claim is honest in rare cases:
+ *      - There were more tombstones than `maxGhosts`, or the peer's group of nodes did not know this one. The peer is
+ *        then refused until `newcomerMs` has passed.
  *      - This node lost the end of its journal in a crash. The members on its disk are therefore no newcomers
  *        (saved-members.ts).
  *

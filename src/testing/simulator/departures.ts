@@ -55,6 +55,17 @@ export function isReadyToLeave({ leavesBy, vvAtLeaving, replicator }: Process, n
   return now >= leavesBy || replicator.membership.members.membersLacking(vvAtLeaving).length === 0;
 }
 
+/**
+ * Whether the other nodes refuse a process that they have never known, because they have forgotten younger ones. An
+ * operator must then restart it (docs/replication.md, "Separate groups").
+ */
+export function needsRestartToJoin({ rejected, name, replicator }: Process, all: readonly Process[]): boolean {
+  const { incarnation, complete } = replicator.membership.own;
+  const excludes = ({ replicator: { membership } }: Process): boolean =>
+    membership.table.get(name) === undefined && membership.own.forgotten >= incarnation;
+  return rejected && !complete && all.some(excludes);
+}
+
 /** Announces that the node has left, and closes its links. */
 export function finishLeaving({ replicator }: Process, now: number): void {
   replicator.membership.announceClosed(now);

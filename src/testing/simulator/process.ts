@@ -127,8 +127,9 @@ export class Process {
     const wall = (): number => EPOCH_MS + now() + clock.offset;
     const { lateAfterMs, maxGhosts } = plan.times;
     // Nodes check the removals that new peers claim. That would refuse honest nodes in worlds that drop tombstones
-    // before all members have them, or in which a node with old data serves without having joined.
-    const checksNewcomers = joining && !hasSnapshot && maxGhosts >= MANY_GHOSTS;
+    // before all members have them, in which a node with old data serves without having joined, or in which twins
+    // divide the nodes into groups that do not know each other.
+    const checksNewcomers = joining && !hasSnapshot && !plan.faults.has('twin') && maxGhosts >= MANY_GHOSTS;
     this.store = release.store({ node: this.name, incarnation, clock: wall });
     this.replicator = release.replicator(this.store, {
       identity: testIdentity(`${this.name}@${incarnation}`),
@@ -176,14 +177,6 @@ export class Process {
   /** Whether the store does its background work. */
   get hasBackgroundWork(): boolean {
     return this.leavesBy === undefined && !this.rejected;
-  }
-
-  /**
-   * Whether the cluster refuses this process, which has been alone since its start, as too old. With a data folder it
-   * cannot take a later incarnation, so an operator must restart it (docs/cluster.md).
-   */
-  get needsRestartToJoin(): boolean {
-    return this.rejected && this.store.replica.isActorOnDisk && this.replicator.membership.table.size === 1;
   }
 
   /** Whether the node does not serve clients yet. */

@@ -19,7 +19,14 @@ import { CheckFailed } from './check-failed.js';
 import { Checks } from './checks.js';
 import { type Release, releaseFor } from './release.js';
 import { Transfers } from './transfers.js';
-import { beginLeaving, evict, finishLeaving, isReadyToLeave, EXPECTED_CODES } from './departures.js';
+import {
+  beginLeaving,
+  evict,
+  finishLeaving,
+  isReadyToLeave,
+  needsRestartToJoin,
+  EXPECTED_CODES,
+} from './departures.js';
 import { applyFault, congest, type World } from './faults.js';
 import { Bootstrap } from './bootstrap.js';
 import { History } from './history.js';
@@ -50,8 +57,8 @@ type OutputOf<Kind extends Output['kind']> = Extract<Output, { readonly kind: Ki
 
 /** Number of steps after healing within which the world must become silent. */
 const HEALING_STEPS = 4000;
-/** Number of steps without messages after which the world counts as silent. */
-const QUIET_STEPS = 60;
+/** Number of steps without messages after which the world counts as silent: more than twice the longest `lateAfterMs`. */
+const QUIET_STEPS = 90;
 /** Distance between the incarnations of consecutive processes. A process can take a later one in between. */
 const INCARNATION_STEP = 100;
 
@@ -255,7 +262,8 @@ export class Simulation implements World {
   #run(process: Process): void {
     const { random, plan } = this;
     if (process.diverged) return this.#stopAndDiscardData(process);
-    if (process.duplicate || (this.#isHealing && process.needsRestartToJoin)) return this.#stopProcess(process);
+    if (process.duplicate || (this.#isHealing && needsRestartToJoin(process, this.#processes)))
+      return this.#stopProcess(process);
     if (process.isJoining) process.serve(this.now);
     if (process.fenced || isReadyToLeave(process, this.now)) {
       // An evicted (fenced) process ends without announcing it.
