@@ -44,8 +44,8 @@ const NOTHING = Buffer.alloc(0);
 const WORDS = /\s*(?:"(?<escaped>(?:\\.|[^"\\])*)"(?=\s|$)|'(?<literal>(?:\\'|[^'])*)'(?=\s|$)|(?<plain>[^\s"']+))/gsy;
 /** The first words of lines in HTTP requests. Every request of a browser has a line that begins with `host:`. */
 const HTTP_WORDS: ReadonlySet<string> = new Set(['post', 'host:']);
-/** The first byte of a TLS handshake. */
-const TLS_HANDSHAKE = 22;
+/** No text contains a lower byte. The headers of TLS and STUN do, before any bytes that a web page can choose. */
+const TAB = 9;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
 
 export class RequestReader {
@@ -261,9 +261,10 @@ export class RequestReader {
     const lengthSoFar = (end < 0 ? this.#bytes.length : end) - this.#start;
     if (lengthSoFar > MAX_LINE_BYTES) throw protocolError('too big inline request');
     if (end < 0) return false;
-    // A web page can make a browser send a handshake whose session ID contains lines of commands.
-    if (this.#bytes[this.#at] === TLS_HANDSHAKE)
-      throw new RedisError('ERR this node has no certificate; connect without TLS');
+    // A web page can make a browser send binary messages that contain lines of commands: in the session ID of a TLS
+    // handshake, or in the user name of a STUN request (WebRTC).
+    if (this.#bytes.subarray(this.#at, end).some((byte) => byte < TAB))
+      throw protocolError('binary data in inline request; use RESP, and TLS only if the node has a certificate');
     const words = wordsOf(this.#bytes.toString('latin1', this.#at, end));
     // A web page could otherwise send an HTTP request to this port, with commands in its body.
     if (HTTP_WORDS.has(words[0]?.toLowerCase() ?? ''))

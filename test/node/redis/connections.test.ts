@@ -27,10 +27,13 @@ describe('a Redis client', () => {
     expect([await client.reply(), await client.reply()]).toEqual(['OK', 'a value']);
   });
 
-  it('cannot be a web page that sends commands in the body of a request, or in a TLS handshake', async () => {
+  it('cannot be a web page that sends commands in the body of a request, or through TLS or WebRTC', async () => {
     const port = await freePort(new Set());
     const node = await aNode({ redisPort: port });
-    for (const first of ['POST / HTTP/1.1', 'GET / HTTP/1.1\r\nHost: localhost', '\u0016\u0003\u0001']) {
+    const [tls, turn] = ['\u0016\u0003\u0001', '\u0000\u0003\u0000\u0008'];
+    // A request of ICE begins with its length, which the page chooses.
+    const ice = ['\u0000d', '\n\n', 'ab'].map((length) => `${length}\u0000\u0001`);
+    for (const first of ['POST / HTTP/1.1', 'GET / HTTP/1.1\r\nHost: localhost', tls, turn, ...ice]) {
       const page = await RawClient.open(`http://127.0.0.1:${port}`);
       page.send(`${first}\r\nAccept: */*\r\n\r\nSET owned yes\r\nQUIT\r\n`);
       await once(page.socket, 'close');
