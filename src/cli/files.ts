@@ -4,12 +4,13 @@
  * and devices, such as `/dev/stdout`, are written directly.
  */
 import type { Stats } from 'node:fs';
-import { type FileHandle, open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { type FileHandle, lstat, open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { MerganserError } from '../base/error.js';
 import { PRIVATE_FILE } from '../node/storage/disk.js';
 import { bar, type ProgressLine } from './progress-line.js';
 import { requestStream, readStatus } from './request.js';
+import { isOtherUser } from './settings/other-user.js';
 import { writeError } from './write-error.js';
 import { bytes } from './table.js';
 
@@ -44,7 +45,10 @@ export async function download<T>(
   { node, path, force }: Download,
   inspect: (content: AsyncIterable<Uint8Array>, written: () => number) => Promise<T>,
 ): Promise<{ readonly size: number; readonly result: T }> {
-  if (await isStream(file)) return downloadToStream(file, { node, path }, inspect);
+  if (await isStream(file)) {
+    if (file !== STDIO && !force) await checkStreamOwner(file);
+    return downloadToStream(file, { node, path }, inspect);
+  }
   const existing = await statOf(file);
   if (existing?.isDirectory() === true) throw new MerganserError('BAD_ARGUMENT', `${file} is a folder; name a file`);
   if (existing !== undefined && !force)
@@ -71,6 +75,13 @@ export async function download<T>(
     await rm(partial, { force: true }).catch(() => undefined);
     throw error;
   }
+}
+
+/** Another user can create a pipe with the name of the file in a shared folder. Errors: BAD_ARGUMENT. */
+async function checkStreamOwner(file: string): Promise<void> {
+  if (!isOtherUser((await onDisk(file, () => lstat(file))).uid)) return;
+  const remedy = 'choose another name, or add --force if you trust this user';
+  throw new MerganserError('BAD_ARGUMENT', `${file} belongs to another user, who would receive the data; ${remedy}`);
 }
 
 async function downloadToStream<T>(

@@ -15,6 +15,7 @@ import { DEFAULT_REGION, type ListenAddress, parseListen, urlHost } from '../nod
 import { hostForOthers, isLoopback } from '../node/reachability.js';
 import { ask, confirm } from './confirm.js';
 import { exists } from './files.js';
+import { isOtherUser } from './settings/other-user.js';
 import { DEFAULT_FILE } from './settings/settings-file.js';
 import { type Flags, settingsIn } from './settings/settings.js';
 import { type SettingTexts, writePrivately, writeSettings } from './settings/write-settings.js';
@@ -65,14 +66,14 @@ export async function writeNode(file: string, settings: SettingTexts): Promise<v
   const secret = needsSecret ? await secretFileFor(file, settings) : undefined;
   const data = settings.data?.[0] ?? resolve(folder, DATA_FOLDER);
   const written = [file];
-  if (secret !== undefined && !(await exists(secret))) {
-    await writePrivately(secret, `${newSecret()}\n`);
-    written.push(relative('', secret));
+  if (secret?.isNew === true) {
+    await writePrivately(secret.path, `${newSecret()}\n`, secret);
+    written.push(relative('', secret.path));
   }
   await writeSettings(file, {
     ...settings,
     ...(isPublic && { advertise: settings.advertise ?? [addressOf(listen)] }),
-    ...(secret !== undefined && { 'secret-file': [pathFrom(folder, secret)] }),
+    ...(secret !== undefined && { 'secret-file': [pathFrom(folder, secret.path)] }),
     data: data === NONE ? undefined : [pathFrom(folder, data)],
   });
   process.stdout.write(`wrote ${written.join(' and ')}\n`);
@@ -84,16 +85,22 @@ export async function writeNode(file: string, settings: SettingTexts): Promise<v
   );
 }
 
+export interface SecretFile {
+  readonly path: string;
+  /** Whether there was no file when its owner was checked. One that appears later must not be used. */
+  readonly isNew: boolean;
+}
+
 /**
  * The file for the secret: the one that the settings name, or else the one beside `file`. Errors: BAD_CONFIG if that
  * belongs to another user, who may have created it in a shared folder to choose the secret, or to read it.
  */
-export async function secretFileFor(file: string, settings: SettingTexts): Promise<string> {
+export async function secretFileFor(file: string, settings: SettingTexts): Promise<SecretFile> {
   const named = settings['secret-file']?.[0];
-  if (named !== undefined) return named;
+  if (named !== undefined) return { path: named, isNew: !(await exists(named)) };
   const secret = resolve(dirname(file), SECRET_FILE);
-  const { uid = 0 } = (await lstat(secret).catch(() => undefined)) ?? {};
-  if (uid === 0 || uid === process.getuid?.()) return secret;
+  const found = await lstat(secret).catch(() => undefined);
+  if (found === undefined || !isOtherUser(found.uid)) return { path: secret, isNew: found === undefined };
   const remedy = 'name it with --secret-file if you trust this user, or run the command in another folder';
   throw new MerganserError('BAD_CONFIG', `${secret} belongs to another user, who would know the secret; ${remedy}`);
 }

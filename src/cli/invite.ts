@@ -47,12 +47,12 @@ export async function join(address: string, code: string | undefined, flags: Fla
   const secretFile = await secretFileFor(file, settings);
   const invitation = new InvitationCode(code ?? (await readCode()));
   const addresses = await addressesToward(address, settings.listen?.[0]);
-  if (!(await mayWrite([file, secretFile], flags.yes === true))) return;
+  if (!(await mayWrite([file, secretFile.path], flags.yes === true))) return;
   const region = settings.region ?? [await regionFromTerminal()];
   // The invitation works only once, so it is used after all questions and checks that can end the command.
   const { cluster, secrets, join: seeds } = invitation.open(await acceptInvitation(address, invitation.request));
-  if (secrets.length > 0) await writePrivately(secretFile, `${secrets.join('\n')}\n`);
-  const access = secrets.length > 0 ? { 'secret-file': [secretFile] } : { insecure: ['true'] };
+  if (secrets.length > 0) await writePrivately(secretFile.path, `${secrets.join('\n')}\n`, secretFile);
+  const access = secrets.length > 0 ? { 'secret-file': [secretFile.path] } : { insecure: ['true'] };
   await writeNode(file, { ...addresses, ...access, ...settings, region, cluster: [cluster], join: seeds });
   printNextSteps();
 }

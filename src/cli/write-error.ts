@@ -7,6 +7,7 @@ import { MerganserError } from '../base/error.js';
 /** The causes that another path avoids, by the error codes of the system. */
 const WRONG_PATHS: Readonly<Record<string, string>> = {
   EACCES: 'this user may not write there',
+  EEXIST: 'another program has created it meanwhile; use a folder that other users cannot change',
   EISDIR: 'it is a folder',
   ELOOP: 'its symbolic links lead in a circle',
   ENAMETOOLONG: 'its name is too long',

@@ -21,7 +21,7 @@ import { gzipSync } from 'node:zlib';
 import { beforeEach, expect, it, vi } from 'vitest';
 import { Folder } from '../../src/node/storage/disk.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
-import { COMMAND, run } from './run.js';
+import { COMMAND, giveTo, run } from './run.js';
 
 let folder: string;
 
@@ -182,6 +182,15 @@ it('pipes and devices are written and read directly, and stay', async () => {
   await promisify(execFile)('bash', ['-c', script], { cwd: folder });
   const lines = (await readFile(join(folder, 'keys'), 'utf8')).trim().split('\n');
   expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject([{ key: 'calls' }]);
+});
+
+it('a pipe or device that another user has put in the place of a backup receives it only with --force', async () => {
+  const [link, nobody] = [join(folder, 'all.backup'), 65_534];
+  await symlink('/dev/null', link);
+  giveTo(nobody, link);
+  const args = ['backup', link, '--at', urlOf(await aNode())];
+  expect((await run(args)).err).toMatch(/^BAD_ARGUMENT .*all\.backup belongs to another user/);
+  expect(await run([...args, '--force'])).toMatchObject({ code: 0 });
 });
 
 it('a symbolic link to a backup stays when the backup is replaced', async () => {

@@ -1,14 +1,15 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { mkdtemp, readFile, writeFile } from 'node:fs/promises';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { readSettings } from '../../src/cli/settings/settings.js';
 import { newSecret } from '../../src/node/access/secret.js';
 import type { MerganserNode } from '../../src/node/index.js';
-import { aNode, urlOf } from '../node/nodes.js';
+import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { COMMAND, run } from './run.js';
 
 const aFolder = (): Promise<string> => mkdtemp(join(tmpdir(), 'merganser-'));
@@ -58,6 +59,28 @@ it('a new machine keeps its own settings and secret until the operator agrees', 
   // The invitation was not used up.
   expect((await run([...line, '--yes'], {}, folder)).code).toBe(0);
   expect(await readFile(join(folder, 'merganser.secret'), 'utf8')).toBe(`${secret}\n`);
+});
+
+it('the secret is not written into a file that another user creates while the command runs', async () => {
+  const [secret, folder] = [newSecret(), await aFolder()];
+  const us = await aNode({ region: 'us', secret });
+  const [command, , code] = (await invitation(us, { MERGANSER_SECRET: secret })) as [string, string, string];
+  const file = join(folder, 'merganser.secret');
+  const relay = createServer((socket) => {
+    socket.on('error', () => socket.destroy());
+    socket.once('data', (request) => {
+      writeFileSync(file, '');
+      const toNode = connect(Number(new URL(urlOf(us)).port), '127.0.0.1').on('error', () => socket.destroy());
+      toNode.write(request);
+      socket.pipe(toNode).pipe(socket);
+    });
+  });
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  atTheEnd(() => void relay.close());
+  const address = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
+  const { err } = await run([command, address, code, '--region', 'eu'], {}, folder);
+  expect(await readFile(file, 'utf8')).toBe('');
+  expect(err).toMatch(/^BAD_ARGUMENT cannot write .*merganser\.secret: another program has created it/);
 });
 
 it('the code can come from standard input, and leaves the list of processes before the network is used', async () => {

@@ -16,7 +16,12 @@ export const TRUST: string = `name it with --config ${DEFAULT_FILE} if you trust
  */
 export function otherUserIn(settings: readonly Setting[]): number | undefined {
   const owner = settings.find((setting) => setting.owner !== undefined)?.owner;
-  return owner === 0 || owner === process.getuid?.() ? undefined : owner;
+  return owner !== undefined && isOtherUser(owner) ? owner : undefined;
+}
+
+/** Whether a user ID is neither that of root nor that of the present user. */
+export function isOtherUser(uid: number): boolean {
+  return uid !== 0 && uid !== process.getuid?.();
 }
 
 /** Errors: BAD_CONFIG if merganser.toml belongs to another user. @param otherwise the second remedy in the error */

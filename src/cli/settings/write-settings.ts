@@ -25,12 +25,19 @@ export async function writeSettings(file: string, settings: SettingTexts): Promi
   await writePrivately(file, `${HEAD}\n${entries.join('\n')}`);
 }
 
-/** Writes a file that only the user may read. Errors: those of `writeError`. */
-export async function writePrivately(file: string, content: string): Promise<void> {
+/**
+ * Writes a file that only the user may read. Errors: those of `writeError`.
+ * @param isNew whether to refuse an existing file. In a shared folder, another user may have created it just now
+ */
+export async function writePrivately(
+  file: string,
+  content: string,
+  { isNew = false }: { readonly isNew?: boolean } = {},
+): Promise<void> {
   try {
-    const existing = await stat(file).catch(() => undefined);
+    const existing = isNew ? undefined : await stat(file).catch(() => undefined);
     if (existing?.isFile() === true) await replaceFile(await realpath(file), content, existing);
-    else await writeFile(file, content, { mode: PRIVATE_FILE });
+    else await writeFile(file, content, { mode: PRIVATE_FILE, flag: isNew ? 'wx' : 'w' });
   } catch (error) {
     throw writeError(file, error);
   }
