@@ -32,6 +32,8 @@ const DEFAULT_NAME = 'merganser';
 /** The user of a node whose files belong to root. */
 const SYSTEM_USER = 'merganser';
 const ROOT_UID = 0;
+/** Only its owner may change a unit, whatever the umask is: a unit can run commands as root. */
+const UNIT_MODE = 0o644;
 const PROGRAM = [process.execPath, join(PACKAGE_FOLDER, 'dist/cli/merganser.js')] as const;
 
 export async function install({
@@ -161,7 +163,7 @@ function prepareFiles(files: readonly string[], data: string | undefined, user: 
 
 async function write(file: string, text: string): Promise<void> {
   try {
-    await writeFile(file, text);
+    await writeFile(file, text, { mode: UNIT_MODE });
   } catch (error) {
     throw new MerganserError('SERVICE_FAILED', `cannot write ${file}: ${(error as Error).message}`);
   }

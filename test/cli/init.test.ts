@@ -143,8 +143,12 @@ describe('merganser service', () => {
     await run(['init'], {}, folder);
     // Files of root would get a new user.
     giveTo(NOBODY, folder, config);
-    const installed = await runAs(ROOT, ['service', 'install', '--name', 'db'], env, folder);
-    expect(installed).toMatchObject({ code: 0, err: '' });
+    // Whoever could change the unit could run commands as root.
+    const umask = process.umask(0);
+    const installing = runAs(ROOT, ['service', 'install', '--name', 'db'], env, folder);
+    process.umask(umask);
+    expect(await installing).toMatchObject({ code: 0, err: '' });
+    expect((await stat(join(folder, 'db.service'))).mode & 0o777).toBe(0o644);
     expect(await readFile(join(folder, 'db.service'), 'utf8')).toContain(`"start" "--config" "${config}"`);
     for (const command of [['restart'], ['stop'], ['logs', '-f', '-n', '5'], ['service', 'uninstall']])
       expect(await run([...command, '--name', 'db'], env, folder)).toMatchObject({ code: 0 });
