@@ -2,9 +2,9 @@
  * A temporary file in the data folder. While memory is short, the node moves values there (crdt/spilled-bytes.ts).
  *
  * The node deletes the name of the file as soon as it is open. The system then frees the space when the process ends,
- * also after a crash. Windows cannot do that, so there the file stays until the next start overwrites it.
+ * also after a crash. Windows cannot do that, so there the file stays until the next start replaces it.
  */
-import { closeSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import type { SpillFile } from '../../crdt/spilled-bytes.js';
@@ -53,9 +53,10 @@ export class DiskSpillFile implements SpillFile {
   }
 
   #open(): number {
-    const descriptor = openSync(this.#path, 'w+', PRIVATE_FILE);
+    // Always a new file: an existing one could be a symbolic link, or belong to another user.
+    rmSync(this.#path, { force: true });
+    const descriptor = openSync(this.#path, 'wx+', PRIVATE_FILE);
     if (process.platform !== 'win32') rmSync(this.#path);
-    else ftruncateSync(descriptor);
     return descriptor;
   }
 }

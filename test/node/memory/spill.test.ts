@@ -1,10 +1,11 @@
 /** Writes more than the memory of a node with a data folder, kills it, and starts it again. */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import type { Database } from '../../../src/client/index.js';
 import type { NodeStatus } from '../../../src/node/index.js';
+import { DiskSpillFile } from '../../../src/node/storage/spill-file.js';
 import { Cluster } from '../../../src/testing/real/cluster.js';
 import { run } from '../../example-code.js';
 import { aClient, atTheEnd } from '../nodes.js';
@@ -76,3 +77,14 @@ it(
     expect(died).not.toHaveBeenCalled();
   },
 );
+
+it('does not write values through a symbolic link in the data folder', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'merganser-spill-'));
+  atTheEnd(() => rm(folder, { recursive: true }));
+  await writeFile(join(folder, 'other'), 'unchanged');
+  await symlink('other', join(folder, 'spill'));
+  const file = new DiskSpillFile(folder);
+  atTheEnd(() => file.close());
+  expect(file.write(Buffer.from('value'), 0)).toBe(true);
+  expect(await readFile(join(folder, 'other'), 'utf8')).toBe('unchanged');
+});
