@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { readdir } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CreateBucketCommand } from '@aws-sdk/client-s3';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -31,7 +31,7 @@ describe.each(
   });
 });
 
-it('keeps every key within the folder of the backing store', async () => {
+it('keeps every key within the folder of the backing store, where other users cannot read it', async () => {
   const folder = await testFolder();
   const store = new FolderBacking(join(folder, 'box'));
   const bytes = bytesOf(5);
@@ -41,6 +41,8 @@ it('keeps every key within the folder of the backing store', async () => {
   const { objects } = await store.list({ prefix: '', delimiter: '', after: '', limit: 99 });
   expect(objects.map(({ key }) => key).toSorted()).toEqual(keys.toSorted());
   expect(await readdir(folder)).toEqual(['box']);
+  for (const name of await readdir(folder, { recursive: true }))
+    expect([name, (await stat(join(folder, name))).mode & 0o077]).toEqual([name, 0]);
 });
 
 it('sends S3 no key that a server could resolve to another bucket', async () => {

@@ -80,7 +80,8 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
     // The upload is gone. If the object consists of these parts, the client is repeating a request whose answer was
-    // lost, and it succeeds again.
+    // lost, and it succeeds again. That needs `read`, because the outcome confirms a guess of the content.
+    if (!permissions.allows('read', permissionKey(bucket, key))) throw error;
     etag = joinedEtag(named as readonly Xml[]);
     if ((await store.open(bucket, key, 'describe'))?.info.etag !== etag) throw error;
   }

@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { checkCondition } from '../condition.js';
 import type { ListOptions, ObjectPage } from '../object-store.js';
+import { PRIVATE_FILE, PRIVATE_FOLDER } from '../slices/disk-tier.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
 import { describeParts, joinParts, listKeys } from './kit.js';
 
@@ -63,9 +64,9 @@ export class FolderBacking implements BackingStore {
     { headers, signal, ...condition }: BackedWrite,
   ): Promise<string> {
     const path = this.#pathOf(key);
-    await mkdir(join(path, '..'), { recursive: true });
+    await mkdir(join(path, '..'), { recursive: true, mode: PRIVATE_FOLDER });
     const unfinished = join(this.#folder, UNFINISHED + randomUUID());
-    const file = await open(unfinished, 'wx');
+    const file = await open(unfinished, 'wx', PRIVATE_FILE);
     try {
       const hash = createHash('md5');
       for await (const chunk of joinParts(parts)) {
@@ -100,7 +101,7 @@ export class FolderBacking implements BackingStore {
 
   /** The keys of all objects. */
   async #keys(): Promise<string[]> {
-    await mkdir(this.#folder, { recursive: true });
+    await mkdir(this.#folder, { recursive: true, mode: PRIVATE_FOLDER });
     const entries = await readdir(this.#folder, { recursive: true, withFileTypes: true });
     return entries
       .filter((entry) => entry.isFile() && !entry.name.startsWith(UNFINISHED))

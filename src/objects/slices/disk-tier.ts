@@ -15,8 +15,8 @@ import { SliceTable } from './slice-table.js';
 /** The end of the names of files that are being written. */
 const UNFINISHED = '.new';
 /** Only the user of the process has access, as to the other files of a node. */
-const PRIVATE_FILE = 0o600;
-const PRIVATE_FOLDER = 0o700;
+export const PRIVATE_FILE = 0o600;
+export const PRIVATE_FOLDER = 0o700;
 
 export class DiskTier {
   readonly #folder: string;

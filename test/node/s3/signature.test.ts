@@ -4,12 +4,14 @@ import { get as httpGet, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import {
+  CompleteMultipartUploadCommand,
   CreateBucketCommand,
   CreateMultipartUploadCommand,
   DeleteObjectsCommand,
   GetObjectCommand,
   ListObjectsV2Command,
   PutObjectCommand,
+  UploadPartCommand,
 } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
 import { describe, expect, it, vi } from 'vitest';
@@ -82,6 +84,20 @@ describe('a signed request', () => {
     const { ETag } = await put({ IfNoneMatch: '*' });
     for (const condition of [{ IfMatch: ETag }, { IfNoneMatch: ETag }])
       await expect(put(condition)).rejects.toMatchObject({ name: 'AccessDenied' });
+  });
+
+  it('needs the permission to read to learn whether an object consists of certain parts', async () => {
+    const { node, credentials } = await aClosedBucket();
+    await aToken(node, 'drop', ['write:objects/*']);
+    const writer = anS3Client(node, { credentials: await keysOf(node, 'drop') });
+    const { UploadId } = await writer.send(new CreateMultipartUploadCommand({ Bucket, Key: 'pin' }));
+    const upload = { Bucket, Key: 'pin', UploadId };
+    const { ETag } = await writer.send(new UploadPartCommand({ ...upload, PartNumber: 1, Body: '1234' }));
+    const completion = { ...upload, MultipartUpload: { Parts: [{ PartNumber: 1, ETag }] } };
+    await writer.send(new CompleteMultipartUploadCommand(completion));
+    const guess = new CompleteMultipartUploadCommand({ ...completion, UploadId: 'unknown' });
+    await expect(writer.send(guess)).rejects.toMatchObject({ name: 'NoSuchUpload' });
+    await anS3Client(node, { credentials }).send(new CompleteMultipartUploadCommand(completion));
   });
 
   it('is refused if its region is too long to be remembered', async () => {
