@@ -63,8 +63,9 @@ export class SliceExchange implements Cluster {
   /** Sends a slice to a node. Returns whether the node has confirmed that it keeps the slice. */
   async send(node: string, name: string, sealed: Buffer): Promise<boolean> {
     const { secret } = this.#options.access;
-    const receipt = await this.#request(node, { name, method: 'PUT', body: encryptSlice(secret, name, sealed) });
-    return receipt !== undefined && decryptSlice(secret, receiptLabel(name, node), receipt) !== undefined;
+    const body = encryptSlice(secret, name, sealed);
+    const receipt = await this.#request(node, { name, method: 'PUT', body });
+    return receipt !== undefined && decryptSlice(secret, receiptLabel(name, node, body), receipt) !== undefined;
   }
 
   /**
@@ -104,10 +105,11 @@ export class SliceExchange implements Cluster {
 
 /**
  * A receipt is an empty slice that is encrypted with this label, so only a node with the secret can make it. It names
- * its node, because a stranger at the address of a stopped node could pass the request on to another one.
+ * its node, because a stranger at the address of a stopped node could pass the request on to another one. It also names
+ * the random beginning of the encrypted slice, so that a recorded receipt confirms no later request.
  */
-export function receiptLabel(slice: string, node: string): string {
-  return `${slice} kept by ${node}`;
+export function receiptLabel(slice: string, node: string, encrypted: Buffer): string {
+  return `${slice} kept by ${node} after ${encrypted.toString('base64url', 0, ENCRYPTION_BYTES)}`;
 }
 
 /** The body of a request or an answer; undefined if it is longer than a slice, or ends early. */

@@ -1,3 +1,7 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
 import { describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../src/node/access/access-control.js';
 import { ClusterSecret } from '../../src/node/access/secret.js';
@@ -7,7 +11,7 @@ import type { ObjectReader } from '../../src/objects/object-store.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { bytesOf, inChunks, never, plain, readAll, testFolder } from '../objects/an-object-store.js';
-import { aCluster, aNode, urlOf } from './nodes.js';
+import { aCluster, aNode, atTheEnd, urlOf } from './nodes.js';
 
 const SECRET = 'a-secret-for-tests-that-is-long-enough';
 
@@ -121,6 +125,27 @@ describe('objects in several nodes', () => {
     const name = `${'0'.repeat(32)}.0`;
     const sealed = seal(name, bytesOf(10));
     expect([await exchange.send('a', name, sealed), await exchange.send('b', name, sealed)]).toEqual([true, false]);
+  });
+
+  it('do not count as kept if a stranger answers with the receipt of an earlier request', async () => {
+    const keeper = await aNode({ node: 'a', secret: SECRET, tls: false });
+    let recorded: Promise<ArrayBuffer> | undefined;
+    const stranger = createServer((request, response) => {
+      const passOn = async (): Promise<ArrayBuffer> => {
+        const headers = { authorization: String(request.headers.authorization) };
+        const body = await buffer(request);
+        return (await fetch(urlOf(keeper) + request.url, { method: 'PUT', headers, body })).arrayBuffer();
+      };
+      void (recorded ??= passOn()).then((receipt) => response.end(Buffer.from(receipt)));
+    });
+    await once(stranger.listen(0, '127.0.0.1'), 'listening');
+    atTheEnd(() => stranger.close().closeAllConnections());
+    const addressesOf = (): string[] => [`ws://127.0.0.1:${(stranger.address() as AddressInfo).port}/peer`];
+    const access = { secret: new ClusterSecret([SECRET]) } as AccessControl;
+    const exchange = new SliceExchange({ self: 'c', others: () => [], addressesOf, access });
+    const name = `${'0'.repeat(32)}.0`;
+    const sealed = seal(name, bytesOf(10));
+    expect([await exchange.send('a', name, sealed), await exchange.send('a', name, sealed)]).toEqual([true, false]);
   });
 
   it('refuse slices that are damaged or have a strange name', async () => {

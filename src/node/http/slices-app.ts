@@ -44,7 +44,7 @@ export function slicesApp({ node, objects, access }: SlicesSource): Hono {
       // An incomplete or forged body becomes an empty one, which `keepSlice` refuses as damaged.
       const encrypted = (await contentOf((c.env as HttpBindings).incoming)) ?? NO_BYTES;
       await objects.keepSlice(name, decryptSlice(access.secret, name, encrypted) ?? NO_BYTES);
-      const receipt = encryptSlice(access.secret, receiptLabel(name, node), NO_BYTES);
+      const receipt = encryptSlice(access.secret, receiptLabel(name, node, encrypted), NO_BYTES);
       return answerWith(receipt);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
