@@ -136,7 +136,9 @@ export class RegionsCard {
     const group = svg('g', { class: 'region' }, svg('circle', { cx: x, cy: y, r: RADIUS }), inPicture);
     colour(group, region);
     const cells = { calls: h('td'), lacks: h('td'), digest: h('td', { class: 'digest' }) };
-    const name = region === this.#ownRegion ? h('b', {}, region) : h('a', { href: url, target: region }, region);
+    // Whoever may write the register of the demo chooses the server that names this address.
+    const isLinked = region !== this.#ownRegion && /^http:\/\/127\.0\.0\.1:\d+\/?$/.test(url);
+    const name = isLinked ? h('a', { href: url, target: region }, region) : h('b', {}, region);
     const row = h('tr', { 'data-region': region }, h('td', {}, name), cells.calls, cells.lacks, cells.digest);
     this.#picture.append(group);
     this.#rows.append(row);

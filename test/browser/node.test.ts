@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
+import { CONTROL_KEY } from '../../src/cli/demo/demo-state.js';
 import { connect, type Database } from '../../src/client/index.js';
 import { browser, running, type Running } from './running.js';
 
@@ -129,4 +130,22 @@ it('refuses what a page of another site embeds, and serves links from there', as
   await page.getByText('link').click();
   await page.getByText('"counter"').waitFor();
   site.close();
+});
+
+it('links only to this machine, whatever the server in the register of the demo names', async () => {
+  const urls = { near: 'http://127.0.0.1:7401', far: 'https://example.com', script: 'javascript:alert(1)' };
+  const regions = Object.entries(urls).map(([region, url]) => ({ region, url, running: true }));
+  const links = [{ name: 'near-far', ends: ['near', 'far'], cut: false, roundTripMs: 1 }];
+  const server = createServer((_, response) =>
+    response.setHeader('access-control-allow-origin', '*').end(JSON.stringify({ regions, links })),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await db.register(CONTROL_KEY).set({ port: (server.address() as AddressInfo).port });
+  const page = await chromium.context.newPage();
+  await page.goto(node.urls[0] as string);
+  await page.locator('tr[data-region=script]').waitFor();
+  expect(await page.locator('tr[data-region] a[target]').allTextContents()).toEqual(['near']);
+  await db.register(CONTROL_KEY).delete();
+  await page.close();
+  server.close();
 });
