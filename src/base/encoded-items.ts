@@ -34,8 +34,8 @@ const FLOAT32_EXPONENT = 0x7f80;
 const FLOAT64_EXPONENT = 0x7ff0;
 /** The result for bytes that are not the encoding of a value. */
 const INVALID = -1;
-/** The most items or fields that `openValue` returns. Each can take 250 bytes of the heap. */
-const MAX_OPENED = 200_000;
+/** The most items or fields that `openValue` returns. Each takes a microsecond, and a document has fewer. */
+const MAX_OPENED = 10_000;
 
 /** The items of an encoded array, one by one; undefined if the value is not an array. */
 export function itemsOf({ encoded }: EncodedValue): Generator<unknown, void> | undefined {

@@ -85,8 +85,8 @@ export function toLazyValue(value: unknown): LazyValue {
 export function toStorable(value: unknown, name?: string): Storable {
   const storable = toOperand(value, name);
   // A getter may return something else each time, so the encoded value is checked as well.
-  const wasEncodedHere = storable !== value && EncodedValue.is(storable);
-  if (wasEncodedHere && !skipEncoded(new Reader(storable.encoded))) checkStorable(storable.decode(), name);
+  const mayHaveGetters = storable !== value && EncodedValue.is(storable) && storable.isNested;
+  if (mayHaveGetters && !skipEncoded(new Reader(storable.encoded))) checkStorable(storable.decode(), name);
   return storable;
 }
 

@@ -42,8 +42,8 @@ export function values(slots: Slots, head: number): Value[] {
 
 /** Whether the register has no value, or shows an integer, as a number or as a text in its shortest form. */
 export function isNumber(slots: Slots, head: number): boolean {
-  const shown = value(slots, head);
-  return shown === undefined || isInteger(shown);
+  const shown = valueOnce(slots, head);
+  return shown === undefined || (!EncodedValue.is(shown) && isInteger(shown));
 }
 
 export function valueOnce(slots: Slots, head: number): LazyValue | undefined {

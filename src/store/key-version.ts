@@ -11,6 +11,7 @@
 import { MerganserError } from '../base/error.js';
 import { MAX_VERSIONED_BYTES, MAX_VERSIONED_ELEMENTS } from '../base/limits.js';
 import type { VersionCondition } from '../base/transaction-conditions.js';
+import { doc, size as sizeOfDoc } from '../crdt/doc.js';
 import { expiry } from '../crdt/expiry.js';
 import { EXPIRES } from './cells.js';
 import { type Digest, hex, shownDigest } from './digest.js';
@@ -18,6 +19,8 @@ import type { Replica } from './replica.js';
 
 /** The version of a key that does not exist. */
 const MISSING = '0';
+/** An element takes as long as this many bytes. */
+const BYTES_PER_ELEMENT = 512;
 
 /** Errors: BAD_ARGUMENT if the key is too large. @param key already checked */
 export function versionOf(replica: Replica, key: string): string {
@@ -34,6 +37,11 @@ export class VersionReader {
 
   constructor(replica: Replica) {
     this.#replica = replica;
+  }
+
+  /** The work so far, in bytes that take as long. */
+  get work(): number {
+    return MAX_VERSIONED_BYTES - this.#bytesLeft + BYTES_PER_ELEMENT * (MAX_VERSIONED_ELEMENTS - this.#elementsLeft);
   }
 
   /** Errors: BAD_ARGUMENT if the keys are too large. @param key already checked */
@@ -53,6 +61,9 @@ export class VersionReader {
     const { cells, containers } = replica;
     const sum: Digest = { high: 0, low: 0 };
     const add = (cell: number): void => {
+      // The encoded state of a doc is short, but all its updates are read for it.
+      if (cells.tag(cell) === doc.tag) this.#bytesLeft -= sizeOfDoc(replica.slots, cells.head(cell));
+      if (this.#bytesLeft < 0) throw this.#tooLarge(key);
       const { high, low, bytes } = shownDigest(replica, cell);
       sum.high ^= high;
       sum.low ^= low;

@@ -15,9 +15,11 @@
  *
  * Invariant: `done` only rises.
  */
-import { Writer } from '../../base/bytes.js';
+import { joinBytes } from '../../base/byte-array.js';
 import { ERRORS, isErrorCode, MerganserError } from '../../base/error.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
+import { finish } from '../../base/steps.js';
+import { ValueEncoder } from '../../protocol/value-encoder.js';
 import type { Share } from '../../store/data-type.js';
 import type { Counter } from '../../store/handles/counter.js';
 import type { Register } from '../../store/handles/register.js';
@@ -159,9 +161,7 @@ export class ClientSession {
 
   /** Keeps the result of a write until the client has received it, and returns it encoded. Errors: VALUE_TOO_LARGE. */
   keepResult(number: number, result: unknown): Uint8Array {
-    const writer = new Writer();
-    writer.any(result);
-    const encoded = writer.finish();
+    const encoded = joinBytes(finish(new ValueEncoder().encode(result)));
     let bytes = encoded.length;
     for (const other of this.results.values()) bytes += other.length;
     if (bytes > MAX_RESULT_BYTES)

@@ -85,6 +85,8 @@ export class Client {
   hasQueueFailed = false;
   /** The keys of WATCH, with their versions. */
   readonly watched: Map<string, string> = new Map();
+  /** The work of reading these versions again (`VersionReader.work`). */
+  watchedBytes = 0;
   readonly streamReaders: StreamReaders = new StreamReaders();
   /** Set by CLIENT REPLY: the client wants all replies, none, or all except the next one. */
   replyMode: 'on' | 'off' | 'skip' = 'on';

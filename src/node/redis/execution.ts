@@ -8,7 +8,7 @@ import { auditCommand, auditSteps } from './audit.js';
 import { acceptsCount, type Blocked, type Command, type Context, hasOneKey } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
 import { withLimitedMemory } from './large-reads.js';
-import { executeInParts, splittingIfLong } from './long-requests.js';
+import { checkLength, executeInParts, splittingIfLong } from './long-requests.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
 import { checkPermissions, keyPositionsIn } from './request-keys.js';
@@ -38,6 +38,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
       request.wasQuick = true;
       return undefined;
     }
+    checkLength(command, request);
     const removal = isResumed ? undefined : expiredKeyRemoval(context, command, request);
     if (removal !== undefined) return replyInSteps(context, executeAfter(removal, context, request));
     const splitting = client.queue === undefined ? splittingIfLong(command, request) : undefined;

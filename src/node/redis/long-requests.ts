@@ -23,6 +23,8 @@ export const MAX_OPENED_KEYS = 5000;
 const MAX_OPENED_CHARACTERS = 100 * MAX_OPENED_KEYS;
 /** The most arguments of a request that reads all of them in one step. */
 const MAX_ARGUMENTS = 10_000;
+/** The most arguments of any request that cannot be split. Each takes up to a microsecond. */
+const MAX_UNSPLIT_ARGUMENTS = 50_000;
 
 /** Combines the replies of the parts, for `count` items. */
 const COMBINATIONS: Readonly<
@@ -51,9 +53,14 @@ export function checkOpenedKeys(keys: readonly string[]): void {
 }
 
 /** Limits the arguments of a request that reads all of them in one step. Errors: ERR. */
-export function checkArgumentCount(request: Request): void {
-  if (request.count - 1 <= MAX_ARGUMENTS) return;
-  throw new RedisError(`ERR this command can have at most ${MAX_ARGUMENTS} arguments; divide it into several`);
+export function checkArgumentCount(request: Request, max: number = MAX_ARGUMENTS): void {
+  if (request.count - 1 <= max) return;
+  throw new RedisError(`ERR this command can have at most ${max} arguments; divide it into several`);
+}
+
+/** Limits the arguments of every command that cannot be split. Errors: ERR. */
+export function checkLength({ splitting }: Command, request: Request): void {
+  if (splitting === undefined) checkArgumentCount(request, MAX_UNSPLIT_ARGUMENTS);
 }
 
 /** How to split a request; undefined if it is executed as a whole. */

@@ -3,6 +3,7 @@
  * and a sequence number, such as `1700000000000-3`.
  */
 import { isPlainObject } from '../../base/argument.js';
+import { fieldsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { joinBytes } from '../../base/byte-array.js';
 import { collectInSteps, finish, type Steps } from '../../base/steps.js';
@@ -117,11 +118,14 @@ export function valueOfFields(fields: readonly Field[]): unknown {
 
 /** The names and values of the fields, one after the other. */
 export function textsOf(value: unknown): (Text | undefined)[] {
-  const plain = EncodedValue.is(value) ? value.decode() : value;
-  return pairsOf(plain).flatMap(([name, content]) => [bytesOfName(name), textOf(content)]);
+  const texts: (Text | undefined)[] = [];
+  for (const [name, content] of pairsOf(value)) texts.push(bytesOfName(name), textOf(content));
+  return texts;
 }
 
-function pairsOf(value: unknown): readonly Field[] {
+function pairsOf(value: unknown): Iterable<Field> {
+  // The contents of the fields stay encoded, which is faster to convert.
+  if (EncodedValue.is(value)) return fieldsOf(value) ?? pairsOf(value.decode());
   if (isPlainObject(value)) return Object.entries(value);
   const isList = Array.isArray(value) && value.every((pair) => Array.isArray(pair) && pair.length === 2);
   return isList ? value : [[VALUE_FIELD, value]];

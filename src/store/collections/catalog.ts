@@ -260,7 +260,8 @@ export class Catalog {
     for (const document of this.#toExamineAgain) this.#examineChanged(document);
     this.#toExamineAgain.clear();
     let last = NO_CELL;
-    for (let left = maxCells; left > 0; left--) {
+    const { extraReads } = this.documents;
+    for (let left = maxCells; left > this.documents.extraReads - extraReads; left--) {
       const cell = this.#changedCells.next();
       if (cell === undefined) return false;
       const document = this.#access.replica.keyOf(cell);
@@ -275,13 +276,16 @@ export class Catalog {
   #visitCells(maxCells: number): boolean {
     if (this.#nextCell === NO_VISIT) return false;
     const { cells } = this.#access.replica;
-    const to = this.#nextCell + maxCells;
+    const { extraReads } = this.documents;
+    let to = this.#nextCell + maxCells;
     const hasNewIndex =
       this.#collections.where(({ indexes, allIndexes }) => indexes.length < allIndexes.length).length > 0;
     // Keys that are known to belong to a collection are visited again only for a new index.
     const visit = (cell: number): void => {
-      if (cells.isChild(cell)) return;
+      if (cell >= to || cells.isChild(cell)) return;
       if (hasNewIndex || this.#memberships.collectionOf(cell) === undefined) this.#examine(cell);
+      // Large values end the step early.
+      if (this.documents.extraReads - extraReads > maxCells) to = cell + 1;
     };
     cells.forEach(visit, this.#nextCell, to);
     this.#nextCell = to;

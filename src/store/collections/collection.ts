@@ -52,6 +52,7 @@ import {
 } from './policy.js';
 import { type CheckedQuery, checkQuery, type Query } from './query.js';
 import { checkSchema, type StandardSchema, validate, validateChanges } from './schema.js';
+import type { Form } from './documents.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
 import type { Explanation, Search } from './search.js';
 import { candidatesFor, candidatesInSteps, chooseToTake } from './take.js';
@@ -279,7 +280,7 @@ export class Collection<T extends object = AnyDocument> {
         const { extraReads } = documents;
         // The document may have changed during a pause.
         if (dropped.cells.has(document) || !documents.matches(document, checked.filters)) continue;
-        const entry = documents.readEntry(document, this.#prefix, 'for a client') as Entry<T>;
+        const entry = this.#entryOf(document, 'for a client');
         part.push(entry);
         fields += Object.keys(entry.doc).length + documents.extraReads - extraReads;
         if (part.length < ITEMS_PER_STEP && fields < FIELDS_PER_STEP) continue;
@@ -323,12 +324,12 @@ export class Collection<T extends object = AnyDocument> {
    */
   take(query?: Query<T>, options: TakeOptions<T> = NO_OPTIONS): Entry<T> | undefined {
     const checked = this.#checkTake(query, options);
-    return this.#takeFirst(checked, options, candidatesFor(this.#catalog, this.name, checked));
+    return this.#takeFirst(checked, options, candidatesFor(this.#catalog, this.name, checked), 'decoded');
   }
 
   /**
-   * Like `take`, but searches in steps. The last step calls `complete` with a function that takes the document, so that
-   * the caller can record the result in the same transaction.
+   * Like `take`, but searches in steps, and large values stay encoded. The last step calls `complete` with a function
+   * that takes the document, so that the caller can record the result in the same transaction.
    */
   *takeInSteps<R>(
     query: Query<T>,
@@ -339,7 +340,7 @@ export class Collection<T extends object = AnyDocument> {
     const candidates = yield* candidatesInSteps(this.#access, checked, options.atLeastOnce === true, (limit) =>
       this.#whenComplete(() => this.#searchFor({ ...checked, limit }).findInSteps()),
     );
-    return complete(() => this.#takeFirst(checked, options, candidates));
+    return complete(() => this.#takeFirst(checked, options, candidates, 'for a client'));
   }
 
   /** Errors: BAD_ARGUMENT, BAD_VALUE. */
@@ -357,12 +358,13 @@ export class Collection<T extends object = AnyDocument> {
     checked: CheckedQuery,
     { set, atLeastOnce = false }: TakeOptions<T>,
     candidates: Iterable<number>,
+    form: Form,
   ): Entry<T> | undefined {
     this.#access.guard.checkWritable();
     const document = chooseToTake(this.#access, this.name, candidates, atLeastOnce);
     if (document === NO_CELL) return undefined;
     return this.#access.guard.atomically(() => {
-      const entry = this.#entryOf(document);
+      const entry = this.#entryOf(document, form);
       this.#catalog.homes.noteTaken(this.#prefix + entry.id);
       if (set === undefined) {
         this.delete(entry.id);
@@ -374,7 +376,7 @@ export class Collection<T extends object = AnyDocument> {
           'BAD_ARGUMENT',
           'the document still fulfils the query after the change, so another caller would get it as well; set a field that the query names',
         );
-      return this.#entryOf(document);
+      return this.#entryOf(document, form);
     });
   }
 
@@ -436,8 +438,8 @@ export class Collection<T extends object = AnyDocument> {
     return this.#catalog.follow(this.name, checkQuery(query), changed);
   }
 
-  #entryOf(document: number): Entry<T> {
-    return this.#catalog.documents.readEntry(document, this.#prefix) as Entry<T>;
+  #entryOf(document: number, form?: Form): Entry<T> {
+    return this.#catalog.documents.readEntry(document, this.#prefix, form) as Entry<T>;
   }
 
   #search(query: object = NO_OPTIONS): Search {

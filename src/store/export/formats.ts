@@ -46,7 +46,7 @@ import type { Top } from '../handles/top.js';
 import type { Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
 import { scaleName } from '../scale-conflicts.js';
-import { bytesIn, fromJson, toJson } from './json-value.js';
+import { bytesIn, fromJson, toLazyJson } from './json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
 
 /** The format of a type whose value is read and written at once. Without `write`, it cannot be imported. */
@@ -80,7 +80,7 @@ export const counterFormat: KeyFormat<Counter> = {
 };
 
 export const registerFormat: KeyFormat<Register> = wholeValue(
-  (register) => toJson(register.get()),
+  (register) => toLazyJson(register.getInSteps()),
   (register, value) => register.set(fromJson(value)),
 );
 
@@ -97,7 +97,7 @@ export const setFormat: KeyFormat<SetHandle> = {
 export const listFormat: KeyFormat<List> = {
   elements: LIST,
   *read(list) {
-    return { value: yield* mapInSteps(list.valuesInSteps(), toJson) };
+    return { value: yield* mapInSteps(list.valuesInSteps(), toLazyJson) };
   },
   write(list, { value }) {
     for (const element of listOf(value)) list.append(fromJson(element));
@@ -118,7 +118,7 @@ export const streamFormat: KeyFormat<Stream> = {
   *read(stream) {
     const value: unknown[] = yield* mapInSteps(stream.rangeInSteps(0, stream.size()), (entry) => [
       entry.id,
-      toJson(entry.value),
+      toLazyJson(entry.value),
     ]);
     const { last, deleted, removed } = stream.history();
     if (removed > 0) value.push({ last, deleted, removed });
@@ -164,7 +164,7 @@ export const logFormat: KeyFormat<Log> = {
     const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;
     const entries: [number, unknown][] = [];
     for (const { at, value } of yield* listInSteps(log.lastInSteps(log.size()))) {
-      entries.push([at, toJson(value)]);
+      entries.push([at, toLazyJson(value)]);
       yield;
     }
     return { cap, value: entries };
@@ -282,7 +282,7 @@ export const mapFormat: KeyFormat<MapHandle> = {
     const fields: Field[] = [];
     for (const [name, value] of yield* listInSteps(map.entriesInSteps())) {
       const content = isSteps(value) ? yield* value as Steps<unknown> : value;
-      fields.push([name, { [map.type(name) as string]: toJson(content) }]);
+      fields.push([name, { [map.type(name) as string]: toLazyJson(content) }]);
       yield;
     }
     return { value: withSmallSets(yield* sortInSteps(fields, ([a], [b]) => compareText(a, b))) };

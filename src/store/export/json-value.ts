@@ -21,6 +21,24 @@ export function toJson(value: unknown): unknown {
   return isAmbiguous(Object.keys(copy)) ? { [OBJECT]: copy } : copy;
 }
 
+/** A large value in exported data. It stays encoded if the data are only imported again, as when a key is copied. */
+export class EncodedJson {
+  readonly value: EncodedValue;
+
+  constructor(value: EncodedValue) {
+    this.value = value;
+  }
+
+  toJSON(): unknown {
+    return toJson(this.value);
+  }
+}
+
+/** Like `toJson`, but converts an encoded value only when `JSON.stringify` reaches it. */
+export function toLazyJson(value: unknown): unknown {
+  return EncodedValue.is(value) ? new EncodedJson(value) : toJson(value);
+}
+
 /** Whether an object with these fields would be misread as a special form. */
 export function isAmbiguous(names: readonly string[]): boolean {
   return names.length === 1 && (names[0] === BYTES || names[0] === OBJECT);
@@ -30,6 +48,7 @@ export function isAmbiguous(names: readonly string[]): boolean {
 export function fromJson(value: unknown, depth = 0): unknown {
   // A value that is too deep is left as it is: the store refuses it later, with a better message.
   if (typeof value !== 'object' || value === null || depth > MAX_VALUE_DEPTH) return value;
+  if (value instanceof EncodedJson) return value.value;
   if (Array.isArray(value)) return value.map((item) => fromJson(item, depth + 1));
   const fields = Object.entries(value);
   const [name, content] = fields.length === 1 ? (fields[0] as [string, unknown]) : [];

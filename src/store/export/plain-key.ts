@@ -17,6 +17,7 @@ import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
 import { expiryTime } from '../expiry/key-expiry.js';
 import type { Store } from '../store.js';
+import { EncodedJson } from './json-value.js';
 import type { ElementFormat, KeyFormat, PlainKey } from './key-format.js';
 
 /** The fields of every type. */
@@ -84,6 +85,7 @@ function* splitKey(plain: PlainKey, elements: ElementFormat | undefined): Genera
 /** Approximate length of the value as JSON. */
 function charactersIn(value: unknown): number {
   if (typeof value === 'string') return value.length;
+  if (value instanceof EncodedJson) return value.value.encoded.length;
   if (typeof value !== 'object' || value === null) return NUMBER_CHARACTERS;
   return Object.values(value).reduce((sum: number, item) => sum + charactersIn(item), 0);
 }

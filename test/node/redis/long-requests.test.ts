@@ -278,6 +278,35 @@ it('a write serves only some of the clients that wait for thousands of keys, and
   expect(left[0]).toBe(3);
 });
 
+it.each(['SUNION', 'UNSUBSCRIBE', 'INFO'])('%s refuses more arguments than it can read in one step', async (name) => {
+  expect(String(await client.call(name, ...items(() => 'a', 50_001)))).toMatch('at most 50000 arguments');
+});
+
+it('WATCH refuses keys whose versions EXEC could not compare in one step', async () => {
+  const large = keys.slice(0, 9);
+  for (const key of large) node.store.register(key).set(new Uint8Array(1_000_000));
+  expect(await client.call('WATCH', ...large.slice(1))).toBe('OK');
+  expect(String(await client.call('WATCH', 'k0'))).toMatch('the watched keys are too large together');
+  expect([await client.call('UNWATCH'), await client.call('WATCH', 'k0')]).toEqual(['OK', 'OK']);
+});
+
+it('copying, popping, taking and incrementing do not decode a long JSON value', async () => {
+  const value = { numbers: items((i) => i, 5000) };
+  node.store.register('json').set(value);
+  node.store.list('list').append(value);
+  node.store.stream('stream').add(value);
+  node.store.collection('jobs').set('1', { value });
+  const decoded = vi.spyOn(Reader.prototype, 'any');
+  onTestFinished(() => decoded.mockRestore());
+  for (const command of ['COPY json copy', 'RENAME list moved', 'LPOP moved', 'XRANGE stream - +'])
+    expect(await client.call(...command.split(' '))).not.toBeInstanceOf(Error);
+  expect(() => node.store.register('json').increment()).toThrow('has no integer');
+  const url = `${urlOf(node).replace('ws', 'http')}/v1/collections/jobs?take&atLeastOnce`;
+  expect(await (await fetch(url, { method: 'POST' })).json()).toEqual({ id: '1', doc: { value } });
+  expect(decoded.mock.results.filter((result) => result.value?.numbers !== undefined)).toHaveLength(0);
+  expect(node.store.register('copy').get()).toEqual(value);
+});
+
 it('a command that waits refuses keys that are too long together', async () => {
   const long = keys.map((key) => key.padEnd(500));
   expect(String(await client.call('BLPOP', ...long, '0'))).toMatch('at most 500000 characters together');

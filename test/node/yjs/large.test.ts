@@ -60,6 +60,12 @@ describe('a large document', () => {
     expect(second.store.doc('book').toJSON()).toEqual({ body: 'x'.repeat(2_400_000) });
   });
 
+  it('has no version if reading all its updates would take long', async () => {
+    const { store } = await aNode();
+    store.doc('book').transact((page: Y.Doc) => page.getText('body').insert(0, 'x'.repeat(5_000_000)));
+    expect(() => store.version('book')).toThrow('is too large for a version');
+  });
+
   it('that was written offline is sent once', async () => {
     const node = await aNode();
     const [ann, bob] = [anEditor(urlOf(node), 'book'), anEditor(urlOf(node), 'book')];

@@ -10,10 +10,10 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { joinBytes } from '../../../base/byte-array.js';
 import { MerganserError } from '../../../base/error.js';
 import type { ObjectStore } from '../../../objects/object-store.js';
-import { isSteps, type Steps } from '../../../base/steps.js';
-import { toJson } from '../../../store/export/json-value.js';
+import { finish, isSteps, type Steps } from '../../../base/steps.js';
 import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Gateway } from '../../clients/gateway.js';
@@ -23,6 +23,7 @@ import { allowPage } from '../origins.js';
 import { EVENTS_TYPE, sendError, sendProblem } from '../problem.js';
 import { refuseCredentials } from '../refuse-credentials.js';
 import { EventStreams } from './event-streams.js';
+import { encodeJson } from './json-answer.js';
 import { RecentBlobs } from './recent-blobs.js';
 import { RecentReads, type UrlRead } from './recent-reads.js';
 import { answerBacking, isBackingUrl } from './backing.js';
@@ -241,7 +242,8 @@ export class DataRequests {
       const { status, location, json } = reply;
       if (json === undefined) return void exchange.response.writeHead(status).end();
       const headers = location === undefined ? [] : ['location', location];
-      send(exchange.response, `${JSON.stringify(toJson(json))}\n`, JSON_TYPE, headers, status);
+      const body = joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
+      send(exchange.response, body, JSON_TYPE, headers, status);
     } catch (error) {
       this.#fail(exchange, error);
     }

@@ -2,7 +2,7 @@
  * Commands for lists. Each element in the store has an ID. Commands find an element by its index or text, and then
  * change it by its ID, which stays valid while other clients insert and remove elements.
  */
-import { finish, forEachInSteps, LATER, listInSteps, type Steps } from '../../../base/steps.js';
+import { finish, forEachInSteps, LATER, listAll, listInSteps, type Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
@@ -150,7 +150,7 @@ function* itemsIn(list: List, from: number, to: number): Steps<Item[]> {
 /** An element by its index. Negative indexes count from the end. */
 function itemAt(list: List, index: number): Item | undefined {
   const i = index < 0 ? list.size() + index : index;
-  const [element] = i < 0 ? [] : list.range(i, i + 1);
+  const [element] = i < 0 ? [] : listAll(list.rangeInSteps(i, i + 1));
   return element && { id: element.id, text: textOf(element.value) as Text };
 }
 

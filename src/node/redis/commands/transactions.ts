@@ -5,7 +5,9 @@
  * The exception is a long transaction, which pauses so that other clients are served. It continues even if its client
  * has gone, because otherwise a part of its writes would be missing. Its replies are kept until it is complete.
  */
+import { checkKey } from '../../../base/key.js';
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
+import { VersionReader } from '../../../store/key-version.js';
 import { atLeast, type Commands, type Context } from '../command.js';
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError } from '../redis-error.js';
@@ -13,6 +15,8 @@ import type { Request } from '../request.js';
 
 /** A transaction that takes longer pauses, so that other clients are served. They may then see a part of it. */
 const LONG_MS = 50;
+/** EXEC reads the versions of all watched keys in one step, which takes 50 ms for this much `VersionReader.work`. */
+const MAX_WATCHED_BYTES = 8 << 20;
 
 export const TRANSACTIONS: Commands = {
   multi: {
@@ -44,10 +48,20 @@ export const TRANSACTIONS: Commands = {
     effects: ['read'],
     isNeverQueued: true,
     mergeNote: 'sees changes that have arrived in this region',
-    run({ store, client, reply }, request) {
+    *run({ store, client, reply }, request) {
       if (client.queue !== undefined) throw new RedisError('ERR WATCH inside MULTI is not allowed');
       checkKeyCount('WATCH', client.watched.size + request.count - 1);
-      for (const key of request.keys(1)) if (!client.watched.has(key)) client.watched.set(key, store.version(key));
+      if (client.watched.size === 0) client.watchedBytes = 0;
+      for (const key of request.keys(1)) {
+        if (client.watched.has(key)) continue;
+        const versions = new VersionReader(store.replica);
+        const version = versions.read(checkKey(key));
+        if (client.watchedBytes + versions.work > MAX_WATCHED_BYTES)
+          throw new RedisError('ERR the watched keys are too large together; watch fewer or smaller keys');
+        client.watchedBytes += versions.work;
+        client.watched.set(key, version);
+        yield;
+      }
       reply.ok();
     },
   },
