@@ -57,8 +57,10 @@ type OutputOf<Kind extends Output['kind']> = Extract<Output, { readonly kind: Ki
 
 /** Number of steps after healing within which the world must become silent. */
 const HEALING_STEPS = 4000;
-/** Number of steps without messages after which the world counts as silent: more than twice the longest `lateAfterMs`. */
-const QUIET_STEPS = 90;
+/** The virtual time of each step after healing. */
+const HEALING_STEP_MS = 10;
+/** The shortest time without messages after which the world counts as silent. */
+const QUIET_MS = 600;
 /** Distance between the incarnations of consecutive processes. A process can take a later one in between. */
 const INCARNATION_STEP = 100;
 
@@ -114,7 +116,9 @@ export class Simulation implements World {
   run(): void {
     for (let i = 0; i < this.plan.steps; i++) this.#step();
     this.#heal();
-    for (let i = 0; this.#quietSteps < QUIET_STEPS; i++) {
+    // A node needs up to twice `lateAfterMs` to notice that a peer lacks a change.
+    const quietMs = Math.max(QUIET_MS, 2.25 * this.plan.times.lateAfterMs);
+    for (let i = 0; this.#quietSteps * HEALING_STEP_MS < quietMs; i++) {
       if (i === HEALING_STEPS)
         this.#fail(
           `P7: messages are still sent after healing: ${this.#processes.map(({ title }) => title).join(', ')}`,
@@ -242,7 +246,7 @@ export class Simulation implements World {
   /** Advances the virtual time: injects faults, restarts nodes, runs each process, delivers messages, and checks. */
   #step(): void {
     const { random, plan } = this;
-    this.now += this.#isHealing ? 10 : random.below(20);
+    this.now += this.#isHealing ? HEALING_STEP_MS : random.below(20);
     this.statistics.steps++;
     this.#quietSteps++;
     if (!this.#isHealing) this.#applyFaults();
