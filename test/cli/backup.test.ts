@@ -256,6 +256,23 @@ it('export ends quietly when the next command of a pipe does', async () => {
   expect([stdout, stderr]).toEqual(['{"key":"calls/0","type":"counter","value":1}\n', '']);
 });
 
+it('a misspelt parameter neither imports nor exports anything', async () => {
+  const node = await aNode();
+  const base = urlOf(node).replace('ws', 'http');
+  const post = { method: 'POST', body: '{"key":"a","type":"flag","value":true}' };
+  for (const [path, request, detail] of [
+    ['import?dryrun', post, 'did you mean dry-run?'],
+    ['import?dry-run=yes', post, 'dry-run must be true or false'],
+    ['export?prefx=a', {}, 'did you mean prefix?'],
+    ['backup?prefix=a', {}, 'there is no parameter'],
+    ['backup?unsinged', post, 'did you mean unsigned?'],
+  ] as const) {
+    const response = await fetch(`${base}/v1/${path}`, request);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining(detail)]);
+  }
+  expect(node.store.keys()).toEqual([]);
+});
+
 it('an import that breaks off is no fault of the node, and the keys before it are imported', async () => {
   const node = await aNode();
   const { port } = new URL(urlOf(node));

@@ -5,7 +5,9 @@
  * on the keys that exist. A backup is restored by merging it, which is possible at any time.
  */
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
+import { wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
+import { checkKnown } from '../../base/known-options.js';
 import type { BackupSummary, RestoreOptions } from '../storage/backup-summary.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
 import type { ImportOptions } from '../storage/export.js';
@@ -50,10 +52,14 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
   for (const path of ['/backup', '/export', '/import']) app.use(path, sameOrigin);
   app.on('GET', ['/backup', '/export'], requireAllData);
   app.on('POST', '/import', requireAllData);
-  app.get('/backup', () => answerDownload(source.backup(), 'application/octet-stream'));
-  app.post('/backup', (c) => answerUpload(c, (body) => source.restore(body, { unsigned: hasOption(c, 'unsigned') })));
-  app.get('/export', (c) => answerDownload(source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'));
-  app.post('/import', (c) =>
+  app.get('/backup', refuseOtherParameters({}), () => answerDownload(source.backup(), 'application/octet-stream'));
+  app.post('/backup', refuseOtherParameters({ unsigned: true }), (c) =>
+    answerUpload(c, (body) => source.restore(body, { unsigned: hasOption(c, 'unsigned') })),
+  );
+  app.get('/export', refuseOtherParameters({ prefix: true }), (c) =>
+    answerDownload(source.exportKeys(c.req.query('prefix') ?? ''), 'application/jsonl'),
+  );
+  app.post('/import', refuseOtherParameters({ replace: true, 'dry-run': true }), (c) =>
     answerUpload(c, (body) =>
       source.importKeys(body, { replace: hasOption(c, 'replace'), dryRun: hasOption(c, 'dry-run') }),
     ),
@@ -61,9 +67,25 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
   return app;
 }
 
-/** Whether an option is in the query, as `?replace` or `?replace=true`. */
+/** Otherwise `?dryrun` would import the keys, and `?prefx=cart` would export all of them. */
+function refuseOtherParameters(known: Readonly<Record<string, true>>): MiddlewareHandler {
+  return async (c, next) => {
+    try {
+      checkKnown({ ...c.req.query() }, known, 'parameter');
+    } catch (error) {
+      return problem('BAD_ARGUMENT', 400, (error as MerganserError).message);
+    }
+    await next();
+    return undefined;
+  };
+}
+
+/** Whether an option is in the query, as `?replace` or `?replace=true`. Errors: BAD_ARGUMENT. */
 function hasOption(c: Context, name: string): boolean {
-  return ['', 'true', '1'].includes(c.req.query(name) ?? 'false');
+  const text = c.req.query(name) ?? 'false';
+  if (['', 'true', '1'].includes(text)) return true;
+  if (['false', '0'].includes(text)) return false;
+  throw wrongArgument(`${name} must be true or false`, text);
 }
 
 function answerDownload(content: AsyncIterable<Uint8Array>, type: string): Response {
