@@ -31,7 +31,8 @@ export class StreamedFile implements Readable {
       // The error does not show the value, which is a part of the data.
       if (!ArrayBuffer.isView(value))
         throw new MerganserError('BAD_ARGUMENT', `${STREAM_OF_BYTES}, not of text or objects`);
-      pieces.push(value);
+      // A copy, because the stream may read its next piece into the same buffer.
+      pieces.push(new Uint8Array(value));
       this.bufferedBytes += value.length;
     }
     this.#buffer = joinBytes(pieces);

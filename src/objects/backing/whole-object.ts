@@ -31,7 +31,8 @@ export async function readWhole(
     for await (const chunk of content.body) {
       length += chunk.length;
       if (length > size) break;
-      chunks.push(chunk);
+      // A copy, because the store may read its next chunk into the same buffer.
+      chunks.push(new Uint8Array(chunk));
     }
     const bytes = Buffer.concat(chunks);
     if (length !== size || (md5 !== undefined && createHash('md5').update(bytes).digest('hex') !== md5))

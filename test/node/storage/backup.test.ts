@@ -56,6 +56,22 @@ describe('a backup', () => {
     expect(eu?.store.doc('text').toJSON()).toEqual({ body: 'Hello' });
   });
 
+  it('is read from a stream that reuses its buffer', async () => {
+    const old = await aNode({ node: 'us-1' });
+    old.store.increment('calls', 5);
+    const bytes = await backupOf(old);
+    async function* throughOneBuffer(): AsyncGenerator<Uint8Array> {
+      const buffer = Buffer.alloc(50);
+      for await (const piece of pieces(bytes, buffer.length)) {
+        buffer.set(piece);
+        yield buffer.subarray(0, piece.length);
+      }
+    }
+    const node = await aNode();
+    await node.restore(throughOneBuffer());
+    expect(node.store.counter('calls').value()).toBe(5);
+  });
+
   it('is on disk when the node reports that it is restored', async () => {
     const old = await aNode({ node: 'us-1' });
     fill(old);
