@@ -397,7 +397,11 @@ export class Reader {
         const fields: Record<string, unknown> = {};
         for (let left = this.count(2); left > 0; left--) {
           const name = this.string(this.left);
-          fields[name] = this.#any();
+          const value = this.#any();
+          // An assignment would replace the prototype. A map of a Yjs document can have such a field.
+          if (name === '__proto__')
+            Object.defineProperty(fields, name, { value, enumerable: true, writable: true, configurable: true });
+          else fields[name] = value;
         }
         return fields;
       }

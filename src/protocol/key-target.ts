@@ -2,7 +2,7 @@
  * The target of an operation: a key with its type and options. Encoding: tag (the number of the type), key, options.
  * The tag comes first, so a node can refuse an unknown type before it reads options that it does not understand.
  */
-import { describeValue } from '../base/argument.js';
+import { describeValue, isPlainObject } from '../base/argument.js';
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { readLimited } from '../base/limited-decoding.js';
@@ -77,8 +77,6 @@ function readOptions(reader: Reader): HandleOptions {
   const options = readLimited(reader);
   if (reader.position - start > MAX_SETTINGS_BYTES)
     throw new MerganserError('MALFORMED_MESSAGE', `the options of a key have more than ${MAX_SETTINGS_BYTES} bytes`);
-  // A field called __proto__ would have replaced the prototype.
-  const isObject = typeof options === 'object' && options !== null;
-  if (isObject && Object.getPrototypeOf(options) === Object.prototype) return options as HandleOptions;
+  if (isPlainObject(options) && !Object.hasOwn(options, '__proto__')) return options;
   throw new MerganserError('MALFORMED_MESSAGE', 'the options of a key are an object');
 }

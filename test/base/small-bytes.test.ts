@@ -5,7 +5,7 @@ import * as small from '../../src/base/small-bytes.js';
 
 const text = fc.string({ unit: 'grapheme' });
 const values = fc.anything({
-  key: text.filter((name) => name !== '__proto__'),
+  key: fc.oneof(text, fc.constant('__proto__')),
   values: [text, fc.double(), fc.float(), fc.maxSafeInteger(), fc.integer(), fc.boolean(), fc.uint8Array()],
 });
 const borders = fc.constantFrom(null, undefined, 0, -0, 63, 64, 2 ** 31 - 1, 2 ** 31, -(2 ** 31), '\uFEFFa');
@@ -22,6 +22,7 @@ it('the small writer and reader agree with the full ones', () => {
       expect(bytes).toEqual(expected);
       const reader = new small.Reader(bytes);
       expect([reader.any(), reader.uint()]).toEqual([value, uint]);
+      expect(new full.Reader(bytes).any()).toEqual(value);
     }),
     { numRuns: 300 },
   );

@@ -78,6 +78,11 @@ describe('a document as plain data', () => {
     });
   });
 
+  it('has the digits of a BigInt, for which JSON has no form', () => {
+    const doc = written((page) => page.getMap('m').set('ids', [2n ** 60n]));
+    expect(doc.toJSON()).toEqual({ m: { ids: ['1152921504606846976'] } });
+  });
+
   it('names a nested document by its guid', () => {
     const doc = written((page) => {
       page.getMap('files').set('a', new Y.Doc({ guid: 'a-file' }));

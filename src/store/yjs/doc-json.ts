@@ -83,6 +83,8 @@ function typeToJson(type: AnyType, depth: number): Steps<unknown> {
 
 /** Converts any content of a type: a nested type, a subdocument or a plain value. */
 function* toJson(value: unknown, depth: number): Steps<unknown> {
+  // Yjs stores a BigInt, but JSON and messages have none. A number could be rounded.
+  if (typeof value === 'bigint') return value.toString();
   if (typeof value !== 'object' || value === null) return value;
   checkDepth(depth);
   if (value instanceof Y.AbstractType) return yield* typeToJson(value as AnyType, depth);
@@ -133,8 +135,7 @@ function* markup(value: unknown, depth: number): Steps<string> {
   checkDepth(depth);
   if (value instanceof Y.Text)
     return (yield* convertEach(piecesOf(value), (piece) => pieceMarkup(piece, depth))).join('');
-  if (!(value instanceof Y.XmlFragment))
-    return escapeMarkup(value instanceof Y.AbstractType ? yield* toJson(value, depth) : value);
+  if (!(value instanceof Y.XmlFragment)) return escapeMarkup(yield* toJson(value, depth));
   const children = (yield* convertEach(value.toArray(), (child) => markup(child, depth + 1))).join('');
   if (!(value instanceof Y.XmlElement)) return children;
   return element(value.nodeName.toLowerCase(), yield* mapToJson(value, depth), children);
