@@ -6,7 +6,7 @@
  * object, its two fields and the array. Cost: one more pass over the encoded value.
  */
 import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING, Reader } from './bytes.js';
-import type { EncodedValue } from './encoded-value.js';
+import { EncodedValue } from './encoded-value.js';
 import { MerganserError } from './error.js';
 
 /** The most parts of the settings of a key, and of any other operand that a node decodes while it reads a message. */
@@ -54,6 +54,11 @@ export function readLimited(r: Reader): unknown {
 export function decodeLimited(value: EncodedValue, maxParts: number = MAX_ARGUMENT_PARTS): unknown {
   if (countParts(new Reader(value.encoded), maxParts) <= maxParts) return value.decode();
   throw new MerganserError('VALUE_TOO_LARGE', `an argument has ${tooMany(maxParts)}; divide the request`);
+}
+
+/** An item of an opened value, which is still encoded if it is long or nested. Errors: VALUE_TOO_LARGE. */
+export function decoded(item: unknown): unknown {
+  return EncodedValue.is(item) ? decodeLimited(item) : item;
 }
 
 /** Skips a value, and returns the number of its parts. Stops as soon as there are more than `max`. */

@@ -3,6 +3,7 @@ import { readDocumentKey } from '../../base/collection-name.js';
 import { openValue } from '../../base/encoded-items.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
+import { decoded } from '../../base/limited-decoding.js';
 import type { Steps } from '../../base/steps.js';
 import { readCollectionOperand, readFields } from '../../protocol/collections.js';
 import { Op } from '../../protocol/methods.js';
@@ -72,7 +73,7 @@ export function writeDocument(store: Engine, key: string, operation: Operation):
     return true;
   }
   const { set, remove } = fields;
-  return collection.update(id, changesIn({ set: openValue(set), remove: openValue(remove) }), expiry);
+  return collection.update(id, changesIn({ set: openValue(set), remove: decoded(remove) }), expiry);
 }
 
 /**

@@ -175,7 +175,7 @@ function queryIn(parameters: Parameters): object {
     if (field === undefined || comparison === undefined) where.set(name, equalTo(text));
     else {
       const otherComparisons = where.get(field) as object | undefined;
-      const value = comparison === 'in' ? text.split(',').flatMap(scalarsIn) : limitIn(text, comparison);
+      const value = comparison === 'in' ? listedTexts(text).flatMap(scalarsIn) : limitIn(text, comparison);
       where.set(field, { ...otherComparisons, [comparison]: value });
     }
   }
@@ -186,6 +186,11 @@ function queryIn(parameters: Parameters): object {
     ...(after !== undefined && { after: readPlace(after) }),
     ...(scan !== undefined && { scan: scan !== 'false' }),
   };
+}
+
+/** Divides a list at its commas, except those of a text in quotes. */
+function listedTexts(list: string): string[] {
+  return Array.from(`${list},`.matchAll(/("[^"]*"|[^,]*),/g), ([, text]) => text as string);
 }
 
 function equalTo(text: string): Condition<Scalar> {

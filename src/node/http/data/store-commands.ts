@@ -5,6 +5,7 @@
 import { checkArray, checkString, isPlainObject, wrongArgument } from '../../../base/argument.js';
 import { openValue } from '../../../base/encoded-items.js';
 import { MerganserError } from '../../../base/error.js';
+import { decoded } from '../../../base/limited-decoding.js';
 import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';
 import { checkKnown } from '../../../base/known-options.js';
 import type { VersionCondition } from '../../../base/transaction-conditions.js';
@@ -106,8 +107,8 @@ function transactionPart(
 ): { readonly write: Command | undefined; readonly condition: VersionCondition | undefined } {
   if (!isPlainObject(request)) throw wrongArgument(TRANSACTION_FORM, request);
   const { method, path, body, ifMatch, ifNoneMatch } = checkKnown(request, REQUEST_FIELDS, 'field');
-  const address = addressIn(checkString('path', path));
-  const headers = { 'if-match': textOf(ifMatch), 'if-none-match': textOf(ifNoneMatch) };
+  const address = addressIn(checkString('path', decoded(path)));
+  const headers = { 'if-match': textOf(decoded(ifMatch)), 'if-none-match': textOf(decoded(ifNoneMatch)) };
   const isConditionOnly = method === 'GET' && (ifMatch ?? ifNoneMatch) !== undefined;
   if (!isVerb(method) && !isConditionOnly)
     throw wrongArgument('method must be PUT, POST, PATCH or DELETE, or GET with ifMatch or ifNoneMatch', method);

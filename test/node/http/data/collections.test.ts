@@ -16,6 +16,22 @@ async function aServer(): Promise<{ readonly node: MerganserNode; readonly http:
 }
 
 describe('collections over HTTP', () => {
+  it('finds one of several texts that contain commas', async () => {
+    const { node, http } = await aServer();
+    for (const city of ['Rome,Italy', 'Rome', 'Oslo']) node.store.collection('calls').set(city, { city });
+    const { json } = await http('GET /v1/collections/calls?city:in="Rome,Italy",Oslo&order=city');
+    expect((json as Entry[]).map(({ id }) => id)).toEqual(['Oslo', 'Rome,Italy']);
+  });
+
+  it('changes and removes a field with a long name, also in a transaction', async () => {
+    const { node, http } = await aServer();
+    const name = 'n'.repeat(2000);
+    const request = { method: 'PUT', path: `/v1/maps/calls:c1/${name}`, body: 1 };
+    expect((await http('POST /v1/transaction', JSON.stringify([request]))).status).toBe(204);
+    await http('PATCH /v1/collections/calls/c1', JSON.stringify({ at: 1, [name]: null }));
+    expect(node.store.collection('calls').get('c1')).toEqual({ at: 1 });
+  });
+
   it('creates, reads, changes and deletes a document', async () => {
     const { http } = await aServer();
     const path = '/v1/collections/calls/c%2F1';
@@ -100,6 +116,7 @@ describe('collections over HTTP', () => {
       ['order=at&account=7', ['c2', 'c3']],
       ['account="7"', ['c2']],
       ['order:in=8', ['c3']],
+      ['state:in="none,up,none",none', []],
       ['state=none', []],
     ];
     for (const [query, ids] of queries) {
