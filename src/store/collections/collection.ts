@@ -128,7 +128,8 @@ export class Collection<T extends object = AnyDocument> {
    * Replaces the policy, in all regions and while they serve. New indexes are built in the background. Documents keep
    * the expiry that they have. Errors: BAD_ARGUMENT.
    */
-  configure(policy: CollectionPolicy): void {
+  configure(policy: CollectionPolicy, options?: NoOptions): void {
+    refuseOptions(options);
     writePolicy(this.#access, this.name, checkPolicy(policy));
   }
 
@@ -236,9 +237,11 @@ export class Collection<T extends object = AnyDocument> {
     if (this.#schema !== undefined) fields = validateChanges(this.#schema, key, documents.read(document), changes);
     const handle = new MapHandle(this.#access, key);
     const write = (): void => {
+      const sizeBefore = handle.size();
       handle.assign(fields);
       for (const [field, value] of Object.entries(changes)) if (value === undefined) handle.delete(field);
-      checkFieldCount(handle.size());
+      // Merges and maps can give a document more fields than the limit. It must remain possible to change or take it.
+      if (handle.size() > sizeBefore) checkFieldCount(handle.size());
     };
     if (time === undefined) this.#access.guard.atomically(write);
     else writeExpiring(this.#access, key, map.tag, time, write);
@@ -261,7 +264,8 @@ export class Collection<T extends object = AnyDocument> {
    * The documents that fulfil all conditions: `find({ state: 'queued', order: 'at', limit: 10 })`. Errors:
    * BAD_ARGUMENT; MISSING_INDEX if the query would read too many other documents.
    */
-  find(query?: Query<T>): Entry<T>[] {
+  find(query?: Query<T>, options?: NoOptions): Entry<T>[] {
+    refuseOptions(options);
     return this.#search(query)
       .find()
       .map((document) => this.#entryOf(document));
@@ -307,11 +311,13 @@ export class Collection<T extends object = AnyDocument> {
   *#whenComplete<R>(search: () => Steps<R>): Steps<R> {
     const catalog = this.#catalog;
     while (this.#access.replica.overlay !== undefined || catalog.isBehind || !catalog.isListed(this.name)) yield LATER;
+    // An index can become complete during a search that has begun without it.
+    const wasBuilding = catalog.isBuilding;
     try {
       return yield* search();
     } catch (error) {
       const lacksIndex = error instanceof MerganserError && error.code === 'MISSING_INDEX';
-      if (!lacksIndex || !catalog.isBuilding) throw error;
+      if (!lacksIndex || !(wasBuilding || catalog.isBuilding)) throw error;
     }
     while (this.#catalog.isBuilding) yield LATER;
     return yield* search();
@@ -381,7 +387,8 @@ export class Collection<T extends object = AnyDocument> {
   }
 
   /** Number of documents that fulfil all conditions. Errors: those of `find`. */
-  count(query?: Query<T>): number {
+  count(query?: Query<T>, options?: NoOptions): number {
+    refuseOptions(options);
     return this.#search(query).count();
   }
 
@@ -407,7 +414,8 @@ export class Collection<T extends object = AnyDocument> {
   }
 
   /** How `find` would answer a query: the index that it uses, and how many documents it reads in vain. */
-  explain(query: Query<T>): Explanation {
+  explain(query: Query<T>, options?: NoOptions): Explanation {
+    refuseOptions(options);
     return this.#search({ ...checkOptions(query), scan: true }).explain();
   }
 
@@ -422,7 +430,8 @@ export class Collection<T extends object = AnyDocument> {
    * the documents that entered, changed or left. Those that left have no `doc`. Returns a function that ends this.
    * Errors: those of `find`.
    */
-  watch(query: Query<T>, changed: (changes: readonly Change<T>[]) => void): () => void {
+  watch(query: Query<T>, changed: (changes: readonly Change<T>[]) => void, options?: NoOptions): () => void {
+    refuseOptions(options);
     checkFunction('a watcher', changed);
     this.#access.guard.checkReadable();
     return this.#catalog.watch(this.name, checkQuery(query), (changes) => changed(changes as readonly Change<T>[]));

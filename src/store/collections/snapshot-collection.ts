@@ -56,7 +56,8 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   }
 
   /** Like `Collection.find`. Errors: those, and SNAPSHOT_CLOSED. */
-  find(query?: Query<T>): Entry<T>[] {
+  find(query?: Query<T>, options?: NoOptions): Entry<T>[] {
+    refuseOptions(options);
     this.#view.present.replica.finishMerging();
     return finish(this.findInSteps(query, 'decoded'));
   }
@@ -142,8 +143,8 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   }
 
   /** Like `Collection.count`. Errors: those, and SNAPSHOT_CLOSED. */
-  count(query?: Query<T>): number {
-    return this.find(query).length;
+  count(query?: Query<T>, options?: NoOptions): number {
+    return this.find(query, options).length;
   }
 
   /** Like `Collection.keys`. Errors: those, and SNAPSHOT_CLOSED. */

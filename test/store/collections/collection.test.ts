@@ -131,6 +131,26 @@ it('a document keeps to its limit of fields, and a refused change leaves it as i
   expect(pages.get('a')).toEqual(fields(0, 2000));
 });
 
+it('a document that has grown beyond its limit of fields as a map can still be changed and taken', () => {
+  const db = store();
+  for (let i = 0; i < 2002; i++) db.map('pages:a').set(`f${i}`, 0);
+  const pages = db.collection('pages');
+  expect(pages.update('a', { f0: undefined as never })).toBe(true);
+  expect(pages.take({ f1: 0 }, { set: { f1: 1 }, atLeastOnce: true })?.id).toBe('a');
+  expect(code(() => pages.update('a', { another: 1 }))).toBe('BAD_ARGUMENT');
+});
+
+it('a query in steps uses an index that becomes complete after the query has begun', () => {
+  const pages = store().collection('pages');
+  for (let at = 0; at < 20_000; at++) pages.set(`${at}`, { at });
+  pages.buildIndexes();
+  pages.configure({ indexes: ['at'] });
+  const steps = pages.countInSteps({ at: -1 });
+  expect(steps.next().done).toBe(false);
+  pages.buildIndexes();
+  expect(finish(steps)).toBe(0);
+});
+
 describe('a schema', () => {
   const schema: StandardSchema<{ n: number }> = {
     '~standard': {
