@@ -6,6 +6,6 @@ const FIRST_MS = 50;
 const MAX_MS = 2_000;
 
 export function backoffMs(attempt: number, random: () => number = Math.random): number {
-  const fullMs = Math.min(MAX_MS, FIRST_MS * 2 ** Math.min(attempt, 16));
+  const fullMs = Math.min(MAX_MS, FIRST_MS * 2 ** attempt);
   return fullMs * (0.5 + random() / 2);
 }

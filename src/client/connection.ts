@@ -5,6 +5,7 @@
  * If a much nearer node answers (nearer-node.ts), the session moves there between two calls.
  */
 import { MerganserError } from '../base/error.js';
+import { IN_PAGE } from '../base/in-page.js';
 import { readNodeMessage, type Welcome } from '../protocol/answer.js';
 import { backoffMs } from './backoff.js';
 import type { Settings } from './connect-options.js';
@@ -53,7 +54,9 @@ const REFUSAL_CODES: ReadonlySet<string> = new Set(['ORIGIN_REFUSED', 'HOST_REFU
  */
 const FIRST_REFUSAL_CODES: ReadonlySet<string> = new Set([
   ...REFUSAL_CODES,
-  ...(['NOT_A_NODE', 'BAD_CERTIFICATE', 'TLS_REQUIRED'] as const),
+  'NOT_A_NODE',
+  // Browsers hide these causes.
+  ...(IN_PAGE ? [] : ['BAD_CERTIFICATE', 'TLS_REQUIRED']),
 ]);
 
 /** After an interruption, the node that was used last is tried this long before the others. */

@@ -22,7 +22,7 @@ export interface AnySocket {
 }
 
 export interface Platform {
-  readonly WebSocket: new (url: string, protocols: string[], options?: object) => AnySocket;
+  readonly WebSocket: new (url: string, protocols?: string[], options?: object) => AnySocket;
   /** Undefined unless the class is that of `ws`. */
   readonly ws?: {
     readonly options: object;

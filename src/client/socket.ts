@@ -25,7 +25,7 @@ export class Socket {
   /** Throws an error of the platform for an invalid address. */
   constructor({ WebSocket, ws }: Platform, address: string, events: SocketEvents) {
     this.events = events;
-    const socket = new WebSocket(address, [], ws?.options);
+    const socket = IN_PAGE ? new WebSocket(address) : new WebSocket(address, [], ws?.options);
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
     let firstFailure: HandshakeFailure = { reason: '', code: 'CONNECT_FAILED' };

@@ -6,6 +6,7 @@
  * Example: the code 1 is that of `increment` of a counter. It takes an integer, and needs the permission `write`.
  */
 import { MerganserError } from '../base/error.js';
+import { IN_PAGE } from '../base/in-page.js';
 import type { BuiltIn, TypeName } from '../crdt/crdt.js';
 import { type Schema, SCHEMA, TYPE_NAMES } from '../crdt/schema.js';
 import type { ShapeName } from './operands.js';
@@ -224,6 +225,7 @@ export function methodWithCode(
 /** The table's entry of a method. Errors: MALFORMED_MESSAGE for an unknown code. */
 export function entryOf(code: number): Entry {
   const entry = ENTRIES[code];
-  if (entry !== undefined) return entry;
+  // A page looks up only the codes of its own methods.
+  if (IN_PAGE || entry !== undefined) return entry as Entry;
   throw new MerganserError('MALFORMED_MESSAGE', `unknown operation ${code}`);
 }

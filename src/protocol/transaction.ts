@@ -8,6 +8,7 @@
  */
 import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
+import { IN_PAGE } from '../base/in-page.js';
 import { MAX_CLIENT_MESSAGE_BYTES, MAX_TRANSACTION_WRITES } from '../base/limits.js';
 import { ITEMS_PER_STEP, type Steps } from '../base/steps.js';
 import type { VersionCondition } from '../base/transaction-conditions.js';
@@ -37,8 +38,11 @@ export interface Transaction {
  * which a transaction cannot return.
  */
 export function whyExcluded(code: number): string | undefined {
-  if (!isWrite(code) || code === Op.store.transaction) return 'a transaction contains writes only';
-  if (code === Op.store.take) return 'take cannot be part of a transaction';
+  // The transactions of the SDK have no methods for these operations.
+  if (!IN_PAGE) {
+    if (!isWrite(code) || code === Op.store.transaction) return 'a transaction contains writes only';
+    if (code === Op.store.take) return 'take cannot be part of a transaction';
+  }
   if (isShare(code) || typeOf(code) === 'doc') return `a ${typeOf(code) ?? 'share'} cannot be part of a transaction`;
   return undefined;
 }
