@@ -84,6 +84,25 @@ it('of the SDK', async () => {
   }
 });
 
+it('of collections and their snapshots', async () => {
+  const node = await aNode();
+  const db = await aClient(urlOf(node));
+  const [calls, snapshot] = [node.store.collection('calls'), node.store.snapshot().collection('calls')];
+  const options = { consistency: 1 } as never;
+  const sdkSnapshot = await db.snapshot();
+  for (const call of [
+    () => calls.find({}, options),
+    () => calls.count({}, options),
+    () => calls.explain({}, options),
+    () => calls.configure({}, options),
+    () => calls.watch({}, () => undefined, options),
+    () => snapshot.find({}, options),
+    () => snapshot.count({}, options),
+    () => sdkSnapshot.collection('calls', options),
+  ])
+    expect(call).toThrow('there is no option "consistency"');
+});
+
 it('an argument too many is refused instead of ignored', async () => {
   const { store } = await aNode();
   expect(() => store.set('s').add('a', 'b' as never)).toThrow('one argument too many: "b"');

@@ -188,3 +188,10 @@ export function withoutUndefined(fields: object): Readonly<Record<string, unknow
     ? Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined))
     : (fields as Readonly<Record<string, unknown>>);
 }
+
+/** Copies nested arrays and plain objects, and converts everything else in them. */
+export function mapLeaves(value: unknown, convert: (leaf: unknown) => unknown): unknown {
+  if (Array.isArray(value)) return value.map((item) => mapLeaves(item, convert));
+  if (!isPlainObject(value)) return convert(value);
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, mapLeaves(field, convert)]));
+}

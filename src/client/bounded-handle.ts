@@ -17,7 +17,7 @@ export interface RightsOptions extends KeyWriteOptions {
   readonly timeoutMs?: number | undefined;
 }
 
-export const RIGHTS_OPTIONS: Readonly<Record<keyof RightsOptions, true>> = { ...KEY_WRITE_OPTIONS, timeoutMs: true };
+const RIGHTS_OPTIONS: Readonly<Record<keyof RightsOptions, true>> = { ...KEY_WRITE_OPTIONS, timeoutMs: true };
 const DEFAULT_RIGHTS_MS = 2_000;
 /** The pauses between attempts double from the first to the last. */
 const FIRST_PAUSE_MS = 10;

@@ -2,8 +2,17 @@
  * Collections from the client's point of view: the methods of the store's collections, with promises. A document is a
  * map, so reading one is a read of that map. Queries are answered by the node.
  */
-import { checkFunction, checkOptions, withoutUndefined, wrongArgument } from '../base/argument.js';
+import {
+  checkFunction,
+  checkOptions,
+  isPlainObject,
+  mapLeaves,
+  withoutUndefined,
+  wrongArgument,
+} from '../base/argument.js';
+import { isBytes } from '../base/byte-array.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../base/collection-name.js';
+import { checkElement } from '../base/element.js';
 import { checkKnown } from '../base/known-options.js';
 import { withoutInfiniteLimit } from '../base/query-options.js';
 import { toOperand } from '../base/value.js';
@@ -16,17 +25,25 @@ import { checkSchema, type StandardSchema, validate, validateChanges } from '../
 import type { Explanation } from '../store/collections/search.js';
 import { Op } from '../protocol/methods.js';
 import { toSentQuery } from '../protocol/query-codec.js';
-import { retryWhileRightsLack, RIGHTS_OPTIONS, type RightsOptions } from './bounded-handle.js';
-import { type CallOptions, checkWriteOptions, type KeyWriteOptions, type WriteOptions } from './call-options.js';
+import { retryWhileRightsLack, type RightsOptions } from './bounded-handle.js';
+import {
+  type CallOptions,
+  checkCallOptions,
+  checkWriteOptions,
+  KEY_WRITE_OPTIONS,
+  type KeyWriteOptions,
+  WRITE_OPTIONS,
+  type WriteOptions,
+} from './call-options.js';
 import { type Calls, withCallerErrors, whetherExisted, type Unsubscribe } from './calls.js';
 import { sortByName } from './handles.js';
 import { anyTypeTarget, newTarget } from './target.js';
 
 /** Options of `take`. */
-export interface TakeCallOptions<T> extends TakeOptions<T>, RightsOptions {}
+export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<RightsOptions, 'timeoutMs'> {}
 
 const POLICY_OPTIONS = { indexes: true, ttl: true, backing: true };
-const TAKE_OPTIONS = { ...RIGHTS_OPTIONS, set: true, atLeastOnce: true } as const;
+const TAKE_OPTIONS = { ...WRITE_OPTIONS, timeoutMs: true, set: true, atLeastOnce: true } as const;
 /** Generated ids consist of digits and lower-case letters. */
 const RADIX = 36;
 /** Characters of the time at the start of an id, enough until the year 5188. */
@@ -48,7 +65,7 @@ export class CollectionWrites<T extends object> {
    * them in other regions are kept. The document expires as the options or the policy of the collection say.
    */
   set(id: string, doc: T, options?: KeyWriteOptions): Promise<void> {
-    return this.promised(() => this.document(id).write(Op.store.setDocument, options, definedFields(doc)));
+    return this.promised(() => this.write(Op.store.setDocument, id, options, definedFields(doc)));
   }
 
   /**
@@ -57,7 +74,7 @@ export class CollectionWrites<T extends object> {
    */
   update(id: string, changes: Partial<T>, options?: KeyWriteOptions): Promise<boolean> {
     return this.promised(() =>
-      whetherExisted(this.document(id).write(Op.store.updateDocument, options, setAndRemoved(changes))),
+      whetherExisted(this.write(Op.store.updateDocument, id, options, setAndRemoved(changes))),
     );
   }
 
@@ -76,6 +93,11 @@ export class CollectionWrites<T extends object> {
   /** Errors: BAD_KEY. */
   protected keyOf(id: string): string {
     return documentKey(documentPrefix(this.name), id);
+  }
+
+  /** Throws instead of rejecting: here the caller's line is too far away for the stack of an error. */
+  protected write(code: number, id: string, options: KeyWriteOptions | undefined, operand: object): Promise<void> {
+    return this.document(id).send(code, checkWriteOptions(options, KEY_WRITE_OPTIONS), operand);
   }
 
   /** The calls for writing to a document. Errors: BAD_KEY. */
@@ -110,19 +132,23 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
 
   override set(id: string, doc: T, options?: KeyWriteOptions): Promise<void> {
     const schema = this.#schema;
-    if (schema === undefined) return super.set(id, doc, options);
-    return this.promised(() => super.set(id, validate(schema, this.keyOf(id), doc), options));
+    return this.promised(() => {
+      const valid = schema === undefined ? doc : validate(schema, this.keyOf(id), doc);
+      return this.write(Op.store.setDocument, id, options, definedFields(valid));
+    });
   }
 
   override update(id: string, changes: Partial<T>, options?: KeyWriteOptions): Promise<boolean> {
     const schema = this.#schema;
     if (schema === undefined) return super.update(id, changes, options);
     return this.promised(async () => {
-      const given = { ...checkOptions(changes) };
+      // Copied, because the caller may change its objects while the document is read.
+      const checked = checkWriteOptions(options, KEY_WRITE_OPTIONS);
+      const given = withCallerErrors(() => mapLeaves(checkOptions(changes), copyIfBytes)) as Partial<T>;
       // A validator needs the whole document.
-      const document = await this.get(id);
+      const document = await this.get(id, { timeout: checked?.timeout, signal: checked?.signal });
       if (document === undefined) return false;
-      return super.update(id, { ...given, ...validateChanges(schema, this.keyOf(id), document, given) }, options);
+      return super.update(id, { ...given, ...validateChanges(schema, this.keyOf(id), document, given) }, checked);
     });
   }
 
@@ -267,7 +293,10 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   }
 
   #read<R>(code: number, operand: () => object, options: CallOptions | undefined): Promise<R> {
-    return this.#withPolicy(() => this.calls.read(code, options, { ...operand(), name: this.name }));
+    // Checked here, for the same reason as in `write`.
+    return this.#withPolicy(() =>
+      this.calls.read(code, checkCallOptions(options), toOperand({ ...operand(), name: this.name })),
+    );
   }
 
   /** @param replaces whether the policy replaces the stored one, as in `configure`, instead of being declared */
@@ -289,14 +318,14 @@ function documentOf<T>(fields: Fields): Readonly<T> | undefined {
 
 /** The fields that have a value, as in JSON. Errors: BAD_ARGUMENT. */
 function definedFields(fields: object): Readonly<Record<string, unknown>> {
-  if (typeof fields !== 'object' || fields === null) throw wrongArgument('the fields must be a plain object', fields);
-  return withoutUndefined(checkOptions(fields));
+  if (isPlainObject(fields)) return withoutUndefined(fields);
+  throw wrongArgument('the fields must be a plain object', fields);
 }
 
 /** The fields to write, and the names of those to remove. Errors: BAD_ARGUMENT. */
 function setAndRemoved(changes: object): { readonly set: object; readonly remove: readonly string[] } {
   const set = definedFields(changes);
-  return { set, remove: Object.keys(changes).filter((field) => !Object.hasOwn(set, field)) };
+  return { set, remove: Object.keys(changes).filter((field) => !Object.hasOwn(set, checkElement(field))) };
 }
 
 function differences<T>(before: ReadonlyMap<string, T>, now: ReadonlyMap<string, T>): Change<T>[] {
@@ -315,4 +344,8 @@ function isSame(a: unknown, b: unknown): boolean {
     fieldsOfA.length === fieldsOfB.length &&
     fieldsOfA.every(([name, value], i) => fieldsOfB[i]?.[0] === name && isSame(value, fieldsOfB[i]?.[1]))
   );
+}
+
+function copyIfBytes(value: unknown): unknown {
+  return isBytes(value) ? new Uint8Array(value) : value;
 }

@@ -3,6 +3,7 @@
  * subscriptions are refused.
  */
 import { MerganserError } from '../base/error.js';
+import { checkKnown, type NoOptions } from '../base/known-options.js';
 import type { AnyDocument } from '../store/collections/collection.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { Op } from '../protocol/methods.js';
@@ -71,8 +72,8 @@ export class Snapshot extends HandleSource {
   }
 
   /** A collection as it was. Its methods reject with SNAPSHOT_CLOSED after the end of the snapshot. */
-  collection<T extends object = AnyDocument>(name: string): SnapshotCollection<T> {
-    return new Collection<T>(this.#reads, name, {});
+  collection<T extends object = AnyDocument>(name: string, options: NoOptions = {}): SnapshotCollection<T> {
+    return new Collection<T>(this.#reads, name, checkKnown(options, {}));
   }
 
   /** The version that a key had, as a condition for `Database.transaction`. Rejects with SNAPSHOT_CLOSED. */

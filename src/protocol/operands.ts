@@ -114,6 +114,8 @@ const FIELDS: Operand = {
   check(fields, label) {
     const isEncoded = EncodedValue.is(fields) && fields.isObject;
     if (!isEncoded && !isPlainObject(fields)) throw wrongArgument(`${label} must be a plain object`, fields);
+    // The encoding would replace lone surrogates, so that different fields would become one.
+    if (!isEncoded) for (const name of Object.keys(fields as object)) checkElement(name);
     return toOperand(fields);
   },
 };

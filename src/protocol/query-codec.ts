@@ -2,7 +2,7 @@
  * Converts a query of a collection into a value that a message can contain, and back. Messages have no infinite numbers,
  * so these travel as their eight bytes: no condition accepts bytes otherwise.
  */
-import { isPlainObject } from '../base/argument.js';
+import { isPlainObject, mapLeaves, withoutUndefined } from '../base/argument.js';
 import { checkDefined } from '../base/query-options.js';
 
 /** Errors: BAD_ARGUMENT. */
@@ -28,18 +28,15 @@ export function restoreQuery(query: unknown): void {
   }
 }
 
-/** Omits the fields of an object that are not on a path. */
+/** Omits the fields and items that are not on a path. An array or bytes have the same place in an order as `{}`. */
 function onlyPath(value: unknown, [first, ...rest]: readonly string[]): unknown {
-  if (!isPlainObject(value)) return value;
-  const fields = Object.entries(value).filter(([name, field]) => name === first && field !== undefined);
-  return Object.fromEntries(fields.map(([name, field]) => [name, onlyPath(field, rest)]));
+  if (typeof value !== 'object' || value === null) return value;
+  if (first === undefined || !Object.hasOwn(value, first)) return {};
+  return withoutUndefined({ [first]: onlyPath(Reflect.get(value, first), rest) });
 }
 
-function withoutInfinity(value: unknown): unknown {
-  if (isInfinite(value)) return new Uint8Array(Float64Array.of(value).buffer);
-  if (Array.isArray(value)) return value.map(withoutInfinity);
-  if (!isPlainObject(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, withoutInfinity(field)]));
+function withoutInfinity(query: object): unknown {
+  return mapLeaves(query, (leaf) => (isInfinite(leaf) ? new Uint8Array(Float64Array.of(leaf).buffer) : leaf));
 }
 
 function isInfinite(value: unknown): value is number {

@@ -81,8 +81,15 @@ describe('a collection of the SDK', () => {
     for (const [i, at] of [null, true, -Number.MAX_VALUE, 0, Number.MAX_VALUE, '', 'text'].entries())
       embedded.set(`${i}`, { call: { at } });
     const others = { began: new Date(), score: Infinity, samples: Array.from({ length: 200_000 }, () => 0) };
-    for (const at of [Infinity, -Infinity, 0, undefined])
-      for (const order of ['call.at', '-call.at']) {
+    for (const at of [
+      Infinity,
+      -Infinity,
+      0,
+      undefined,
+      new Uint8Array(Float64Array.of(Infinity).buffer),
+      others.samples,
+    ])
+      for (const order of ['call.at', '-call.at', 'call.at.0', 'call.at.length']) {
         const query = { order, after: { id: '3', doc: { ...others, call: { at, ...others } } } };
         expect(await calls.find(query)).toEqual(embedded.find(query));
       }
@@ -197,6 +204,35 @@ describe('a collection of the SDK', () => {
     expect(await db.collection('jobs').keys()).toEqual(['web/1']);
   });
 
+  it('removes a field with a long name', async () => {
+    const calls = (await aClient(urlOf(await aNode()))).collection('calls');
+    const name = 'n'.repeat(2000);
+    await calls.set('c1', { at: 1, [name]: 1 });
+    await calls.update('c1', { [name]: undefined as never });
+    expect(await calls.get('c1')).toEqual({ at: 1 });
+  });
+
+  it('refuses lone surrogates in the names of fields, which would become one field', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const calls = db.collection('calls');
+    await calls.set('c1', { '\ufffd': 1 });
+    const fields = { '\ud800': 2, '\ud801': 3 };
+    for (const write of [
+      () => calls.set('c1', fields),
+      () => calls.update('c1', fields),
+      () => calls.update('c1', { '\ud800': undefined as never }),
+      () => calls.take({}, { set: fields }),
+      () => db.map('calls:c1').assign(fields),
+    ])
+      await expect(write()).rejects.toThrow('must not contain a lone surrogate');
+    expect(await calls.get('c1')).toEqual({ '\ufffd': 1 });
+  });
+
+  it('refuses an expiry for `take`, which sets none', async () => {
+    const calls = callsOf(await aClient(urlOf(await aNode())));
+    await expect(calls.take({}, { ttl: 1 } as never)).rejects.toThrow('there is no option "ttl"');
+  });
+
   it('refuses wrong names, documents and queries', async () => {
     const db = await aClient(urlOf(await aNode()));
     const calls = callsOf(db);
@@ -254,6 +290,30 @@ describe('take through the SDK', () => {
 });
 
 describe('a schema of the SDK', () => {
+  const acceptsAll = {
+    '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value: value as object }) },
+  } as const;
+
+  it('does not keep `update` from copying its values at once', async () => {
+    const calls = (await aClient(urlOf(await aNode()))).collection('calls', { schema: acceptsAll });
+    await calls.set('c1', { at: 1 });
+    const [voice, tags] = [Buffer.from([1]), ['a']];
+    const updated = calls.update('c1', { parts: { voice, tags } });
+    voice.fill(9);
+    tags.pop();
+    await updated;
+    expect(await calls.get('c1')).toEqual({ at: 1, parts: { voice: Uint8Array.of(1), tags: ['a'] } });
+  });
+
+  it('does not keep `update` from observing its options', async () => {
+    const db = createClient('ws://127.0.0.1:1', { timeout: Infinity });
+    atTheEnd(() => db.close({ timeout: 1 }));
+    const calls = db.collection('calls', { schema: acceptsAll });
+    await expect(calls.update('c1', {}, { durabel: 1 } as never)).rejects.toThrow('did you mean durable?');
+    await expect(calls.update('c1', {}, { timeout: 1 })).rejects.toEqual(code('TIMEOUT'));
+    await expect(calls.update('c1', {}, { signal: AbortSignal.abort('enough') })).rejects.toBe('enough');
+  });
+
   it('checks documents before they are sent', async () => {
     const validate = (value: unknown): { value: Call } | { issues: { message: string }[] } => {
       const { state } = value as Call;

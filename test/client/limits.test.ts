@@ -281,6 +281,11 @@ describe('the stack of an error', () => {
       theCaller(() => db.keys(5 as never)),
       theCaller(() => db.presence('p').members({ timeout: 'x' } as never)),
       theCaller(() => db.register('r').set({ born: { at: new Date() } })),
+      theCaller(() => db.collection('c').set('a', { at: new Date() } as never)),
+      theCaller(() => db.collection('c').update('a', { at: new Date() } as never)),
+      theCaller(() => db.collection('c').add({ at: 1 }, { durabel: 1 } as never)),
+      theCaller(() => db.collection('c').find({ at: new Date() } as never)),
+      theCaller(() => db.collection('c').count({}, { consistent: true } as never)),
       theCaller(() => connect(`${urlOf(us!)}/status`)),
       theCaller(() => createNode({ listen: new URL(urlOf(us!)).host })),
     ]);

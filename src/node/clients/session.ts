@@ -167,7 +167,7 @@ export class ClientSession {
     if (bytes > MAX_RESULT_BYTES)
       throw new MerganserError(
         'VALUE_TOO_LARGE',
-        `documents that one client takes at the same time have at most ${MAX_RESULT_BYTES} bytes; take fewer, or take them with \`set\` and read them afterwards`,
+        `documents that one client takes at the same time have at most ${MAX_RESULT_BYTES} bytes; take fewer at once, and move large fields to keys of their own`,
       );
     this.results.set(number, encoded);
     return encoded;
