@@ -115,7 +115,7 @@ const FIELDS: Operand = {
     const isEncoded = EncodedValue.is(fields) && fields.isObject;
     if (!isEncoded && !isPlainObject(fields)) throw wrongArgument(`${label} must be a plain object`, fields);
     // The encoding would replace lone surrogates, so that different fields would become one.
-    if (!isEncoded) for (const name of Object.keys(fields as object)) checkElement(name);
+    if (!isEncoded) for (const name of Object.keys(fields)) checkElement(name);
     return toOperand(fields);
   },
 };

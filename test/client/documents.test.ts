@@ -208,7 +208,7 @@ describe('a collection of the SDK', () => {
     const calls = (await aClient(urlOf(await aNode()))).collection('calls');
     const name = 'n'.repeat(2000);
     await calls.set('c1', { at: 1, [name]: 1 });
-    await calls.update('c1', { [name]: undefined as never });
+    await calls.update('c1', { [name]: undefined });
     expect(await calls.get('c1')).toEqual({ at: 1 });
   });
 
@@ -220,7 +220,7 @@ describe('a collection of the SDK', () => {
     for (const write of [
       () => calls.set('c1', fields),
       () => calls.update('c1', fields),
-      () => calls.update('c1', { '\ud800': undefined as never }),
+      () => calls.update('c1', { '\ud800': undefined }),
       () => calls.take({}, { set: fields }),
       () => db.map('calls:c1').assign(fields),
     ])

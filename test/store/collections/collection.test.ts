@@ -135,7 +135,7 @@ it('a document that has grown beyond its limit of fields as a map can still be c
   const db = store();
   for (let i = 0; i < 2002; i++) db.map('pages:a').set(`f${i}`, 0);
   const pages = db.collection('pages');
-  expect(pages.update('a', { f0: undefined as never })).toBe(true);
+  expect(pages.update('a', { f0: undefined })).toBe(true);
   expect(pages.take({ f1: 0 }, { set: { f1: 1 }, atLeastOnce: true })?.id).toBe('a');
   expect(code(() => pages.update('a', { another: 1 }))).toBe('BAD_ARGUMENT');
 });
