@@ -54,7 +54,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H7',
     bug: 'a restarted node reuses its earlier actor without asking the other nodes how many of its dots they have',
     bias: { types: ['counter', 'set', 'register'], faults: ['crash', 'slow link', 'cut'], shape: 'mesh' },
-    from: 488,
+    from: 611,
     introduce: ({ replicator, store: { replica } }) => {
       replicator.actorReuse.tick = () => {
         const { actors, node, vv } = replica;

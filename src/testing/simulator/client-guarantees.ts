@@ -18,8 +18,8 @@ import type { Process } from './process.js';
 
 interface FreshRead {
   readonly barrier: Barrier;
-  /** The regions of the other nodes, and the writes that each had when the barrier began. */
-  readonly others: readonly { readonly region: string; readonly had: readonly number[] }[];
+  /** The other processes, and the writes that each had when the barrier began. */
+  readonly others: readonly { readonly other: Process; readonly had: readonly number[] }[];
 }
 
 export class ClientGuarantees {
@@ -44,12 +44,11 @@ export class ClientGuarantees {
   /** Starts a barrier at `process`. */
   begin(process: Process, others: readonly Process[]): void {
     if (this.#hasTwins || this.#barriers.has(process)) return;
-    const seenBefore: { region: string; had: readonly number[] }[] = [];
+
     const members = new Set(process.replicator.peers(0).map(({ node }) => node));
-    for (const other of others) {
-      const region = this.#plan.regions[other.index] as string;
-      if (other.alive && members.has(other.name)) seenBefore.push({ region, had: other.seen() ?? [] });
-    }
+    const seenBefore = others
+      .filter(({ alive, name }) => alive && members.has(name))
+      .map((other) => ({ other, had: other.seen() ?? [] }));
     this.#barriers.set(process, { barrier: process.replicator.barriers.begin(), others: seenBefore });
   }
 
@@ -77,9 +76,10 @@ export class ClientGuarantees {
     // A barrier makes no promise about the regions that it reports as missing.
     const missing = new Set(fresh.barrier.missing(vv));
     const seen = process.seen() ?? [];
-    const lacks = (dot: number, id: number): boolean => Math.min(dot, this.#history.lastKeptDot(id)) > (seen[id] ?? 0);
-    for (const { region, had } of fresh.others) {
-      const stale = !missing.has(region) && had.some(lacks);
+    for (const { other, had } of fresh.others) {
+      const region = this.#plan.regions[other.index] as string;
+      const kept = other.alive ? had : had.map((dot, id) => Math.min(dot, this.#history.lastKeptDot(id)));
+      const stale = !missing.has(region) && kept.some((dot, id) => dot > (seen[id] ?? 0));
       if (stale) return `fresh: ${process.title} reads what ${region} had as if it were not there`;
     }
     return undefined;
