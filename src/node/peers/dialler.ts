@@ -3,7 +3,7 @@
  * node runs. It dials other members for as long as member-dialler.ts selects them.
  *
  * After each failure and interruption it dials again, with a jittered back-off. Example: a seed is down. This node
- * dials it again after at most 50, 100 and 200 ms, then every 250 ms, and after 240 attempts every two seconds.
+ * dials it again after at most 50, 100 and 200 ms, then every 250 ms, and after 240 attempts twice a second.
  *
  * If two nodes dial each other, the replicator closes one of the two connections with DUPLICATE_LINK. The node that has
  * dialled the closed connection pauses until the remaining connection ends.
@@ -24,8 +24,11 @@ const FIRST_PAUSE_MS = 50;
  */
 const QUICK_PAUSE_MS = 250;
 const QUICK_ATTEMPTS = 240;
-/** The longest pause after the first QUICK_ATTEMPTS. */
-const MAX_PAUSE_MS = 2_000;
+/**
+ * The longest pause after the first QUICK_ATTEMPTS. It stays below the second for which a server waits to be dialled
+ * (`returnMs`). Otherwise one that returns without seeds would be ready while it is empty.
+ */
+const MAX_PAUSE_MS = 500;
 /** The pause after DUPLICATE_LINK if this node has no link, so that it cannot notice when the remaining one ends. */
 const UNKNOWN_LINK_PAUSE_MS = 5_000;
 /**

@@ -1,11 +1,12 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type VerifyClientCallbackAsync, WebSocket, WebSocketServer } from 'ws';
 import { Listener, type ListenerHandlers } from '../../../src/node/http/listener.js';
 import { silentLog } from '../../../src/node/log.js';
 import { WebSocketTransport } from '../../../src/node/peers/websocket-transport.js';
 import { realTimers, type Timers } from '../../../src/node/timers.js';
+import { freePort } from '../../../src/testing/real/free-port.js';
 import { openAccess } from '../open-access.js';
 import { atTheEnd } from '../nodes.js';
 
@@ -143,6 +144,31 @@ describe('a connection that is given up', () => {
     });
     await isDialledAgain;
     expect(links).toEqual([1, 2]);
+  });
+});
+
+describe('a node that restarts without seeds is dialled within the second for which it waits', () => {
+  /** The pauses after so many attempts, which follow each other at once. */
+  async function pausesAt(port: number, attempts: number): Promise<number[]> {
+    const pauses: number[] = [];
+    const events = { opened: vi.fn(), closed: vi.fn(), writable: vi.fn(), received: vi.fn() };
+    const after: Timers['after'] = (ms, dial) => (pauses.push(ms) < attempts ? realTimers.after(0, dial) : vi.fn());
+    const transport = new WebSocketTransport(events, { after }, silentLog);
+    atTheEnd(() => transport.stop(100));
+    transport.dialler.dialSeed(`ws://127.0.0.1:${port}`);
+    await vi.waitFor(() => expect(pauses).toHaveLength(attempts));
+    return pauses;
+  }
+
+  it('however long it was down', async () => {
+    expect(Math.max(...(await pausesAt(await freePort(new Set()), 250)))).toBeLessThan(1000);
+  });
+
+  it('if it refused the secret before', async () => {
+    const server = new WebSocketServer({ port: 0, host: '127.0.0.1', verifyClient: () => false });
+    atTheEnd(() => server.close());
+    await once(server, 'listening');
+    expect(Math.max(...(await pausesAt((server.address() as AddressInfo).port, 5)))).toBeLessThan(1000);
   });
 });
 
