@@ -104,6 +104,11 @@ export class Endpoints implements Transport {
     return this.#transport?.refusals.exclusion;
   }
 
+  /** The address of a node that has recently dialled this one as a known member. */
+  get diallingMember(): string | undefined {
+    return this.#transport?.refusals.diallingMember;
+  }
+
   /** Starts serving clients, peers and HTTP on the listener. */
   async serve(listener: Listener, source: EndpointsSource): Promise<void> {
     const { Gateway } = await import('./clients/gateway.js');
@@ -130,6 +135,7 @@ export class Endpoints implements Transport {
       s3: this.#s3Handler(objects, gateway),
       redis: (socket) => redis.accept(socket),
       refused: ({ code, message }) => log.warn({ code }, message),
+      memberDialled: (from) => transport.refusals.noteDiallingMember(from),
       peerConnected: (socket, tcp) => connectionMemory.countPeerSocket(`peer ${tcp.remoteAddress}`, socket, tcp),
       peer: (socket, from, certifiedNodes) => transport.accept(socket, from, certifiedNodes),
     });

@@ -328,9 +328,11 @@ export class NodeParts {
   }
 
   #makeReadiness(): Readiness {
-    const { joinMs, returnMs, log, region } = this.#options;
+    const { join, joinMs, returnMs, log, region } = this.#options;
     const { node } = this.engine.replica;
     const { membership, actorReuse } = this.replicator;
+    // Anybody can claim to know this node, so the claim delays only a node that would otherwise serve an empty store.
+    const needsData = (): boolean => join?.length !== 0 && this.engine.replica.vv.dots.every((writes) => writes === 0);
     return new Readiness({
       timers: realTimers,
       joinMs,
@@ -342,6 +344,7 @@ export class NodeParts {
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
       refusal: () => this.endpoints.exclusion,
+      diallingMember: () => (needsData() ? this.endpoints.diallingMember : undefined),
       reusesActor: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
       transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),

@@ -14,7 +14,8 @@
  *      would never start
  *   3. a link to a serving member, if the member table has one. While another node refuses this one, for example
  *      because of its clock or version, the wait continues as well
- *   4. members that know the node from before and dial it when it returns; only briefly, and only if it has no data yet
+ *   4. members that know the node from before and dial it when it returns; only briefly, and only if it has no data
+ *      yet. While such a member dials without getting a link, for example because of another secret, the wait continues
  *   5. other joining nodes that may still find a serving member, if this one has found none
  *   6. its own preparations: the reuse of an earlier actor (sync/replication/actor-reuse.ts), and indexes
  *
@@ -83,6 +84,8 @@ export interface ReadinessOptions {
   readonly announceSearch: (searching: boolean) => void;
   /** The reason for a recently refused link with another node, in either direction. */
   readonly refusal: () => Refusal | undefined;
+  /** The address of a node that has recently dialled this one as a known member, if this one depends on its data. */
+  readonly diallingMember: () => string | undefined;
   /** Whether this node may soon write under the identity (actor) of its previous run. False after a while. */
   readonly reusesActor: () => boolean;
   /** Whether the indexes of collections are not complete: queries would fail or wait. */
@@ -234,7 +237,7 @@ export class Readiness {
 
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */
   #searchBlocker(): Blocker | undefined {
-    const { peers, seeds, refusal, transfer } = this.#options;
+    const { peers, seeds, refusal, transfer, diallingMember } = this.#options;
     const isSupplied = this.#isSupplied();
     if (isSupplied && this.#isStalled) return undefined;
     // Step 1: data that is arriving.
@@ -253,6 +256,11 @@ export class Readiness {
     const recentRefusal = refusal();
     if (recentRefusal !== undefined) return recentRefusal;
     // Step 4: members that may dial this node.
+    const address = this.#syncedPeers().size === 0 ? diallingMember() : undefined;
+    if (address !== undefined) {
+      const remedy = 'give both the same secret, authorities and --cluster, or start this one with --join none';
+      return `a node at ${address} knows this one from before and has no link to it yet; if this lasts, ${remedy}`;
+    }
     return this.#mayBeRedialled ? 'waiting for nodes that know this one from before' : undefined;
   }
 

@@ -2,7 +2,9 @@ import { describe, expect, it, vi } from 'vitest';
 import { Readiness, type ReadinessOptions } from '../../src/node/readiness.js';
 import { describeTransfer } from '../../src/node/transfer-progress.js';
 import type { SeedStatus } from '../../src/node/status.js';
-import { createNode, DelayedLink } from 'merganser';
+import { createNode, DelayedLink, type NodeOptions } from 'merganser';
+import { newSecret } from '../../src/node/access/secret.js';
+import { SECRET } from './access/credentials.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
 
 type Peers = Parameters<typeof describeTransfer>[0];
@@ -26,6 +28,7 @@ interface Surroundings {
   peers: ReturnType<ReadinessOptions['peers']>;
   members: ReturnType<ReadinessOptions['members']>;
   refusal: ReturnType<ReadinessOptions['refusal']>;
+  diallingMember: string | undefined;
   /** Other nodes that still search for data. */
   searching: readonly string[];
   buildsIndexes: boolean;
@@ -50,6 +53,7 @@ function joining(
     peers: [],
     members: [],
     refusal: undefined,
+    diallingMember: undefined,
     searching: [],
     buildsIndexes: false,
     ...given,
@@ -69,6 +73,7 @@ function joining(
     peers: () => around.peers,
     members: () => around.members,
     refusal: () => around.refusal,
+    diallingMember: () => around.diallingMember,
     searching: () => around.searching,
     announceSearch: search,
     reusesActor: () => false,
@@ -172,6 +177,33 @@ describe('a joining node is not ready', () => {
     const joins = await aNode({ region: 'joins', join: [`ws://127.0.0.1:${door}`], eager: true });
     const last = await aNode({ region: 'last', join: [urlOf(joins)] });
     expect(last.store.counter('calls').value()).toBe(3);
+  });
+
+  it.each<[string, NodeOptions, NodeOptions]>([
+    ['a new secret', {}, { secret: newSecret() }],
+    ['another secret', { secret: SECRET }, { secret: newSecret() }],
+    ['another name of the cluster', {}, { cluster: 'typo' }],
+  ])('if it returns empty and without seeds, with %s, unless it is to stay alone', async (_, before, after) => {
+    const us = await aNode({ node: 'us', ...before });
+    await aNode({ node: 'eu', join: [urlOf(us)], stopMs: 0, ...before });
+    const listen = new URL(urlOf(us)).host;
+    await us.close();
+    const options = { node: 'us', listen, stopMs: 0, ...after };
+    const returned = await createNode({ ...options, returnMs: 60_000, eager: true });
+    atTheEnd(() => returned.close());
+    await vi.waitFor(() => expect(returned.joiningReason).toMatch(/^a node at 127.0.0.1 knows this one from before/));
+    await returned.close();
+    const alone = await aNode({ ...options, returnMs: 300, join: [] });
+    expect(alone.joiningReason).toBeUndefined();
+  });
+
+  it('while a member dials it without a link', () => {
+    const { around, readiness, pass } = joining({ diallingMember: '10.0.0.2' });
+    pass(RETURN_MS);
+    expect([readiness.isReady, readiness.reason]).toEqual([false, expect.stringContaining('10.0.0.2')]);
+    around.peers = live;
+    readiness.check();
+    expect(readiness.isReady).toBe(true);
   });
 
   it('before all seeds are known', () => {

@@ -17,7 +17,7 @@ import type { AccessControl } from '../access/access-control.js';
 import { noteCredentials } from '../access/strangers.js';
 import { isToken } from '../access/tokens.js';
 import { type Answer, answer as answerPeer, PROOF_HEADER } from '../peers/peer-proof.js';
-import { PEER_SOCKET } from '../peers/peer-socket.js';
+import { MEMBER_HEADER, PEER_SOCKET } from '../peers/peer-socket.js';
 import type { Hosts } from './hosts.js';
 import type { Origins } from './origins.js';
 import type { RefusalLog } from './refusal-log.js';
@@ -37,6 +37,8 @@ export interface WebSocketHandlers {
    * @param token the access token, if the editor has sent one
    */
   doc(socket: WebSocket, refusal: MerganserError | undefined, tcp: Socket, key: string, token?: string): void;
+  /** Reports that the node at this address claims to know this one as a member. It has proved nothing yet. */
+  memberDialled(from: string): void;
   /** Counts the memory of a connection of another node, which may not have proved the secret yet. */
   peerConnected(socket: WebSocket, tcp: Socket): void;
   /**
@@ -116,6 +118,7 @@ export class WebSocketEndpoints {
   #upgradePeer(request: IncomingMessage, socket: Duplex, head: Buffer, handlers: WebSocketHandlers): void {
     const { secret, failures, timers } = handlers.access;
     const from = request.socket.remoteAddress ?? '?';
+    if (request.headers[MEMBER_HEADER] !== undefined) handlers.memberDialled(from);
     let certifiedNodes: ReadonlySet<string> | undefined;
     try {
       certifiedNodes = handlers.access.admitCertificate(request.socket);

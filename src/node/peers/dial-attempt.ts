@@ -11,7 +11,7 @@ import { MAX_PEER_MESSAGE_BYTES } from '../../base/limits.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { DialTarget } from './dial-target.js';
 import { type Challenge, challenge } from './peer-proof.js';
-import { PEER_SOCKET } from './peer-socket.js';
+import { MEMBER_HEADER, PEER_SOCKET } from './peer-socket.js';
 
 /** How long the handshake may take. */
 const HANDSHAKE_MS = 5_000;
@@ -75,11 +75,11 @@ export class DialAttempt {
   }
 
   #openSocket(tls: DialCredentials['peerTls'] | undefined): WebSocket {
-    const { actualUrl, ownAddresses } = this.#target;
+    const { actualUrl, ownAddresses, isMember } = this.#target;
     return new WebSocket(actualUrl, {
       ...PEER_SOCKET,
       ...(actualUrl.startsWith('wss:') && tls),
-      headers: this.#challenge?.headers,
+      headers: { ...this.#challenge?.headers, ...(isMember && { [MEMBER_HEADER]: 'yes' }) },
       perMessageDeflate: false,
       maxPayload: 2 * MAX_PEER_MESSAGE_BYTES,
       handshakeTimeout: HANDSHAKE_MS,

@@ -6,6 +6,8 @@ export class DialTarget implements SeedStatus {
   readonly url: string;
   /** Whether the node requires TLS, although the URL does not begin with wss://. */
   isEncrypted = false;
+  /** Whether a member of the cluster has had this address. */
+  isMember = false;
   state: SeedStatus['state'] = 'dialling';
   synced = false;
   failures = 0;
@@ -41,6 +43,7 @@ export class DialTarget implements SeedStatus {
   /** Records that all data of the node has arrived. */
   noteSynced(): void {
     this.synced = true;
+    this.isMember = true;
     // The back-off is reset here and not when the connection opens. Otherwise a node that answers and then refuses this
     // one would be dialled without a pause.
     this.failures = 0;

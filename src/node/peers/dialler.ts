@@ -92,7 +92,11 @@ export class Dialler {
       target.cancel?.();
       this.#members.delete(url);
     }
-    for (const url of urls) if (!this.#seeds.has(url) && !this.#members.has(url)) this.#add(url, this.#members);
+    for (const url of urls) {
+      const target = this.#seeds.get(url) ?? this.#members.get(url);
+      if (target === undefined) this.#add(url, this.#members);
+      else target.isMember = true;
+    }
   }
 
   /** Dials the nodes that reported DUPLICATE_LINK again, because the other connection may be the one that has ended. */
@@ -114,6 +118,7 @@ export class Dialler {
 
   #add(url: string, targets: Map<string, DialTarget>): void {
     const target = new DialTarget(url);
+    target.isMember = targets === this.#members;
     targets.set(url, target);
     this.#dial(target);
   }

@@ -11,3 +11,6 @@ export const PEER_SOCKET = {
    */
   closeTimeout: 2_000,
 } as const;
+
+/** The HTTP header with which a node says that it dials a member of its cluster, which may have restarted empty. */
+export const MEMBER_HEADER = 'merganser-member';

@@ -39,6 +39,7 @@ export class Refusals {
    */
   readonly #incoming = new Map<string, { readonly description: string; readonly at: number }>();
   #exclusion: (Refusal & { readonly at: number }) | undefined;
+  #diallingMember: { readonly from: string; readonly at: number } | undefined;
   /** For each reason and address, when it was logged, in order of time. */
   readonly #loggedAt = new Map<string, number>();
 
@@ -67,6 +68,17 @@ export class Refusals {
     if (PAUSING_CODES.has(code) || TRANSIENT_CODES.has(code) || code === 'EVICTED') return;
     const refusal = { description: `${code}: ${message} (from ${from})`, at: performance.now() };
     setNewest(this.#incoming, `${code} ${from}`, refusal, MAX_REFUSALS);
+  }
+
+  /** Records that a node has dialled this one as a known member, before either can refuse the other. */
+  noteDiallingMember(from: string): void {
+    this.#diallingMember = { from, at: performance.now() };
+  }
+
+  /** The address of that node, if it has dialled recently. */
+  get diallingMember(): string | undefined {
+    const last = this.#diallingMember;
+    return last !== undefined && performance.now() - last.at < EXCLUSION_MS ? last.from : undefined;
   }
 
   /** Describes the recently refused connections of other nodes. */
