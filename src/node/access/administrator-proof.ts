@@ -87,7 +87,9 @@ export class AdministratorProofs {
         `the request was sent to port ${port}, and another program relays it to port ${socket.localPort}: use an address with https://, or an access token`,
       );
     // Needed without TLS only: with TLS, the proof is bound to this session.
-    if (channel === '' && Number(time) <= this.#startedAt)
+    // A proof from long before the start has passed the check above only if the clock was wrong at the start.
+    const msBeforeStart = this.#startedAt - Number(time);
+    if (channel === '' && msBeforeStart >= 0 && msBeforeStart <= PROOF_MS)
       throw refusal('this request was sent before the node started');
     for (const [used, until] of this.#usedNonces) {
       if (until >= now) break;

@@ -1,11 +1,13 @@
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { IncomingMessage } from 'node:http';
+import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/client/index.js';
-import { administratorHeader } from '../../../src/node/access/administrator-proof.js';
+import { administratorHeader, AdministratorProofs } from '../../../src/node/access/administrator-proof.js';
 import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
 import { type NodeLog, silentLog } from '../../../src/node/log.js';
 import { Tokens, type TokenStatus } from '../../../src/node/access/tokens.js';
@@ -566,6 +568,17 @@ describe('the HTTP interface of a node with a secret', () => {
       status: 401,
       body: { detail: 'this request was sent before the node started' },
     });
+  });
+
+  it('accepts proofs after the correction of a clock that was ahead at its start', () => {
+    const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 3_600_000);
+    const proofs = new AdministratorProofs();
+    clock.mockRestore();
+    const secret = new ClusterSecret([SECRET]);
+    const request = new IncomingMessage(new Socket());
+    const authorization = administratorHeader(secret, { target: '/status' });
+    Object.assign(request, { method: 'GET', url: '/status', headers: { authorization } });
+    expect(proofs.accept(secret, request)).toBe(secret.fingerprints[0]);
   });
 
   it('delays the answer to wrong credentials, but not to a request without any', async () => {
