@@ -220,9 +220,7 @@ export class BackedBucket {
     if (known === undefined) return this.#check(key, known, purpose);
     // A comparison that finds no difference is noted only here, and not in the replicated record.
     const local = this.#known.use(key);
-    const now = Date.now();
-    // A time in the future comes from a wrong clock, and must not keep the record fresh until then.
-    const age = Math.min(Math.abs(now - known.checked), Math.abs(now - local.checkedAt));
+    const age = ageOf(known, local.checkedAt);
     if (age < freshMs / 2) return known;
     const check = this.#check(key, known, 'describe').catch(() => 'failed' as const);
     if (age < freshMs) return known;
@@ -236,7 +234,7 @@ export class BackedBucket {
   /** Whether `find` would return this record without asking the store. */
   isFresh(key: string, record: BackedRecord): boolean {
     if (this.#backedRecordOf(key) !== record) return false;
-    return Date.now() - Math.max(record.checked, this.#known.use(key).checkedAt) < this.#options.freshMs / 2;
+    return ageOf(record, this.#known.use(key).checkedAt) < this.#options.freshMs / 2;
   }
 
   #backedRecordOf(key: string): BackedRecord | undefined {
@@ -480,4 +478,11 @@ function toBackedRecord(bucket: string, info: BackedInfo, known: BackedRecord | 
 
 function checksumsIn(headers: StoredHeaders): StoredHeaders {
   return Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith(CHECKSUM_HEADER_PREFIX)));
+}
+
+/** Milliseconds since the last comparison with the backing store, by any node or, at `checkedAt`, by this one. */
+function ageOf({ checked }: BackedRecord, checkedAt: number): number {
+  const now = Date.now();
+  // A time in the future comes from a wrong clock, and must not keep the record fresh until then.
+  return Math.min(Math.abs(now - checked), Math.abs(now - checkedAt));
 }

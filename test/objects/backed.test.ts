@@ -217,8 +217,10 @@ describe('a bucket in front of S3', () => {
       headers: {},
     });
     const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 365 * 86_400_000);
-    expect((await objects.open(bucket, 'a', 'describe'))?.info.etag).toBe('old');
+    const reader = await objects.open(bucket, 'a', 'describe');
+    expect(reader?.info.etag).toBe('old');
     clock.mockRestore();
+    expect(reader?.isCurrent?.()).toBe(false);
     expect(await read(objects, 'a')).toEqual(bytesOf(10, 1));
   });
 
