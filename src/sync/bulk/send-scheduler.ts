@@ -10,6 +10,7 @@
  * sends as many to the second. If the first peer loses its link and returns, its transfer continues after the last
  * chunk that it has.
  */
+import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { Links } from '../links.js';
@@ -120,7 +121,8 @@ export class SendScheduler {
     const { changes, cells } = this.#replica;
     const { sliceCells, lightCells } = this.#options;
     const count = full ? cells.end : changes.countAfter(feedPosition);
-    if (count <= sliceCells) return true;
+    if (count <= this.#cellsInOneStep) return true;
+    if (count <= sliceCells) return !full && this.#longValueBytes(feedPosition) <= this.#options.maxInFlightBytes;
     // A small cell that the peer knows weighs 1. Any other cell weighs as much as `lightCells` of those.
     const heavyWeight = lightCells;
     const maxWeight = heavyWeight * sliceCells;
@@ -128,6 +130,28 @@ export class SendScheduler {
     let weight = 0;
     changes.scan(feedPosition, (cell) => (weight += definedCells.has(cell) && this.#isSmall(cell) ? 1 : heavyWeight));
     return weight <= maxWeight;
+  }
+
+  /**
+   * How many cells can be sent in one step without a look at their values. In a store with many long values, a slice
+   * could be as large as the store, and both nodes would need that memory once more for the message.
+   */
+  get #cellsInOneStep(): number {
+    const { sliceCells, maxInFlightBytes } = this.#options;
+    if (this.#replica.slots.arena.longOrSpilledBytes <= maxInFlightBytes) return sliceCells;
+    return Math.min(sliceCells, Math.ceil(maxInFlightBytes / MAX_VALUE_BYTES));
+  }
+
+  /** The size of the long values that have changed after a position in the feed. One on disk counts as the longest. */
+  #longValueBytes(feedPosition: number): number {
+    const { changes, cells, slots } = this.#replica;
+    let bytes = 0;
+    changes.scan(feedPosition, (cell) => {
+      const head = cells.head(cell);
+      if (this.#replica.type(cell).content === 'bytes per slot' && !slots.hasShortValues(head, MAX_VALUE_BYTES))
+        bytes += slots.valueBytes(head) || MAX_VALUE_BYTES;
+    });
+    return bytes;
   }
 
   /** Whether the state of a cell consists of numbers or short values. */
@@ -159,7 +183,7 @@ export class SendScheduler {
     // Tombstones that the peer lacks were dropped meanwhile. Only a frame with all cells can convey these removals.
     if (!transfer.full && !peerVector.covers(this.#replica.ghostFloor)) return 'needs full frame';
     for (let i = 0; i < CHUNKS_PER_STEP; i++) {
-      if (transfer.isLastStep(this.#options.sliceCells)) {
+      if (transfer.isLastStep(this.#cellsInOneStep)) {
         this.#commit(link, stream, transfer, now);
         break;
       }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { MAX_CELLS } from '../../../src/base/limits.js';
 import { Reader, Writer } from '../../../src/base/bytes.js';
 import { readChunkStart, readResume, writeBegin, writeResume } from '../../../src/sync/bulk/bulk-message.js';
-import { BEGIN, CHUNK, COMMIT, FRAME, RESUME } from '../../../src/sync/wire/message.js';
+import { BEGIN, CHUNK, COMMIT, FRAGMENT, FRAME, RESUME } from '../../../src/sync/wire/message.js';
 import { ActorNumbers } from '../../../src/sync/wire/actor-numbers.js';
 import { Lab, type LabNode } from '../lab.js';
 import { connect } from '../liar.js';
@@ -75,6 +75,15 @@ describe('a bulk transfer', () => {
     for (let i = 0; i < keys; i++) a.store.register(`${prefix}${i}`).set(value);
     lab.run(500);
     expect([same(a, b), count(lab, BEGIN) - before]).toEqual([true, transfers]);
+  });
+
+  it.each([0, 2100])('sends a few long values after %i short ones in chunks, not in one message', (keys) => {
+    const { lab, a, b } = apart(keys, { maxInFlightBytes: 100_000 });
+    for (let i = 0; i < 50; i++) a.store.register(`long${i}`).set(new Uint8Array(10_000));
+    lab.link(a, b);
+    lab.run(2000);
+    // A message of more than 32 kB is sent in fragments.
+    expect([same(a, b), count(lab, BEGIN), count(lab, FRAGMENT)]).toEqual([true, 1, 0]);
   });
 
   it('shows no data before it is complete', () => {
