@@ -143,10 +143,7 @@ export const MAX_PEER_MESSAGE_BYTES: number = 4 << 20;
  * for it.
  */
 export const MAX_STAGED_FRAME_BYTES: number = 1 << 30;
-/**
- * Memory for the bulk transfers of one peer until they are applied: a full store at 500 bytes per cell. A node with
- * little memory allows half of its own, because merging takes the same amount again.
- */
+/** Memory for the bulk transfers of one peer until they are applied: a full store at 500 bytes per cell. */
 export const MAX_STAGED_BULK_BYTES: number = 2 ** 35;
 
 // Nodes.

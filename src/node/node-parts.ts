@@ -30,7 +30,7 @@ import { Endpoints } from './endpoints.js';
 import { History } from './history.js';
 import { nextIncarnation } from './incarnation.js';
 import { InternalErrors } from './internal-errors.js';
-import { connectionBudget, connectionLimit, docBudget, stagingBudget, transferBudget } from './memory/budgets.js';
+import { connectionBudget, connectionLimit, docBudget, transferBudget } from './memory/budgets.js';
 import { ConnectionMemory } from './memory/connection-memory.js';
 import { MemoryControl } from './memory/memory-control.js';
 import type { ResolvedOptions } from './node-options.js';
@@ -208,8 +208,8 @@ export class NodeParts {
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
   }
 
-  #makeReplicator({ isTemporary, listening, folder, credentials }: NodeResources): Replicator {
-    const { cluster, region, compress, maxMemory } = this.#options;
+  #makeReplicator({ isTemporary, listening, credentials }: NodeResources): Replicator {
+    const { cluster, region, compress } = this.#options;
     return new Replicator(this.engine, {
       identity: newIdentity(),
       cluster,
@@ -221,7 +221,6 @@ export class NodeParts {
       wall: Date.now,
       compression: new Deflation(compress),
       memory: this.memory.limit,
-      maxStagedBytes: stagingBudget(maxMemory, { hasDisk: folder !== undefined }),
       ...(this.stored && { disk: this.stored.journal }),
     });
   }

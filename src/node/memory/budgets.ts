@@ -6,12 +6,11 @@
  *   uploads and downloads of objects   a quarter of the process
  *   snapshots                          an eighth of the process
  *   one shared text (Yjs)              a sixteenth of the lower limit
- *   unfinished transfers from peers    half of the process
  *
- * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole.
+ * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole. Transfers from peers have
+ * no budget of their own, because a joining node must receive as much as its peers can hold.
  */
 import { getHeapStatistics } from 'node:v8';
-import { MAX_STAGED_BULK_BYTES } from '../../base/limits.js';
 import { clientLimit } from '../open-files.js';
 import { systemMemory } from './system-memory.js';
 
@@ -56,14 +55,6 @@ export function snapshotBudget(maxMemory: number): number {
  */
 export function docBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;
-}
-
-/**
- * How many bytes of large transfers from peers the node may keep while it waits for their remaining parts. A node with
- * a disk can move values there, so its budget does not depend on the memory.
- */
-export function stagingBudget(maxMemory: number, { hasDisk }: { readonly hasDisk: boolean }): number {
-  return hasDisk ? MAX_STAGED_BULK_BYTES : Math.min(MAX_STAGED_BULK_BYTES, processLimit(maxMemory) / 2);
 }
 
 /** The number of clients that a node accepts. */
