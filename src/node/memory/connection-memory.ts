@@ -105,6 +105,11 @@ export class ConnectionMemory {
     return new MerganserError('OVER_BUDGET', message);
   }
 
+  /** The budget at the last check. */
+  get budgetBytes(): number {
+    return this.#lastBudget;
+  }
+
   get status(): ConnectionMemoryStatus {
     return { heldBytes: this.#totalBytes, budgetBytes: Math.round(this.#budget()), released: this.#releasedCount };
   }

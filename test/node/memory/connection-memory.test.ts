@@ -3,8 +3,8 @@
  * others.
  */
 import { once } from 'node:events';
-import { type IncomingMessage, request } from 'node:http';
-import { connect, type Socket } from 'node:net';
+import { IncomingMessage, request } from 'node:http';
+import { connect, Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { describe, expect, it, vi } from 'vitest';
@@ -13,6 +13,7 @@ import * as Y from 'yjs';
 import type { MerganserError } from '../../../src/base/error.js';
 import { ClusterSecret } from '../../../src/node/access/secret.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import { readBody } from '../../../src/node/http/data/request-body.js';
 import { silentLog } from '../../../src/node/log.js';
 import { type Consumer, ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { connectionLimit } from '../../../src/node/memory/budgets.js';
@@ -250,6 +251,15 @@ it('a request with a body of megabytes is refused before it is read', async () =
   const response = await fetch(`${urlOf(node)}/v1/admin/evict`, { method: 'POST', body: '['.repeat(100_000) });
   expect(response.status).toBe(413);
   expect(await response.json()).toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
+});
+
+it('a request keeps no reference to its body, because it may wait long for its copies', async () => {
+  const received = new IncomingMessage(new Socket());
+  received.headers = { 'content-length': '2' };
+  const body = readBody(received, budgetOf(100).memory);
+  received.push('{}');
+  received.push(null);
+  expect([String(await body), received.listenerCount('data')]).toEqual(['{}', 0]);
 });
 
 it('uploads of objects that never end are closed when they exceed their budget', async () => {

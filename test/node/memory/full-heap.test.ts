@@ -117,6 +117,22 @@ it('a region with free memory refuses writes before a smaller one is full', asyn
   expect(died).not.toHaveBeenCalled();
 });
 
+it('a node that restarts receives data that takes more than a quarter of its memory', async () => {
+  const cluster = await Cluster.start({
+    name: `rejoin-${process.pid}`,
+    regions: ['us', 'eu'] as const,
+    oneWayMs: () => 1,
+    flags: ['--max-memory', '256mb', '--no-compress'],
+    died: () => undefined,
+  });
+  atTheEnd(() => cluster.stop());
+  await cluster.region('eu').kill();
+  const us = await aClient(cluster.region('us').clientUrl);
+  for (let i = 0; i < 140; i++) await us.register(`key/${i}`).set(new Uint8Array(500_000));
+  await cluster.region('eu').start();
+  expect(await (await aClient(cluster.region('eu').clientUrl)).keys()).toHaveLength(140);
+});
+
 it('Redis clients that read a large list at the same time do not fill the heap', async () => {
   const cluster = await Cluster.start({
     name: `large-reads-${process.pid}`,
@@ -132,4 +148,24 @@ it('Redis clients that read a large list at the same time do not fill the heap',
   expect(await Promise.all(clients.map((client) => client.call('LPOS', 'list', 'a')))).toEqual(clients.map(() => null));
   for (let i = 0; i < 25; i++) await first.call('RPUSH', 'list', TEXT.repeat(5));
   expect(String(await first.call('LRANGE', 'list', '0', '-1'))).toContain('read the key in parts');
+});
+
+it('HTTP clients that write long JSON at the same time do not fill the heap', async () => {
+  const cluster = await Cluster.start({
+    name: `long-bodies-${process.pid}`,
+    regions: ['us'],
+    oneWayMs: () => 1,
+    nodeFlags: () => ['--max-old-space-size=40'],
+    died: () => undefined,
+  });
+  atTheEnd(() => cluster.stop());
+  const url = `${cluster.region('us').url.replace('ws', 'http')}/v1/registers/numbers`;
+  // The spaces take memory, and little time.
+  const body = Buffer.from(JSON.stringify(Array.from({ length: 40_000 }, (_, i) => i)).padEnd(900_000));
+  const write = async (): Promise<string> => {
+    const response = await fetch(url, { method: 'PUT', body });
+    return response.ok ? 'done' : ((await response.json()) as { code: string }).code;
+  };
+  const outcomes = await Promise.all(Array.from({ length: 60 }, write));
+  expect(new Set([...outcomes, 'OVER_BUDGET'])).toEqual(new Set(['done', 'OVER_BUDGET']));
 });

@@ -44,7 +44,11 @@ export function readBody(request: IncomingMessage, connectionMemory: ConnectionM
     request.on('data', () => {
       if (bytes > MAX_OPERAND_BYTES) refuse();
     });
-    request.once('end', () => resolve(Buffer.concat(parts)));
+    request.once('end', () => {
+      // The listeners would keep the body in memory while the request waits for its copies.
+      request.removeAllListeners('data');
+      resolve(Buffer.concat(parts));
+    });
     request.once('close', () =>
       reject(new MerganserError('DISCONNECTED', 'the client closed the connection before the end of its request')),
     );

@@ -24,6 +24,7 @@ import { EVENTS_TYPE, sendError, sendProblem } from '../problem.js';
 import { refuseCredentials } from '../refuse-credentials.js';
 import { EventStreams } from './event-streams.js';
 import { encodeJson } from './json-answer.js';
+import { LongBodies, SHORT_BODY_BYTES } from './long-bodies.js';
 import { RecentBlobs } from './recent-blobs.js';
 import { RecentReads, type UrlRead } from './recent-reads.js';
 import { answerBacking, isBackingUrl } from './backing.js';
@@ -63,11 +64,13 @@ export class DataRequests {
   readonly #turns = new WeakMap<Socket, RequestTurns>();
   readonly #blobs = new RecentBlobs();
   readonly #reads = new RecentReads();
+  readonly #longBodies: LongBodies;
   readonly #values: ValueAnswers;
   readonly #streams: EventStreams;
 
   constructor(host: DataHost) {
     this.#host = host;
+    this.#longBodies = new LongBodies(host.connectionMemory);
     this.#values = new ValueAnswers(host.gateway.store, host.connectionMemory);
     this.#streams = new EventStreams(host.gateway, host.connectionMemory);
   }
@@ -222,7 +225,11 @@ export class DataRequests {
       if (mayReceiveRights) this.#host.gateway.access.timers.after(RIGHTS_RETRY_MS, execute);
       return mayReceiveRights;
     };
-    const execute = (): void => this.#execute({ ...exchange, retry }, () => this.#write(exchange, body));
+    const write = (): Steps<void> | undefined => this.#write(exchange, body);
+    const writeLong = (): Steps<void> =>
+      this.#longBodies.execute(`a request of ${exchange.request.socket.remoteAddress}`, body.length, write);
+    const execute = (): void =>
+      this.#execute({ ...exchange, retry }, body.length > SHORT_BODY_BYTES ? writeLong : write);
     execute();
   }
 
