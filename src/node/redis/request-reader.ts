@@ -42,8 +42,8 @@ const MIN_ARGUMENT_BYTES = 6;
 const NOTHING = Buffer.alloc(0);
 /** Arguments of a line: quoted with escapes, quoted literally, or plain. */
 const WORDS = /\s*(?:"(?<escaped>(?:\\.|[^"\\])*)"(?=\s|$)|'(?<literal>(?:\\'|[^'])*)'(?=\s|$)|(?<plain>[^\s"']+))/gsy;
-/** The first words of lines in HTTP requests. Every request of a browser has a line that begins with `host:`. */
-const HTTP_WORDS: ReadonlySet<string> = new Set(['post', 'host:']);
+/** Lines of HTTP requests: the first one, which has a method and a path, and the header that every browser sends. */
+const HTTP_LINE = /^\s*(?:\S+ \/\S* HTTP\/\d|post\s|host:)/i;
 /** No text contains a lower byte. The headers of TLS and STUN do, before any bytes that a web page can choose. */
 const TAB = 9;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
@@ -265,10 +265,11 @@ export class RequestReader {
     // handshake, or in the user name of a STUN request (WebRTC).
     if (this.#bytes.subarray(this.#at, end).some((byte) => byte < TAB))
       throw protocolError('binary data in inline request; use RESP, and TLS only if the node has a certificate');
-    const words = wordsOf(this.#bytes.toString('latin1', this.#at, end));
+    const line = this.#bytes.toString('latin1', this.#at, end);
     // A web page could otherwise send an HTTP request to this port, with commands in its body.
-    if (HTTP_WORDS.has(words[0]?.toLowerCase() ?? ''))
+    if (HTTP_LINE.test(line))
       throw new RedisError('ERR this port serves only Redis clients; send HTTP requests to the port of --listen');
+    const words = wordsOf(line);
     this.#at = end + 1;
     const { request } = this;
     request.bytes = Buffer.from(words.join(''), 'latin1');

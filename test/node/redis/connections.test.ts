@@ -33,7 +33,9 @@ describe('a Redis client', () => {
     const [tls, turn] = ['\u0016\u0003\u0001', '\u0000\u0003\u0000\u0008'];
     // A request of ICE begins with its length, which the page chooses.
     const ice = ['\u0000d', '\n\n', 'ab'].map((length) => `${length}\u0000\u0001`);
-    for (const first of ['POST / HTTP/1.1', 'GET / HTTP/1.1\r\nHost: localhost', tls, turn, ...ice]) {
+    // A server that fetches addresses for its users may let them add lines before the header `Host`.
+    const http = ['POST / HTTP/1.1', 'GET / HTTP/1.1\r\nHost: localhost', 'GET /a HTTP/1.1', 'GET\r\nhost:localhost'];
+    for (const first of [...http, tls, turn, ...ice]) {
       const page = await RawClient.open(`http://127.0.0.1:${port}`);
       page.send(`${first}\r\nAccept: */*\r\n\r\nSET owned yes\r\nQUIT\r\n`);
       await once(page.socket, 'close');
