@@ -1,6 +1,7 @@
 /** `merganser import redis://…` and `merganser export redis://…`. A node takes the place of the Redis server. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
 import { Redis } from 'ioredis';
 import { expect, it, vi } from 'vitest';
 import { KeyCopier } from '../../src/cli/redis/key-copier.js';
@@ -27,6 +28,8 @@ it('an import copies all keys, and follows changes until it is stopped', async (
   let output = '';
   program.stdout.on('data', (text: Buffer) => (output += text.toString()));
   while (!output.includes('following changes')) await once(program.stdout, 'data');
+  // Other users do not see the address, which can contain a password.
+  expect(await readFile(`/proc/${program.pid}/cmdline`, 'utf8')).toMatch(/^merganser import\0*$/);
   expect(await target.call('MGET', 'a', 'b')).toEqual(['1', '2']);
   expect(await target.call('TTL', 'jobs')).toBeGreaterThan(90);
   expect(await target.call('XRANGE', 'events', '-', '+')).toEqual([['5-1', ['call', 'ended']]]);

@@ -7,6 +7,7 @@ import { Redis, type RedisOptions } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { bar, ProgressLine } from '../progress-line.js';
 import { DEFAULT_ADDRESS, tokenInEnvironment, trustedAuthorities, urlOf } from '../request.js';
+import { withoutSecrets } from '../without-secrets.js';
 import { isRefusal, KeyCopier } from './key-copier.js';
 
 export interface RedisFlags {
@@ -26,14 +27,21 @@ const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:':
 
 /** Errors: those of `copy`. */
 export async function copyFromRedis(server: string, flags: RedisFlags): Promise<void> {
+  hideArguments('import');
   const { at = DEFAULT_ADDRESS } = flags;
   await copy([server, {}], [at, await nodeOptions(at)], flags);
 }
 
 /** Errors: those of `copy`. */
 export async function copyToRedis(server: string, flags: RedisFlags): Promise<void> {
+  hideArguments('export');
   const { at = DEFAULT_ADDRESS } = flags;
   await copy([at, await nodeOptions(at)], [server, {}], flags);
+}
+
+/** The address of the server can contain a password. The title replaces the arguments, which every user can read. */
+function hideArguments(command: string): void {
+  process.title = `merganser ${command}`;
 }
 
 /** The options of a Redis client for a node, which serves Redis on its HTTP port. Errors: BAD_ARGUMENT, BAD_CONFIG. */
@@ -64,7 +72,7 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   const stop = (): void => copier.stop();
   try {
     process.once('SIGINT', stop).once('SIGTERM', stop);
-    const isFollowing = !once && (await tryWatch(copier, from[0]));
+    const isFollowing = !once && (await tryWatch(copier, withoutSecrets(from[0])));
     if (functions) await copyFunctions(copier);
     const isComplete = await copier.copyAll();
     line.clear();
