@@ -296,7 +296,11 @@ function address(text: string, path: string): URL {
  * with http://.
  */
 function defaultScheme(host: string): string {
-  if (tokenInEnvironment() !== undefined) return isLoopback(host.replace(/:\d*$/, '')) ? 'http' : 'https';
+  if (tokenInEnvironment() !== undefined) {
+    // With an authority, the command can check who receives the token, also on this machine.
+    const hasAuthority = process.env.MERGANSER_CA !== undefined;
+    return hasAuthority || !isLoopback(host.replace(/:\d*$/, '')) ? 'https' : 'http';
+  }
   // With the secret, TLS is used even on this machine, so that no other program can answer in place of the node.
   if (secretInEnvironment() !== undefined) return 'https';
   return 'http';

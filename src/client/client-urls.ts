@@ -12,6 +12,11 @@ export function clientUrls(addresses: readonly string[]): string[] {
   });
 }
 
+/** Like `clientUrls`, for addresses that it has accepted. Those without a scheme get `wss`. */
+export function encryptedClientUrls(addresses: readonly string[]): string[] {
+  return clientUrls(addresses.map((address) => withScheme(address, 'wss')));
+}
+
 /** Converts a host, an http URL or a ws URL into the URL of a node's client endpoint. Errors: BAD_ARGUMENT. */
 function clientUrl(address: unknown): string {
   const url = typeof address === 'string' && !lacksHost(address) ? parseWebSocketUrl(address) : undefined;

@@ -5,6 +5,7 @@
 import { checkFunction, wrongArgument } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { checkKey } from '../base/key.js';
+import { IN_PAGE } from '../base/in-page.js';
 import { checkKnown, NO_OPTIONS, type NoOptions } from '../base/known-options.js';
 import type { TypeName } from '../crdt/crdt.js';
 import type { AnyDocument, CollectionOptions } from '../store/collections/collection.js';
@@ -24,7 +25,7 @@ import { newHandle } from './handles.js';
 import { type KeysOptions, listKeys } from './keys.js';
 import { Session } from './session.js';
 import { toKeyOptions } from './settings.js';
-import { clientUrls } from './client-urls.js';
+import { clientUrls, encryptedClientUrls } from './client-urls.js';
 import { Snapshot } from './snapshot.js';
 import { Target } from './target.js';
 import { checkTransactionOptions, collectWrites, type Transaction, type TransactionOptions } from './transaction.js';
@@ -98,8 +99,10 @@ export class Database extends KeyWrites {
   /** Use `connect` or `createClient`. */
   constructor(urls: readonly string[], options: ConnectOptions) {
     super();
-    const addresses = clientUrls(urls);
+    let addresses = clientUrls(urls);
     const settings = resolveConnectOptions(options);
+    // Whoever names authorities expects that the node is checked before it receives the token.
+    if (!IN_PAGE && settings.ca !== undefined) addresses = encryptedClientUrls(urls);
     this.#session = new Session(settings, {
       welcomed: (welcome, missing) => this.#connection.welcomed(welcome, missing),
       closingError: (error) => this.#connection.refused(error),

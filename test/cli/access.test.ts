@@ -5,9 +5,12 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { connect as connectClient } from '../../src/client/index.js';
 import type { MerganserNode } from '../../src/node/index.js';
+import { authorityCertificates } from '../../src/node/access/authority.js';
+import { ClusterSecret, newSecret } from '../../src/node/access/secret.js';
 import type { TokenStatus } from '../../src/node/access/tokens.js';
-import { administer, SECRET } from '../node/access/credentials.js';
+import { administer, aToken, SECRET } from '../node/access/credentials.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { run } from './run.js';
 
@@ -65,6 +68,22 @@ describe('the command line', () => {
     expect(token).toMatch(/\n$/);
     const status = await run(['status', ...at], { MERGANSER_TOKEN: token, MERGANSER_CA: ca });
     expect(status).toMatchObject({ code: 0, err: '', out: expect.stringContaining(node.name) as string });
+  });
+
+  it('sends a token to no other server of this machine if it has an authority, and neither does a client', async () => {
+    const node = await aNode({ secret: SECRET });
+    const token = await aToken(node, 'ops', ['admin']);
+    const folder = await mkdtemp(join(tmpdir(), 'merganser-'));
+    atTheEnd(() => rm(folder, { recursive: true }));
+    const [file, ca] = [join(folder, 'ca.crt'), await authorityCertificates(new ClusterSecret([SECRET]))];
+    await writeFile(file, ca);
+    const env = { MERGANSER_TOKEN: token, MERGANSER_CA: file };
+    const { host } = new URL(urlOf(node));
+    expect(await run(['status', '--at', host], env)).toMatchObject({ code: 0, err: '' });
+    expect(await (await aClient(host, { token, ca })).keys()).toEqual([]);
+    const stranger = new URL(urlOf(await aNode({ secret: newSecret() }))).host;
+    expect((await run(['status', '--at', stranger], env)).err).toMatch(/^BAD_CERTIFICATE/);
+    await expect(connectClient(stranger, { token, ca })).rejects.toMatchObject({ code: 'BAD_CERTIFICATE' });
   });
 
   it('shows its secret answers to no program that relays them, and sends nothing to another server', async () => {
