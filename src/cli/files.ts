@@ -4,13 +4,13 @@
  * and devices, such as `/dev/stdout`, are written directly.
  */
 import type { Stats } from 'node:fs';
-import { type FileHandle, lstat, open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { type FileHandle, lstat, open, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { MerganserError } from '../base/error.js';
 import { PRIVATE_FILE } from '../node/storage/disk.js';
 import { bar, type ProgressLine } from './progress-line.js';
 import { requestStream, readStatus } from './request.js';
-import { isOtherUser } from './settings/other-user.js';
+import { isOtherUser, pathToWrite } from './settings/other-user.js';
 import { writeError } from './write-error.js';
 import { bytes } from './table.js';
 
@@ -45,8 +45,9 @@ export async function download<T>(
   { node, path, force }: Download,
   inspect: (content: AsyncIterable<Uint8Array>, written: () => number) => Promise<T>,
 ): Promise<{ readonly size: number; readonly result: T }> {
+  const target = file === STDIO ? file : await pathToWrite(file);
   if (await isStream(file)) {
-    if (file !== STDIO && !force) await checkStreamOwner(file);
+    if (file !== STDIO) await checkStreamOwner(file);
     return downloadToStream(file, { node, path }, inspect);
   }
   const existing = await statOf(file);
@@ -55,8 +56,6 @@ export async function download<T>(
     throw new MerganserError('BAD_ARGUMENT', `${file} exists; choose another name, or replace it with --force`);
   // Contacts the node first, so that a wrong address leaves nothing behind.
   await readStatus(node);
-  // A symbolic link stays, and its target is replaced.
-  const target = existing === undefined ? file : await realpath(file);
   const partial = join(dirname(target), `.${basename(target)}.${process.pid}.partial`);
   try {
     // Always creates a new file (`x`), because an existing one could belong to another user.
@@ -80,7 +79,7 @@ export async function download<T>(
 /** Another user can create a pipe with the name of the file in a shared folder. Errors: BAD_ARGUMENT. */
 async function checkStreamOwner(file: string): Promise<void> {
   if (!isOtherUser((await onDisk(file, () => lstat(file))).uid)) return;
-  const remedy = 'choose another name, or add --force if you trust this user';
+  const remedy = 'choose another name, or write to standard output with -';
   throw new MerganserError('BAD_ARGUMENT', `${file} belongs to another user, who would receive the data; ${remedy}`);
 }
 

@@ -15,7 +15,7 @@ import { DEFAULT_REGION, type ListenAddress, parseListen, urlHost } from '../nod
 import { hostForOthers, isLoopback } from '../node/reachability.js';
 import { ask, confirm } from './confirm.js';
 import { exists } from './files.js';
-import { isOtherUser } from './settings/other-user.js';
+import { isOtherUser, pathToWrite } from './settings/other-user.js';
 import { DEFAULT_FILE } from './settings/settings-file.js';
 import { type Flags, settingsIn } from './settings/settings.js';
 import { type SettingTexts, writePrivately, writeSettings } from './settings/write-settings.js';
@@ -44,10 +44,13 @@ export function printNextSteps(): void {
   );
 }
 
-/** Whether the files may be written: none of them exists, or the user agrees to replace them. */
+/**
+ * Whether the files may be written: none of them exists, or the user agrees to replace them.
+ * Errors: those of `pathToWrite`.
+ */
 export async function mayWrite(files: readonly string[], yes: boolean): Promise<boolean> {
   const existing: string[] = [];
-  for (const file of files) if (await exists(file)) existing.push(relative('', file));
+  for (const file of files) if (await exists(await pathToWrite(file))) existing.push(relative('', file));
   if (existing.length === 0) return true;
   const consequence = `This replaces ${existing.join(' and ')}.`;
   return confirm({ yes, consequence, question: 'Continue?' });

@@ -14,9 +14,11 @@ export interface ServiceUnit {
   readonly user: string;
   /** The command that starts merganser: Node.js and the program. */
   readonly command: readonly string[];
-  /** The folder in which the node writes; undefined if its data is in memory only. */
-  readonly data: string | undefined;
-  readonly port: number;
+  /** The other files that the node reads: its secret and its certificates. */
+  readonly files: readonly string[];
+  /** The folders in which the node writes: that of its data, and backing stores. */
+  readonly folders: readonly string[];
+  readonly ports: readonly number[];
   /** How long the node may take to hand over its data. */
   readonly stopMs: number;
 }
@@ -27,10 +29,10 @@ const FIRST_UNPRIVILEGED_PORT = 1024;
 const CLOSING_SECONDS = 30;
 
 /** The content of the unit file. Errors: BAD_CONFIG if a text cannot be part of a unit. */
-export function unitText({ file, user, command, data, port, stopMs }: ServiceUnit): string {
-  const capabilities = port > 0 && port < FIRST_UNPRIVILEGED_PORT ? 'CAP_NET_BIND_SERVICE' : '';
+export function unitText({ file, user, command, files, folders, ports, stopMs }: ServiceUnit): string {
+  const capabilities = ports.some((port) => port > 0 && port < FIRST_UNPRIVILEGED_PORT) ? 'CAP_NET_BIND_SERVICE' : '';
   // A private /tmp would hide these files from the node.
-  const usesTmp = [file, data ?? '', ...command].some((path) => /^(?:\/var)?\/tmp\//.test(path));
+  const usesTmp = [file, ...files, ...folders, ...command].some((path) => /^(?:\/var)?\/tmp\//.test(path));
   return `[Unit]
 Description=Merganser node of ${escape(file)}
 Wants=network-online.target
@@ -53,7 +55,7 @@ LimitNOFILE=1048576
 # A core file would contain the secret of the cluster.
 LimitCORE=0
 
-ReadWritePaths=${data === undefined ? '' : quote(data)}
+ReadWritePaths=${folders.map(quote).join(' ')}
 ProtectSystem=strict
 ProtectHome=read-only
 PrivateTmp=${usesTmp ? 'no' : 'yes'}

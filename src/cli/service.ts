@@ -9,16 +9,18 @@
  * command therefore never changes the owner of such paths, and uses them only with the rights of that owner.
  */
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
-import { mkdir, rm, stat, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../base/error.js';
+import { backingFolders } from '../node/backing-address.js';
 import { checkName } from '../node/config.js';
 import { PACKAGE_FOLDER } from '../node/package-folder.js';
 import { PRIVATE_FOLDER } from '../node/storage/disk.js';
 import { exists } from './files.js';
 import { unitText } from './service-unit.js';
-import { chooserOf, DEFAULT_FILE } from './settings/settings-file.js';
-import { collectSettings, resolveSettings } from './settings/settings.js';
+import { refuseSharedFolder } from './settings/other-user.js';
+import { DEFAULT_FILE, readSettingsFile } from './settings/settings-file.js';
+import { combineSettings, resolveSettings } from './settings/settings.js';
 
 export interface ServiceFlags {
   readonly name?: string;
@@ -34,32 +36,35 @@ const SYSTEM_USER = 'merganser';
 const ROOT_UID = 0;
 /** Only its owner may change a unit, whatever the umask is: a unit can run commands as root. */
 const UNIT_MODE = 0o644;
+/** The user of the service must be able to pass through the folders above its own, which belong to root. */
+const PARENT_MODE = 0o755;
 const PROGRAM = [process.execPath, join(PACKAGE_FOLDER, 'dist/cli/merganser.js')] as const;
 
-export async function install({
-  name = DEFAULT_NAME,
-  config = DEFAULT_FILE,
-  print = false,
-}: ServiceFlags): Promise<void> {
-  const file = resolve(config);
+export async function install({ name = DEFAULT_NAME, config, print = false }: ServiceFlags): Promise<void> {
+  const file = resolve(config ?? DEFAULT_FILE);
   if (!(await exists(file))) throw new MerganserError('BAD_CONFIG', `there is no ${file}; merganser init creates it`);
-  const settings = collectSettings({ config: file }, {});
-  const { listen, data, secretFile, stopMs = 0 } = resolveSettings(settings).node;
-  const owner = chooserOf(file, (await stat(file)).uid);
+  const { settings, owner } = readSettingsFile(file);
+  if (config === undefined) refuseSharedFolder(owner);
+  const { node } = resolveSettings(combineSettings({}, {}, settings));
+  const { listen, redisPort, s3Port, data, objects = [], secretFile, tlsCert, tlsKey, tlsCa, stopMs = 0 } = node;
+  const files = defined(secretFile, tlsCert, tlsKey, tlsCa);
+  const folders = defined(data, ...backingFolders(objects));
+  const ports = defined(listen.port, redisPort, s3Port);
   const user = owner === ROOT_UID ? SYSTEM_USER : nameOf(owner, file);
-  const unit = unitText({ file, user, command: PROGRAM, data, port: listen.port, stopMs });
+  const unit = unitText({ file, user, command: PROGRAM, files, folders, ports, stopMs });
   if (print) {
     process.stdout.write(unit);
     return;
   }
   // The first command changes nothing, and fails if the machine does not run systemd.
   system('systemctl', ['daemon-reload']);
-  const files = [file, secretFile].filter((path) => path !== undefined);
   if (owner === ROOT_UID) {
     createUser();
-    await giveToService(files, data);
+    // Other programs can use the certificates and the existing backing stores too, so these keep their owners.
+    const paths = new Set(defined(file, secretFile, data, ...(await createFolders(folders))));
+    system('chown', ['--recursive', `${SYSTEM_USER}:`, ...paths]);
   }
-  prepareFiles(files, data, user);
+  prepareFiles([file, ...files], folders, user);
   await write(unitFile(name), unit);
   system('systemctl', ['daemon-reload']);
   system('systemctl', ['enable', '--now', name]);
@@ -123,31 +128,39 @@ function nameOf(owner: number, file: string): string {
   );
 }
 
-/** Creates the data folder, and gives it and the files to the system user. */
-async function giveToService(files: readonly string[], data: string | undefined): Promise<void> {
-  if (data !== undefined) await mkdir(data, { recursive: true, mode: PRIVATE_FOLDER });
-  const paths = data === undefined ? files : [...files, data];
-  system('chown', ['--recursive', `${SYSTEM_USER}:`, ...paths]);
+function defined<T>(...values: readonly (T | undefined)[]): T[] {
+  return values.filter((value) => value !== undefined);
 }
 
-/** A script that creates the data folder if it is missing, and checks the access to all files. Arguments: the paths. */
+/** Creates the folders that are missing, and returns them. */
+async function createFolders(folders: readonly string[]): Promise<string[]> {
+  const created: string[] = [];
+  for (const folder of folders) {
+    await mkdir(dirname(folder), { recursive: true, mode: PARENT_MODE });
+    if ((await mkdir(folder, { recursive: true, mode: PRIVATE_FOLDER })) !== undefined) created.push(folder);
+  }
+  return created;
+}
+
+/** A script that creates missing folders, and checks the access to all paths. Argument: the paths, as JSON. */
 const PREPARATION = `
-const [data, ...files] = process.argv.slice(1);
+const { files, folders } = JSON.parse(process.argv[1]);
 const { R_OK, W_OK } = fs.constants;
 try {
   for (const file of files) fs.accessSync(file, R_OK);
-  if (data !== '') fs.mkdirSync(data, { recursive: true, mode: ${PRIVATE_FOLDER} });
-  if (data !== '') fs.accessSync(data, R_OK | W_OK);
+  for (const folder of folders) fs.mkdirSync(folder, { recursive: true, mode: ${PRIVATE_FOLDER} });
+  for (const folder of folders) fs.accessSync(folder, R_OK | W_OK);
 } catch (error) {
   process.stderr.write(error.message);
   process.exitCode = 1;
 }`;
 
 /** Runs `PREPARATION` as the user of the service. Errors: SERVICE_FAILED if this user cannot use a file. */
-function prepareFiles(files: readonly string[], data: string | undefined, user: string): void {
+function prepareFiles(files: readonly string[], folders: readonly string[], user: string): void {
   const [node, program] = PROGRAM;
   const asUser = process.getuid?.() === ROOT_UID ? ['runuser', '--user', user, '--'] : [];
-  const [command = node, ...args] = [...asUser, node, '--eval', PREPARATION, data ?? '', program, ...files];
+  const paths = JSON.stringify({ files: [program, ...files], folders });
+  const [command, ...args] = [...asUser, node, '--eval', PREPARATION, paths];
   // Passes only PATH. Other variables can contain credentials, and a user can read the environment of its processes.
   const { status, stderr, error } = spawnSync(command, args, {
     env: { PATH: process.env.PATH },

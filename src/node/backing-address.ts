@@ -60,7 +60,7 @@ function openBuiltIn(address: string, url: URL, settings: Settings): Promise<Ope
   if (url.protocol !== 'file:' || basename(url.pathname) === '') throw addressError(address, KNOWN_FORMS);
   if (endpoint !== undefined || region !== undefined)
     throw addressError(address, 'a folder has no endpoint and no region');
-  return openFolder(address, url);
+  return openFolder(address);
 }
 
 async function openS3(address: string, url: URL, { endpoint, region }: Settings): Promise<OpenedStore> {
@@ -73,11 +73,21 @@ async function openS3(address: string, url: URL, { endpoint, region }: Settings)
   return { bucket, backing: new S3Backing({ bucket, endpoint, region }) };
 }
 
-async function openFolder(address: string, url: URL): Promise<OpenedStore> {
-  const folder = readPart(address, () => fileURLToPath(url));
-  const bucket = readPart(address, () => checkBucket(basename(folder)));
+async function openFolder(address: string): Promise<OpenedStore> {
+  const folder = folderAt(address);
   const { FolderBacking } = await import('../objects/backing/folder.js');
-  return { bucket, backing: new FolderBacking(join(dirname(folder), bucket)) };
+  return { bucket: basename(folder), backing: new FolderBacking(folder) };
+}
+
+/** The folders among the backing stores at these addresses. Errors: BAD_CONFIG. */
+export function backingFolders(addresses: readonly string[]): string[] {
+  return addresses.filter((address) => URL.canParse(address) && new URL(address).protocol === 'file:').map(folderAt);
+}
+
+function folderAt(address: string): string {
+  const folder = readPart(address, () => fileURLToPath(address));
+  const bucket = readPart(address, () => checkBucket(basename(folder)));
+  return join(dirname(folder), bucket);
 }
 
 /** Reads a part of an address, and reports any error as BAD_CONFIG. */

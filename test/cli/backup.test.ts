@@ -184,13 +184,18 @@ it('pipes and devices are written and read directly, and stay', async () => {
   expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject([{ key: 'calls' }]);
 });
 
-it('a pipe or device that another user has put in the place of a backup receives it only with --force', async () => {
-  const [link, nobody] = [join(folder, 'all.backup'), 65_534];
-  await symlink('/dev/null', link);
-  giveTo(nobody, link);
-  const args = ['backup', link, '--at', urlOf(await aNode())];
-  expect((await run(args)).err).toMatch(/^BAD_ARGUMENT .*all\.backup belongs to another user/);
-  expect(await run([...args, '--force'])).toMatchObject({ code: 0 });
+it('a pipe or link that another user has put in the place of a file is refused, even with --force', async () => {
+  const [pipe, link, target] = [join(folder, 'pipe'), join(folder, 'link'), join(folder, 'profile')];
+  await writeFile(target, 'mine');
+  await symlink(target, link);
+  await promisify(execFile)('mkfifo', [pipe]);
+  giveTo(65_534, pipe, link);
+  const flags = ['--force', '--at', urlOf(await aNode())];
+  expect((await run(['export', link, ...flags])).err).toMatch(
+    /^BAD_ARGUMENT .*link is a symbolic link of another user/,
+  );
+  expect(await readFile(target, 'utf8')).toBe('mine');
+  expect((await run(['backup', pipe, ...flags])).err).toMatch(/^BAD_ARGUMENT .*pipe belongs to another user/);
 });
 
 it('a symbolic link to a backup stays when the backup is replaced', async () => {

@@ -1,5 +1,18 @@
 import { execFileSync } from 'node:child_process';
-import { chmod, chown, mkdir, mkdtemp, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import {
+  chmod,
+  chown,
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  symlink,
+  writeFile,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -36,6 +49,14 @@ describe('merganser init', () => {
       expect(err).toMatch(/^BAD_CONFIG .*merganser.secret belongs to another user/);
     },
   );
+
+  it('creates no file through a link of another user', async () => {
+    await symlink(join(folder, 'nologin'), config);
+    giveTo(NOBODY, config);
+    const { err } = await run(['init', '--yes'], {}, folder);
+    expect(err).toMatch(/^BAD_ARGUMENT merganser\.toml is a symbolic link of another user/);
+    expect(await readdir(folder)).toEqual(['merganser.toml']);
+  });
 
   it('writes settings and a secret that only the user can read, and prints the next command', async () => {
     const { code, out } = await run(
@@ -115,9 +136,11 @@ describe('merganser init', () => {
 
 describe('merganser service', () => {
   /** A folder of programs that record and print how they are called, instead of changing the machine. */
-  async function recorder(): Promise<{ env: Record<string, string>; calls: () => Promise<string[]> }> {
+  async function recorder(
+    ...others: readonly string[]
+  ): Promise<{ env: Record<string, string>; calls: () => Promise<string[]> }> {
     const log = join(folder, 'calls');
-    for (const name of ['systemctl', 'journalctl']) {
+    for (const name of ['systemctl', 'journalctl', ...others]) {
       await writeFile(join(folder, name), `#!/bin/sh\necho "${name} $*" | tee -a '${log}'\n`);
       await chmod(join(folder, name), 0o755);
     }
@@ -187,6 +210,36 @@ describe('merganser service', () => {
     await expect(stat(join(folder, 'merganser.service'))).rejects.toThrow('ENOENT');
   });
 
+  it('lets the node write to its backing stores, and gives it only those that are new', async () => {
+    const { env, calls } = await recorder('id', 'chown', 'runuser');
+    const [existing, created] = [join(folder, 'photos'), join(folder, 'stores/calls')];
+    await mkdir(existing);
+    const stores = [`file://${existing}`, `file://${created}?write=through`, 's3://logs'];
+    await writeFile(config, `data = "data"\nobjects = ${JSON.stringify(stores)}\ns3-port = 443\ntls-key = "node.key"`);
+    expect(await runAs(ROOT, ['service', 'install'], env, folder)).toMatchObject({ code: 0, err: '' });
+    const unit = await readFile(join(folder, 'merganser.service'), 'utf8');
+    expect(unit).toContain(`ReadWritePaths="${folder}/data" "${existing}" "${created}"\n`);
+    expect(unit).toContain('AmbientCapabilities=CAP_NET_BIND_SERVICE');
+    expect(await calls()).toContain(`chown --recursive merganser: ${config} ${folder}/data ${created}`);
+    expect((await stat(join(folder, 'stores'))).mode & 0o777).toBe((await stat(existing)).mode & 0o755);
+    // The last line of the call that checks the access.
+    expect(await calls()).toContainEqual(expect.stringContaining(`"${folder}/node.key"],"folders":["${folder}/data"`));
+  });
+
+  it('does not take the settings of another user for those of root if the file is replaced while it is read', async () => {
+    const { env } = await recorder('id', 'chown', 'runuser');
+    execFileSync('mkfifo', [config]);
+    await writeFile(join(folder, 'of-root'), '');
+    const installing = runAs(ROOT, ['service', 'install'], env, folder);
+    // A pipe opens when the command opens its other end.
+    const pipe = await open(config, 'w');
+    giveTo(NOBODY, config);
+    await rename(join(folder, 'of-root'), config);
+    await pipe.writeFile('data = "foreign"');
+    await pipe.close();
+    expect((await installing).err).toMatch(/^BAD_CONFIG another program has replaced .*merganser\.toml/);
+  });
+
   it('refuses an owner without a name, for whom systemd would run the node as root', async () => {
     const { env } = await recorder();
     await writeFile(config, '');
@@ -217,7 +270,9 @@ describe('merganser service', () => {
 });
 
 it('a service has a private /tmp, unless that would hide its own files', () => {
-  const unit = { user: 'merganser', command: ['/usr/bin/merganser'], data: undefined, port: 7400, stopMs: 0 };
+  const unit = { user: 'merganser', command: ['/usr/bin/merganser'], files: [], folders: [], ports: [7400], stopMs: 0 };
   expect(unitText({ ...unit, file: '/srv/merganser/merganser.toml' })).toContain('PrivateTmp=yes');
   expect(unitText({ ...unit, file: '/tmp/trial/merganser.toml' })).toContain('PrivateTmp=no');
+  for (const paths of [{ files: ['/tmp/node.key'] }, { folders: ['/var/tmp/calls'] }])
+    expect(unitText({ ...unit, file: '/srv/merganser.toml', ...paths })).toContain('PrivateTmp=no');
 });

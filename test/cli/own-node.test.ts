@@ -91,6 +91,19 @@ describe('if merganser.toml belongs to another user', () => {
     expect(received).toEqual([undefined]);
   });
 
+  it('root refuses it in a shared folder, where anyone can have written it to receive data', async () => {
+    await chmod(folder, 0o1777);
+    for (const command of [
+      ['import', 'secret'],
+      ['service', 'install', '--print'],
+    ]) {
+      const { err } = await runAs(ROOT, command, {}, folder);
+      expect(err).toMatch(/^BAD_CONFIG merganser\.toml in this folder belongs to another user/);
+    }
+    expect(received).toEqual([]);
+    expect((await runAs(ROOT, ['status', '--config', 'merganser.toml'], {}, folder)).err).toMatch(/^NOT_A_NODE/);
+  });
+
   it('root uses the secret that the file names only if it belongs to the same user', async () => {
     giveTo(ROOT, config);
     await appendFile(config, 'secret-file = "secret"\n');

@@ -6,13 +6,13 @@
  * which request.ts reads.
  *
  * Another user can write a merganser.toml with an address of their own, to receive the credentials of others. Such a
- * file is therefore refused (other-user.ts). Root may use it, because nodes run as other users, but root's own
- * credentials are then not exposed to the address in the file.
+ * file is therefore refused (other-user.ts). Root may use it outside shared folders, because nodes run as other users,
+ * but root's own credentials are then not exposed to the address in the file.
  */
 import type { Command } from 'commander';
 import { MerganserError } from '../../base/error.js';
 import { DEFAULT_HOST, urlHost, WILDCARD_HOSTS } from '../../node/config.js';
-import { otherUserIn, refuseOtherUser, TRUST } from './other-user.js';
+import { otherUserIn, refuseOtherUser, refuseSharedFolder, TRUST } from './other-user.js';
 import { DEFAULT_FILE, readOwnedFile } from './settings-file.js';
 import { collectSettings, type Environment, resolveSettings } from './settings.js';
 
@@ -24,6 +24,7 @@ export function useOwnNode(command: Command): void {
   const settings = collectSettings({ config }, env);
   if (process.getuid?.() !== 0) refuseOtherUser(settings);
   const otherUser = otherUserIn(settings);
+  if (otherUser !== undefined) refuseSharedFolder(otherUser);
 
   // The address, unless `--at` names one.
   const { node } = resolveSettings(settings);
@@ -67,7 +68,7 @@ function refuseCredentials(env: Environment, isEncrypted: boolean): void {
  */
 function readSecretOf(owner: number, file: string): string {
   const secret = readOwnedFile(file);
-  if (secret.owner === owner) return secret.text;
+  if (secret.stats.uid === owner) return secret.text;
   throw new MerganserError(
     'BAD_CONFIG',
     `${file} and ${DEFAULT_FILE} belong to different users, so the secret is not used; ${TRUST}`,

@@ -2,7 +2,7 @@
  * Reads merganser.toml. Its keys are the names of the options in server-options.ts. Errors name the file, the line and
  * the key.
  */
-import { closeSync, existsSync, fstatSync, lstatSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, fstatSync, lstatSync, openSync, readFileSync, type Stats } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { parse, TomlError, type TomlTable } from 'smol-toml';
 import { MerganserError } from '../../base/error.js';
@@ -18,37 +18,44 @@ export interface FileSetting {
   readonly texts: readonly string[];
   /** The file, the line and the key, like `merganser.toml:3 (region)`. */
   readonly source: string;
-  /** The user ID of the owner of the file; undefined if `--config` names the file. */
-  readonly owner: number | undefined;
 }
 
-/**
- * Returns the settings by name. Errors: BAD_CONFIG.
- * @param path undefined selects `DEFAULT_FILE`, which may be missing
- */
-export function readSettingsFile(path: string | undefined): ReadonlyMap<string, FileSetting> {
-  const name = path ?? DEFAULT_FILE;
-  if (path === undefined && !existsSync(name)) return new Map();
+export interface SettingsFile {
+  /** By name. */
+  readonly settings: ReadonlyMap<string, FileSetting>;
+  /** The user ID of the user who has chosen the settings (`chooserOf`). */
+  readonly owner: number;
+}
+
+/** Errors: BAD_CONFIG. */
+export function readSettingsFile(name: string): SettingsFile {
   const file = readOwnedFile(name);
   const text = file.text.replaceAll('\r\n', '\n');
-  const owner = path === undefined ? chooserOf(name, file.owner) : undefined;
-  return new Map(
+  const owner = chooserOf(name, file.stats);
+  const settings = new Map(
     Object.entries(parseTable(name, text)).map(([key, value]) => {
       const source = `${name}:${lineOf(key, text)} (${key})`;
       const option = SERVER_OPTIONS.find(({ name: optionName }) => optionName === key);
       if (option === undefined) throw unknownKey(key, source);
-      return [key, { texts: textsOf(value, option, source, dirname(resolve(name))), source, owner }];
+      return [key, { texts: textsOf(value, option, source, dirname(resolve(name))), source }];
     }),
   );
+  return { settings, owner };
 }
 
 /**
  * The user ID of the user who has chosen the settings: the owner of the file, or another user whose symbolic link leads to
  * it. Relative paths in the file begin at the link, so they lead to files of that user, such as a secret.
+ *
+ * Errors: BAD_CONFIG if the name now belongs to another file than the one that was read. Otherwise a user could pass off
+ * settings as those of root, by putting a file of root in the place of the link.
  */
-export function chooserOf(name: string, owner: number): number {
-  const { uid } = lstatSync(name);
-  return uid === 0 || uid === process.getuid?.() ? owner : uid;
+function chooserOf(name: string, read: Stats): number {
+  const entry = lstatSync(name, { throwIfNoEntry: false });
+  if (entry?.isSymbolicLink() === true)
+    return entry.uid === 0 || entry.uid === process.getuid?.() ? read.uid : entry.uid;
+  if (entry?.dev === read.dev && entry.ino === read.ino) return read.uid;
+  throw new MerganserError('BAD_CONFIG', `another program has replaced ${name} while it was read; check the file`);
 }
 
 /** Reads a file such as a secret. Errors: BAD_CONFIG, with a remedy if only the user of a service may read it. */
@@ -57,14 +64,14 @@ export function readPrivateFile(name: string): string {
 }
 
 /**
- * Reads a file, and the user ID of its owner. Both belong to the same file, even if another user replaces it meanwhile.
+ * Reads a file, and its attributes such as the owner. Both belong to the same file, even if another user replaces it meanwhile.
  * Errors: BAD_CONFIG.
  */
-export function readOwnedFile(name: string): { readonly text: string; readonly owner: number } {
+export function readOwnedFile(name: string): { readonly text: string; readonly stats: Stats } {
   try {
     const file = openSync(name, 'r');
     try {
-      return { text: readFileSync(file, 'utf8'), owner: fstatSync(file).uid };
+      return { text: readFileSync(file, 'utf8'), stats: fstatSync(file) };
     } finally {
       closeSync(file);
     }

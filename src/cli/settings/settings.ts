@@ -8,13 +8,14 @@
  *
  * All settings are validated; an error names the setting and its source.
  */
+import { existsSync } from 'node:fs';
 import { MerganserError } from '../../base/error.js';
 import { nearestTo } from '../../base/known-options.js';
 import type { ListenAddress } from '../../node/config.js';
 import type { NodeOptions } from '../../node/node-options.js';
 import { withHomeFolder } from './home-folder.js';
 import { SERVER_OPTIONS, type ServerOption, type ServerOptions } from './server-options.js';
-import { type FileSetting, readSettingsFile } from './settings-file.js';
+import { DEFAULT_FILE, type FileSetting, readSettingsFile } from './settings-file.js';
 
 export interface ListeningOptions extends NodeOptions {
   readonly listen: ListenAddress;
@@ -59,12 +60,17 @@ export function readSettings(flags: Flags, environment: Environment): Settings {
 export function collectSettings(flags: Flags, environment: Environment): Setting[] {
   checkVariables(environment);
   const path = flags[FILE_OPTION] ?? environment[variable(FILE_OPTION)];
-  return combine(flags, environment, readSettingsFile(path === undefined || path === '' ? undefined : String(path)));
+  if (path !== undefined && path !== '')
+    return combineSettings(flags, environment, readSettingsFile(String(path)).settings);
+  if (!existsSync(DEFAULT_FILE)) return combineSettings(flags, environment, new Map());
+  const { settings, owner } = readSettingsFile(DEFAULT_FILE);
+  const owned = new Map([...settings].map(([name, setting]) => [name, { ...setting, owner }]));
+  return combineSettings(flags, environment, owned);
 }
 
 /** Returns the settings that the flags define, by name. Errors: BAD_CONFIG for wrong values. */
 export function settingsIn(flags: Flags): Readonly<Record<string, readonly string[]>> {
-  const settings = combine(flags, {}, new Map());
+  const settings = combineSettings(flags, {}, new Map());
   resolveSettings(settings); // Throws for an invalid value.
   const changed = settings.filter(({ source }) => source !== DEFAULT);
   return Object.fromEntries(changed.map(({ option, texts = [] }) => [option.name, texts]));
@@ -85,7 +91,12 @@ export function changedSettings(
   return Object.fromEntries(changed.map((setting) => [setting.option.name, shownValue(setting)]));
 }
 
-function combine(flags: Flags, environment: Environment, file: ReadonlyMap<string, FileSetting>): Setting[] {
+/** Returns the setting of every option, from these sources. */
+export function combineSettings(
+  flags: Flags,
+  environment: Environment,
+  file: ReadonlyMap<string, FileSetting>,
+): Setting[] {
   return SERVER_OPTIONS.map((option) => {
     const setting = findSetting(option, flags, environment, file);
     return { ...setting, option, texts: option.isPath === true ? setting.texts?.map(withHomeFolder) : setting.texts };

@@ -4,9 +4,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Stats } from 'node:fs';
-import { open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { lstat, open, rename, rm, writeFile } from 'node:fs/promises';
 import { PRIVATE_FILE } from '../../node/storage/disk.js';
 import { writeError } from '../write-error.js';
+import { isOtherUser, pathToWrite } from './other-user.js';
 import { SERVER_OPTIONS, type ServerOption } from './server-options.js';
 
 const HEAD = `# Settings of a Merganser node. Environment variables and flags take precedence over this file.
@@ -26,7 +27,7 @@ export async function writeSettings(file: string, settings: SettingTexts): Promi
 }
 
 /**
- * Writes a file that only the user may read. Errors: those of `writeError`.
+ * Writes a file that only the user may read. Errors: those of `pathToWrite` and `writeError`.
  * @param isNew whether to refuse an existing file. In a shared folder, another user may have created it just now
  */
 export async function writePrivately(
@@ -34,10 +35,13 @@ export async function writePrivately(
   content: string,
   { isNew = false }: { readonly isNew?: boolean } = {},
 ): Promise<void> {
+  const target = isNew ? file : await pathToWrite(file);
+  const existing = isNew ? undefined : await lstat(target).catch(() => undefined);
+  // A pipe or a device is opened only if no other user can have put it there.
+  const flag = existing === undefined || isOtherUser(existing.uid) ? 'wx' : 'w';
   try {
-    const existing = isNew ? undefined : await stat(file).catch(() => undefined);
-    if (existing?.isFile() === true) await replaceFile(await realpath(file), content, existing);
-    else await writeFile(file, content, { mode: PRIVATE_FILE, flag: isNew ? 'wx' : 'w' });
+    if (existing?.isFile() === true) await replaceFile(target, content, existing);
+    else await writeFile(target, content, { mode: PRIVATE_FILE, flag });
   } catch (error) {
     throw writeError(file, error);
   }
