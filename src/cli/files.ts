@@ -10,6 +10,7 @@ import { MerganserError } from '../base/error.js';
 import { PRIVATE_FILE } from '../node/storage/disk.js';
 import { bar, type ProgressLine } from './progress-line.js';
 import { requestStream, readStatus } from './request.js';
+import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { isOtherUser, pathToWrite } from './settings/other-user.js';
 import { writeError } from './write-error.js';
 import { bytes } from './table.js';
@@ -76,9 +77,9 @@ export async function download<T>(
   }
 }
 
-/** Another user can create a pipe with the name of the file in a shared folder. Errors: BAD_ARGUMENT. */
+/** Another user can create a pipe with the name of the file in a shared folder. Errors: BAD_ARGUMENT, BAD_CONFIG. */
 async function checkStreamOwner(file: string): Promise<void> {
-  if (!isOtherUser((await onDisk(file, () => lstat(file))).uid)) return;
+  if (!isOtherUser((await onDisk(file, () => lstat(file))).uid)) return refuseForeignFolder(file);
   const remedy = 'choose another name, or write to standard output with -';
   throw new MerganserError('BAD_ARGUMENT', `${file} belongs to another user, who would receive the data; ${remedy}`);
 }

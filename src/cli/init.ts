@@ -15,6 +15,7 @@ import { DEFAULT_REGION, type ListenAddress, parseListen, urlHost } from '../nod
 import { hostForOthers, isLoopback } from '../node/reachability.js';
 import { ask, confirm } from './confirm.js';
 import { exists } from './files.js';
+import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { isOtherUser, pathToWrite } from './settings/other-user.js';
 import { DEFAULT_FILE } from './settings/settings-file.js';
 import { type Flags, settingsIn } from './settings/settings.js';
@@ -46,9 +47,10 @@ export function printNextSteps(): void {
 
 /**
  * Whether the files may be written: none of them exists, or the user agrees to replace them.
- * Errors: those of `pathToWrite`.
+ * Errors: those of `refuseForeignFolder` and `pathToWrite`.
  */
 export async function mayWrite(files: readonly string[], yes: boolean): Promise<boolean> {
+  for (const file of files) refuseForeignFolder(file);
   const existing: string[] = [];
   for (const file of files) if (await exists(await pathToWrite(file))) existing.push(relative('', file));
   if (existing.length === 0) return true;
@@ -70,6 +72,7 @@ export async function writeNode(file: string, settings: SettingTexts): Promise<v
   const data = settings.data?.[0] ?? resolve(folder, DATA_FOLDER);
   const written = [file];
   if (secret?.isNew === true) {
+    refuseForeignFolder(secret.path);
     await writePrivately(secret.path, `${newSecret()}\n`, secret);
     written.push(relative('', secret.path));
   }

@@ -9,6 +9,7 @@
  * command therefore never changes the owner of such paths, and uses them only with the rights of that owner.
  */
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../base/error.js';
@@ -18,6 +19,7 @@ import { PACKAGE_FOLDER } from '../node/package-folder.js';
 import { PRIVATE_FOLDER } from '../node/storage/disk.js';
 import { exists } from './files.js';
 import { unitText } from './service-unit.js';
+import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { refuseSharedFolder } from './settings/other-user.js';
 import { DEFAULT_FILE, readSettingsFile } from './settings/settings-file.js';
 import { combineSettings, resolveSettings } from './settings/settings.js';
@@ -45,6 +47,8 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   if (!(await exists(file))) throw new MerganserError('BAD_CONFIG', `there is no ${file}; merganser init creates it`);
   const { settings, owner } = readSettingsFile(file);
   if (config === undefined) refuseSharedFolder(owner);
+  // Whoever can replace the file can run a node with the rights of its owner.
+  refuseForeignFolder(file, owner);
   const { node } = resolveSettings(combineSettings({}, {}, settings));
   const { listen, redisPort, s3Port, data, objects = [], secretFile, tlsCert, tlsKey, tlsCa, stopMs = 0 } = node;
   const files = defined(secretFile, tlsCert, tlsKey, tlsCa);
@@ -58,12 +62,8 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   }
   // The first command changes nothing, and fails if the machine does not run systemd.
   system('systemctl', ['daemon-reload']);
-  if (owner === ROOT_UID) {
-    createUser();
-    // Other programs can use the certificates and the existing backing stores too, so these keep their owners.
-    const paths = new Set(defined(file, secretFile, data, ...(await createFolders(folders))));
-    system('chown', ['--recursive', `${SYSTEM_USER}:`, ...paths]);
-  }
+  // Other programs can use the certificates and the existing backing stores too, so these keep their owners.
+  if (owner === ROOT_UID) await giveToService(defined(file, secretFile, data), folders);
   prepareFiles([file, ...files], folders, user);
   await write(unitFile(name), unit);
   system('systemctl', ['daemon-reload']);
@@ -132,14 +132,17 @@ function defined<T>(...values: readonly (T | undefined)[]): T[] {
   return values.filter((value) => value !== undefined);
 }
 
-/** Creates the folders that are missing, and returns them. */
-async function createFolders(folders: readonly string[]): Promise<string[]> {
-  const created: string[] = [];
-  for (const folder of folders) {
+/** Gives paths to the system user, and the folders that it has to create. Errors: BAD_CONFIG, SERVICE_FAILED. */
+async function giveToService(paths: readonly string[], folders: readonly string[]): Promise<void> {
+  const missing = folders.filter((folder) => !existsSync(folder));
+  const given = new Set([...paths, ...missing]);
+  for (const path of given) refuseForeignFolder(path);
+  createUser();
+  for (const folder of missing) {
     await mkdir(dirname(folder), { recursive: true, mode: PARENT_MODE });
-    if ((await mkdir(folder, { recursive: true, mode: PRIVATE_FOLDER })) !== undefined) created.push(folder);
+    await mkdir(folder, { recursive: true, mode: PRIVATE_FOLDER });
   }
-  return created;
+  system('chown', ['--recursive', `${SYSTEM_USER}:`, ...given]);
 }
 
 /** A script that creates missing folders, and checks the access to all paths. Argument: the paths, as JSON. */

@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import {
   appendFile,
+  chmod,
   mkdtemp,
   readdir,
   readFile,
@@ -21,7 +22,7 @@ import { gzipSync } from 'node:zlib';
 import { beforeEach, expect, it, vi } from 'vitest';
 import { Folder } from '../../src/node/storage/disk.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
-import { COMMAND, giveTo, run } from './run.js';
+import { COMMAND, giveTo, run, runAs } from './run.js';
 
 let folder: string;
 
@@ -196,6 +197,17 @@ it('a pipe or link that another user has put in the place of a file is refused, 
   );
   expect(await readFile(target, 'utf8')).toBe('mine');
   expect((await run(['backup', pipe, ...flags])).err).toMatch(/^BAD_ARGUMENT .*pipe belongs to another user/);
+});
+
+it('root uses not even its own link or pipe in a folder of another user, who could exchange it', async () => {
+  await writeFile(join(folder, 'profile'), 'mine');
+  await symlink('profile', join(folder, 'link'));
+  await promisify(execFile)('mkfifo', [join(folder, 'pipe')]);
+  await chmod(folder, 0o777);
+  for (const name of ['link', 'pipe']) {
+    const { err } = await runAs(0, ['export', name, '--force', '--at', '127.0.0.1:1'], {}, folder);
+    expect(err).toMatch(/^BAD_CONFIG another user can change/);
+  }
 });
 
 it('a symbolic link to a backup stays when the backup is replaced', async () => {

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import {
   chmod,
   chown,
@@ -13,6 +14,7 @@ import {
   symlink,
   writeFile,
 } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -22,6 +24,7 @@ import { unitText } from '../../src/cli/service-unit.js';
 import { COMMAND, giveTo, run, runAs } from './run.js';
 
 const ROOT = 0;
+const DAEMON = 1;
 const NOBODY = 65_534;
 
 let folder: string;
@@ -49,6 +52,29 @@ describe('merganser init', () => {
       expect(err).toMatch(/^BAD_CONFIG .*merganser.secret belongs to another user/);
     },
   );
+
+  it.each([
+    'init',
+    'init --config ../link/merganser.toml',
+    'init --config ../merganser.toml --secret-file secret',
+    'join --config ../merganser.toml --secret-file secret --region eu',
+  ])('lets root write nothing below a folder of another user: %s', async (line) => {
+    const command = line.split(' ');
+    const [foreign, own] = [join(folder, 'foreign'), join(folder, 'own')];
+    await mkdir(join(foreign, 'node'), { recursive: true });
+    await mkdir(own);
+    await symlink('foreign/node', join(folder, 'link'));
+    giveTo(DAEMON, foreign);
+    const server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const invitation = [`127.0.0.1:${(server.address() as AddressInfo).port}`, `mgi_${'A'.repeat(43)}`];
+    server.on('connection', (socket) => socket.destroy());
+    const args = [...command, ...(command[0] === 'join' ? invitation : []), '--listen', '0.0.0.0:7400'];
+    const { err } = await runAs(ROOT, args, {}, command.includes('../link/merganser.toml') ? own : foreign);
+    server.close();
+    expect(err).toMatch(/^BAD_CONFIG another user can change .*foreign, and so replace/);
+    expect(await readdir(foreign, { recursive: true })).toEqual(['node']);
+  });
 
   it('creates no file through a link of another user', async () => {
     await symlink(join(folder, 'nologin'), config);
@@ -238,6 +264,23 @@ describe('merganser service', () => {
     await pipe.writeFile('data = "foreign"');
     await pipe.close();
     expect((await installing).err).toMatch(/^BAD_CONFIG another program has replaced .*merganser\.toml/);
+  });
+
+  it('gives away no path that another user can redirect', async () => {
+    const { env, calls } = await recorder('id', 'chown', 'runuser');
+    const [foreign, shared] = [join(folder, 'foreign'), join(folder, 'shared')];
+    for (const path of [foreign, shared]) await mkdir(path);
+    await chmod(shared, 0o1777);
+    await writeFile(join(foreign, 'merganser.toml'), '');
+    await symlink(folder, join(foreign, 'link'));
+    giveTo(DAEMON, foreign, join(foreign, 'link'));
+    const refusal = /^BAD_CONFIG another user can change .*(?:foreign|shared), and so replace/;
+    expect((await runAs(ROOT, ['service', 'install'], env, foreign)).err).toMatch(refusal);
+    for (const setting of ['data = "foreign/link/data"', 'secret-file = "shared/secret"']) {
+      await writeFile(config, setting);
+      expect((await runAs(ROOT, ['service', 'install'], env, folder)).err).toMatch(refusal);
+    }
+    expect(await calls()).not.toContainEqual(expect.stringContaining('chown'));
   });
 
   it('refuses an owner without a name, for whom systemd would run the node as root', async () => {

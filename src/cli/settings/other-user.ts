@@ -7,6 +7,7 @@
 import { statSync } from 'node:fs';
 import { lstat, realpath } from 'node:fs/promises';
 import { MerganserError } from '../../base/error.js';
+import { refuseForeignFolder } from './foreign-folder.js';
 import { DEFAULT_FILE } from './settings-file.js';
 import type { Setting } from './settings.js';
 
@@ -48,16 +49,18 @@ export function refuseSharedFolder(owner: number): void {
 /**
  * The path to write in place of `file`: the target if it is a symbolic link. The caller must create that path anew or
  * rename a file to it, because neither follows a link that appears meanwhile. Errors: BAD_ARGUMENT if the link belongs
- * to another user.
+ * to another user; those of `refuseForeignFolder`.
  */
 export async function pathToWrite(file: string): Promise<string> {
   const entry = await lstat(file).catch(() => undefined);
   if (entry?.isSymbolicLink() !== true) return file;
-  if (!isOtherUser(entry.uid)) return realpath(file).catch(() => file);
-  throw new MerganserError(
-    'BAD_ARGUMENT',
-    `${file} is a symbolic link of another user, who would choose which file is written; remove it, or name its target`,
-  );
+  if (isOtherUser(entry.uid))
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `${file} is a symbolic link of another user, who would choose which file is written; remove it, or name its target`,
+    );
+  refuseForeignFolder(file);
+  return realpath(file).catch(() => file);
 }
 
 function otherUserError(otherwise = 'run the command in another folder'): MerganserError {
