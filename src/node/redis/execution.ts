@@ -91,13 +91,15 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
 
 /**
  * The steps that remove an expired key before a command writes it; undefined if none are needed. Otherwise the write
- * would remove all elements of the key in a single step.
+ * would remove all elements of the key in a single step. Errors: NOT_ALLOWED.
  */
 function expiredKeyRemoval({ store, client }: Context, command: Command, request: Request): Steps<void> | undefined {
   if (!store.replica.expiryIndex.mayHideKeys || client.queue !== undefined) return undefined;
   const writesOnlyKey = hasOneKey(command) && command.effects?.includes('write') === true;
   const position = writesOnlyKey ? 1 : command.targetAt;
-  return position === undefined ? undefined : store.removeExpiredInSteps(request.key(position));
+  if (position === undefined) return undefined;
+  checkPermissions(client.permissions, command, request);
+  return store.removeExpiredInSteps(request.key(position));
 }
 
 function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {

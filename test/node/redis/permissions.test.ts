@@ -1,5 +1,6 @@
-import { beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { engineOf } from '../../../src/store/engine.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';
@@ -65,6 +66,16 @@ it('a command that deletes or replaces a key, or lets it expire, needs the permi
   }
   expect(await writer.call('GET', 'k/text')).toBe('secret');
   expect(await writer.call('SET', 'k/number', '41')).toBe('OK');
+});
+
+it('a refused write does not remove an expired key', async () => {
+  const reader = await clientWith('reader', ['read:log/*']);
+  const store = engineOf(node.store);
+  vi.spyOn(store, 'runBackgroundWork').mockReturnValue();
+  store.expireAt('k/set', Date.now());
+  const { dot } = store;
+  expect(String(await reader.call('SADD', 'k/set', 'element'))).toContain('NOPERM');
+  expect(store.dot).toBe(dot);
 });
 
 it('a client learns of no channels that it may not read, and of no other keys', async () => {
