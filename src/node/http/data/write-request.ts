@@ -95,6 +95,8 @@ export class WriteRequest {
     const { sessions } = this.#gateway;
     const { session, isCurrent } = sessions.find(this.#sessionIdOf(idempotencyKey));
     if (session.done >= ONLY_WRITE) {
+      // The result of `take` is a document, and a later token of the same name can have fewer permissions.
+      if (this.#address.resource === 'collections' && this.#address.parameters.has('take')) this.#command(body);
       if (this.copies !== 0 && !isCurrent) this.#adopt(session);
       const result = session.results.get(ONLY_WRITE);
       return result === undefined ? DONE : (new EncodedValue(result).decode() as Reply);

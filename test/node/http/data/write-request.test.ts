@@ -42,6 +42,19 @@ describe('a request that is repeated with its Idempotency-Key', () => {
     expect(us.store.counter('orders').value()).toBe(7);
   });
 
+  it('returns no document to a later token of the same name that may not read it', async () => {
+    const node = await aClosedNode();
+    const http = httpTo(urlOf(node));
+    node.store.collection('jobs').add({ state: 'queued' });
+    const take = async (allow: string): Promise<number> => {
+      const authorization = `Bearer ${await aToken(node, 'web', [allow])}`;
+      return (await http('POST /v1/collections/jobs?take&atLeastOnce', undefined, { ...once, authorization })).status;
+    };
+    expect(await take('read,write,delete:*')).toBe(200);
+    await administer(node, '/v1/admin/tokens/revoke', { name: 'web' });
+    expect(await take('write:other')).toBe(403);
+  });
+
   it('returns the result of the first one', async () => {
     const [us, eu, toUs, toEu] = await twoRegions();
     const add = 'POST /v1/collections/jobs';
