@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect, Socket } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
+import { Dependants } from '../../../src/node/access/dependants.js';
 import { ClientConnection } from '../../../src/node/clients/connection.js';
 import { Gateway } from '../../../src/node/clients/gateway.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
@@ -8,6 +9,7 @@ import { DirectSocket } from '../../../src/node/redis/direct-socket.js';
 import { RedisClients } from '../../../src/node/redis/redis-clients.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aClientAt, Wire } from '../../client/wire.js';
+import { aClosedNode, administer, aToken } from '../access/credentials.js';
 import { httpTo } from '../http/data/http.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from '../redis/raw-client.js';
@@ -224,6 +226,24 @@ describe('a paused request over HTTP', () => {
     await us.waitFor(eu.store.token());
     resume();
     expect([(await first).status, us.store.counter('c').value()]).toEqual([503, 100]);
+  });
+
+  it.each([
+    ['POST /v1/transaction', transaction],
+    ['GET /v1/maps/m', undefined],
+  ])('is given up if its access token is revoked: %s', async (line, body) => {
+    const node = await aClosedNode();
+    node.store.map('m').assign(FIELDS);
+    const authorization = `Bearer ${await aToken(node, 'web', ['read,write:*'])}`;
+    const paused = pauseWhen(() => true);
+    const answer = httpTo(urlOf(node))(line, body, { authorization }).catch((error: unknown) => error);
+    const resume = await paused;
+    const ended = vi.spyOn(Dependants.prototype, 'end');
+    expect((await administer(node, '/v1/admin/tokens/revoke', { name: 'web' })).status).toBeLessThan(300);
+    await vi.waitFor(() => expect(ended).toHaveBeenCalled());
+    await httpTo(urlOf(node))('GET /readyz');
+    resume();
+    expect([await answer, node.store.counter('c').value()]).toEqual([expect.any(Error), 0]);
   });
 
   it.each(['is paused', 'waits for its body'])('is refused if its node begins to stop while it %s', async (state) => {

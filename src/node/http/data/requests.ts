@@ -62,6 +62,8 @@ const FRESH_MS = 2000;
 export class DataRequests {
   readonly #host: DataHost;
   readonly #turns = new WeakMap<Socket, RequestTurns>();
+  /** The requests that end with their credentials. */
+  readonly #followed = new WeakSet<IncomingMessage>();
   readonly #blobs = new RecentBlobs();
   readonly #reads = new RecentReads();
   readonly #longBodies: LongBodies;
@@ -120,6 +122,9 @@ export class DataRequests {
 
   /** For requests that can take long: closes the connection if the token is revoked or expires before the answer. */
   #closeWhenCredentialsEnd({ request, response }: Exchange): void {
+    // A write that waits for rights is executed many times.
+    if (this.#followed.has(request)) return;
+    this.#followed.add(request);
     const unfollow = this.#host.gateway.access.followRequest(request, 'HTTP request', () => request.socket.destroy());
     response.once('close', unfollow);
   }
@@ -205,9 +210,11 @@ export class DataRequests {
     const read = this.#checkedRead(request, permissions);
     const { command } = read;
     this.#host.gateway.countRead(command.operation.code);
-    return read.isLive || request.headers.accept === EVENTS_TYPE
-      ? this.#streams.begin(request, response, command, this.#turnsOf(exchange))
-      : this.#values.answer(request, response, read);
+    if (read.isLive || request.headers.accept === EVENTS_TYPE)
+      return this.#streams.begin(request, response, command, this.#turnsOf(exchange));
+    const rest = this.#values.answer(request, response, read);
+    if (rest !== undefined) this.#closeWhenCredentialsEnd(exchange);
+    return rest;
   }
 
   /** Translates the URL of a read, and checks the permission. Errors: those of the address; NOT_ALLOWED. */
@@ -239,7 +246,9 @@ export class DataRequests {
     const write = new WriteRequest(this.#host.gateway, exchange.request, exchange.permissions, body);
     const reply = write.execute();
     const confirm = (done: Reply): undefined => void this.#confirm(exchange, write.copies, done);
-    return isSteps(reply) ? finishWith(reply, confirm) : confirm(reply);
+    if (!isSteps(reply)) return confirm(reply);
+    this.#closeWhenCredentialsEnd(exchange);
+    return finishWith(reply, confirm);
   }
 
   /** Answers a write that was executed in this turn, once it has its copies. */
