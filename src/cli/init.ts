@@ -62,15 +62,16 @@ export async function mayWrite(files: readonly string[], yes: boolean): Promise<
  * Writes settings to a file, and a secret beside it if the node needs one and has none. Errors: BAD_CONFIG,
  * DISK_FAILED.
  * @param settings with paths relative to the working directory
+ * @param writtenBefore files that the caller has written, to be named with the others
  */
-export async function writeNode(file: string, settings: SettingTexts): Promise<void> {
+export async function writeNode(file: string, settings: SettingTexts, writtenBefore: string[] = []): Promise<void> {
   const folder = dirname(resolve(file));
   const listen = parseListen(settings.listen?.[0] ?? `${DEFAULT_PORT}`);
   const isPublic = !isLoopback(listen.host);
   const needsSecret = isPublic && settings.insecure === undefined;
   const secret = needsSecret ? await secretFileFor(file, settings) : undefined;
   const data = settings.data?.[0] ?? resolve(folder, DATA_FOLDER);
-  const written = [file];
+  const written = [file, ...writtenBefore.map((path) => relative('', path))];
   if (secret?.isNew === true) {
     refuseForeignFolder(secret.path);
     await writePrivately(secret.path, `${newSecret()}\n`, secret);

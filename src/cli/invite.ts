@@ -53,7 +53,11 @@ export async function join(address: string, code: string | undefined, flags: Fla
   const { cluster, secrets, join: seeds } = invitation.open(await acceptInvitation(address, invitation.request));
   if (secrets.length > 0) await writePrivately(secretFile.path, `${secrets.join('\n')}\n`, secretFile);
   const access = secrets.length > 0 ? { 'secret-file': [secretFile.path] } : { insecure: ['true'] };
-  await writeNode(file, { ...addresses, ...access, ...settings, region, cluster: [cluster], join: seeds });
+  await writeNode(
+    file,
+    { ...addresses, ...access, ...settings, region, cluster: [cluster], join: seeds },
+    access['secret-file'],
+  );
   printNextSteps();
 }
 

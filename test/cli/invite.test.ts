@@ -28,6 +28,7 @@ it('one copied line joins a new machine, once', async () => {
   const line = await invitation(us, { MERGANSER_SECRET: secret });
   const joined = await run([...line, '--region', 'eu', '--grace', '5s'], {}, folder);
   expect(joined).toMatchObject({ code: 0, out: expect.stringContaining('merganser service install') as string });
+  expect(joined.out).toContain('wrote merganser.toml and merganser.secret');
   const { node: options } = readSettings({ config: join(folder, 'merganser.toml') }, {});
   expect(options).toMatchObject({ region: 'eu', cluster: 'shop', graceMs: 5000, data: join(folder, 'data') });
   const eu = await aNode({ ...options, listen: '127.0.0.1:0' });
