@@ -74,6 +74,8 @@ export default defineConfig({
     rolldownOptions: {
       checks: { pluginTimings: false },
       input: { ...entries, cli: './dist/cli/main.js' },
+      // Otherwise an entry also exports what other chunks need from it.
+      preserveEntrySignatures: 'strict',
       external: (id) => /^[^./]/.test(id) && !INCLUDED.test(id),
       optimization: { inlineConst: { mode: 'all', pass: 3 } },
       output: [

@@ -177,6 +177,12 @@ describe('the package runs', () => {
     expect(await node(write('app.cjs', REQUIRES, BODY, PRINT))).toBe(`${SEEN}\n`);
   });
 
+  it('with the same exports as either kind of module', async () => {
+    const print = 'console.log(Object.keys(entry).sort());';
+    const imported = await node(write('exports.mjs', "import * as entry from 'merganser';", print));
+    expect(await node(write('exports.cjs', "const entry = require('merganser');", print))).toBe(imported);
+  });
+
   it('in TypeScript that tsx runs, as either kind of module', async () => {
     for (const file of ['app.mts', 'app.cts'])
       expect(await tool('tsx/dist/cli.mjs', write(file, IMPORTS, BODY, PRINT))).toBe(`${SEEN}\n`);
