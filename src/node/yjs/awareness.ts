@@ -25,6 +25,7 @@
 import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import { MerganserError } from '../../base/error.js';
+import type { Steps } from '../../base/steps.js';
 import { toValue } from '../../base/value.js';
 import type { Presence, PresenceShare } from '../../store/handles/presence.js';
 import type { Engine } from '../../store/engine.js';
@@ -37,11 +38,12 @@ const MAX_SHARED = 1000;
 /** Maximum number of clients per editor. */
 const MAX_CLIENTS = 100;
 /**
- * Limits of an update, which is handled in one turn. An editor publishes one or two clients, but providers echo all
- * clients of a doc.
+ * Limits of an update. An editor publishes one or two clients, but providers echo all clients of a doc.
  */
 const MAX_UPDATE_BYTES = 4 << 20;
 const MAX_UPDATE_CLIENTS = 10_000;
+/** Clients of an update that are handled between two pauses. */
+const CLIENTS_PER_STEP = 16;
 /** Limit for the total length of the new states in an update. */
 const MAX_NEW_LENGTH = 1 << 18;
 /** Delay of the request for all states. Editors often return together, and one request serves them all. */
@@ -123,17 +125,18 @@ export class RoomAwareness {
    * Errors: BAD_VALUE, VALUE_TOO_LARGE, and those of the decoder; nothing changed.
    * @param isFirst whether nothing was sent to this editor yet, so that the update describes its own clients
    */
-  receive(editor: object, update: Uint8Array, isFirst: boolean): void {
-    const changed: number[] = [];
-    for (const [client, state] of this.#decode(update)) {
+  *receiveInSteps(editor: object, update: Uint8Array, isFirst: boolean): Steps<void> {
+    const changed = new Set<number>();
+    for (const [i, [client, state]] of (yield* this.#decodeInSteps(update)).entries()) {
+      if (isPauseAfter(i)) yield;
       const known = this.#states.get(client);
       if (known?.editor !== editor && !this.#tryAssign(client, editor, state, isFirst)) continue;
       if (state.clock > this.#lastClock(client)) {
         this.#set(client, { ...state, editor });
-        changed.push(client);
+        changed.add(client);
       } else if (state.json !== known?.json) this.#requestAgain(editor, client, state);
     }
-    this.#broadcast(changed, editor);
+    this.#broadcast([...changed], editor);
   }
 
   /** Assigns a client to an editor if the client is new or the update is the editor's first. Returns whether it did. */
@@ -226,13 +229,14 @@ export class RoomAwareness {
    * Decodes clients with their states, and checks new states. Deeply nested ones are refused, because they would
    * overflow the stack of other nodes. Errors: BAD_VALUE, VALUE_TOO_LARGE, and those of the decoder.
    */
-  #decode(update: Uint8Array): [client: number, state: ClientState][] {
+  *#decodeInSteps(update: Uint8Array): Steps<[client: number, state: ClientState][]> {
     const decoder = decoding.createDecoder(update);
     const count = decoding.readVarUint(decoder);
     if (count > MAX_UPDATE_CLIENTS || update.length > MAX_UPDATE_BYTES) throw tooLarge(`${count} clients`);
     const states: [number, ClientState][] = [];
     let newLength = 0;
     while (states.length < count) {
+      if (isPauseAfter(states.length)) yield;
       const client = decoding.readVarUint(decoder);
       const clock = decoding.readVarUint(decoder);
       const json = decoding.readVarString(decoder);
@@ -334,6 +338,10 @@ export class RoomAwareness {
     }
     return newest;
   }
+}
+
+function isPauseAfter(clients: number): boolean {
+  return clients > 0 && clients % CLIENTS_PER_STEP === 0;
 }
 
 function encodeStates(states: readonly (readonly [client: number, state: ClientState])[]): Uint8Array {

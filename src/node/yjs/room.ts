@@ -279,7 +279,7 @@ export class Room {
     if (kind === SYNC) yield* this.#processSync(editor, decoder);
     else if (kind === AWARENESS) {
       const isFirst = !editor.isGreeted;
-      this.#awareness.receive(editor, decoding.readVarUint8Array(decoder), isFirst);
+      yield* this.#awareness.receiveInSteps(editor, decoding.readVarUint8Array(decoder), isFirst);
       this.#sendFirstStates(editor);
     } else if (kind === QUERY_AWARENESS) sendStates(editor, this.#awareness.encodeAll());
     else throw new MerganserError('MALFORMED_MESSAGE', `unknown kind of message ${kind}`);

@@ -5,6 +5,7 @@ import * as Y from 'yjs';
 import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { tangledUpdate } from '../../store/tangled-update.js';
+import { pauseWhen } from '../clients/pauses.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { anEditor as editorAt, type Editor, knows, textOf, until } from './editors.js';
 
@@ -214,4 +215,20 @@ describe('an edited document', () => {
     await once(socket, 'close');
     expect(begun).not.toHaveBeenCalled();
   });
+});
+
+it('handles an awareness update with thousands of clients in steps', async () => {
+  const node = await aNode();
+  const socket = new WebSocket(`${urlOf(node).replace('http', 'ws')}/doc/page`);
+  atTheEnd(() => socket.close());
+  await once(socket, 'open');
+  const parsed = vi.spyOn(JSON, 'parse');
+  atTheEnd(() => parsed.mockRestore());
+  const states = (): number => parsed.mock.calls.filter(([text]) => text === '"state"').length;
+  const paused = pauseWhen(() => states() > 0);
+  socket.send(said(...Array.from({ length: 2000 }, (_, i): [number, string] => [i + 1, '"state"'])));
+  const resume = await paused;
+  expect(states()).toBeLessThan(100);
+  resume();
+  await expect.poll(states).toBe(2000);
 });
