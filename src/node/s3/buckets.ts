@@ -30,10 +30,12 @@ export async function listBuckets({ store, response, query, permissions }: Excha
 }
 
 export async function createBucket(exchange: Exchange): Promise<void> {
-  const { store, response, bucket, permissions, size = 0 } = exchange;
+  const { store, request, response, bucket, permissions, size = 0 } = exchange;
   permissions.checkAll('write', permissionKey(bucket, ''));
   if (!BUCKET_NAME.test(bucket))
     throw new S3Error('InvalidBucketName', 'a bucket has 3 to 63 lower-case letters, digits, dots and dashes');
+  if (String(request.headers['x-amz-bucket-object-lock-enabled']).toLowerCase() === 'true')
+    throw new S3Error('NotImplemented', 'objects cannot be locked');
   const { LocationConstraint } = size === 0 ? {} : await readXml(exchange, 'CreateBucketConfiguration');
   // As at Amazon: creating an existing bucket is an error only if the request names a region.
   if (LocationConstraint !== undefined && (await store.buckets.find(bucket)) !== undefined)

@@ -113,7 +113,10 @@ export async function copyObject(exchange: Exchange): Promise<void> {
   const { store, request, response, bucket, key, permissions, signal } = exchange;
   permissions.check('write', permissionKey(bucket, key));
   const { reader, isSelfCopy } = await openSource(exchange);
-  const replacesMetadata = request.headers['x-amz-metadata-directive'] === 'REPLACE';
+  const { 'x-amz-metadata-directive': directive = 'COPY' } = request.headers;
+  const replacesMetadata = directive === 'REPLACE';
+  if (!replacesMetadata && directive !== 'COPY')
+    throw new S3Error('InvalidArgument', 'x-amz-metadata-directive is COPY or REPLACE');
   if (isSelfCopy && !replacesMetadata)
     throw new S3Error('InvalidRequest', 'a copy of an object to itself must replace its metadata');
   const { size, headers } = reader.info;
@@ -184,11 +187,12 @@ export async function deleteObjects(exchange: Exchange): Promise<void> {
     throw new S3Error('MalformedXML', `the document names 1 to ${MAX_DELETED} objects`);
   const errors: Xml[] = [];
   const deleted: Xml[] = [];
-  const deleteOne = async ({ Key, ETag, LastModifiedTime, Size }: Xml): Promise<void> => {
+  const deleteOne = async ({ Key, ETag, LastModifiedTime, Size, VersionId = 'null' }: Xml): Promise<void> => {
     const key = textOf(Key);
     try {
       permissions.check('delete', permissionKey(bucket, key));
       if ((ETag ?? LastModifiedTime ?? Size) !== undefined) throw conditionsUnsupported();
+      if (VersionId !== 'null') throw new S3Error('NotImplemented', 'objects have no versions');
       await store.delete(bucket, key);
       deleted.push({ Key: key });
     } catch (error) {

@@ -263,3 +263,21 @@ describe('an S3 client', () => {
     expect((await s3.send(new ListMultipartUploadsCommand({ Bucket }))).Uploads ?? []).toEqual([]);
   });
 });
+
+it('refuses options that it cannot obey, and keeps the object', async () => {
+  const s3 = await aBucket();
+  await put(s3, 'a', 'b');
+  const Objects = [
+    { Key: 'a', VersionId: 'older' },
+    { Key: 'b', VersionId: 'null' },
+  ];
+  expect(await s3.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects } }))).toMatchObject({
+    Errors: [{ Key: 'a', Code: 'NotImplemented' }],
+    Deleted: [{ Key: 'b' }],
+  });
+  const copy = { Bucket, Key: 'c', CopySource: `${Bucket}/a`, MetadataDirective: 'replace' as never };
+  await expect(s3.send(new CopyObjectCommand(copy))).rejects.toMatchObject({ name: 'InvalidArgument' });
+  const locked = new CreateBucketCommand({ Bucket: 'locked', ObjectLockEnabledForBucket: true });
+  await expect(s3.send(locked)).rejects.toMatchObject({ name: 'NotImplemented' });
+  expect(await textOf(s3, 'a')).toBe('a');
+});
