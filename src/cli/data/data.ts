@@ -76,14 +76,19 @@ export async function remove(key: string, element: string | undefined, flags: Da
 
 /** Prints the keys with a prefix, page by page. */
 export async function keys(prefix: string, flags: DataFlags): Promise<void> {
+  if (flags.limit !== undefined && !/^\d+$/.test(flags.limit))
+    throw new MerganserError('BAD_ARGUMENT', `--limit: "${flags.limit}" is not a number of keys`);
   let remaining = flags.limit === undefined ? Number.POSITIVE_INFINITY : Number(flags.limit);
-  if (!(remaining >= 0)) throw new MerganserError('BAD_ARGUMENT', `--limit: "${flags.limit}" is not a number of keys`);
+  // JSON is one array, however many pages there are.
+  const pages: string[][] = [];
   for (let after = ''; remaining > 0;) {
     const page = await keysAfter(after, prefix, Math.min(remaining, PAGE_KEYS), flags);
-    if (page.length > 0) print(page, flags);
+    if (flags.json === true) pages.push(page);
+    else print(page, flags);
     remaining = page.length < PAGE_KEYS ? 0 : remaining - page.length;
     after = page.at(-1) ?? '';
   }
+  if (flags.json === true) print(pages.flat(), flags);
 }
 
 /** A page of keys in order. */
@@ -147,8 +152,10 @@ export async function call({ type, key, method, operands }: CallWords, flags: Da
   if (method === undefined)
     throw new MerganserError('BAD_ARGUMENT', `name a method; merganser call ${type} lists them`);
   const dataRequest = callRequest(builtIn, key, method, operands);
-  if (dataRequest.method !== 'GET') return write(dataRequest, flags);
-  return flags.watch === true ? follow(dataRequest, flags) : show(dataRequest, flags);
+  if (dataRequest.method === 'GET') return flags.watch === true ? follow(dataRequest, flags) : show(dataRequest, flags);
+  if (flags.watch === true)
+    throw new MerganserError('BAD_ARGUMENT', `--watch repeats a method that reads, but ${method} writes`);
+  return write(dataRequest, flags);
 }
 
 function listMethods(type: BuiltIn): void {

@@ -176,3 +176,17 @@ describe('merganser prompt', () => {
     expect(await new Promise((resolve) => void terminal.once('close', resolve))).toBe(0);
   });
 });
+
+it('`keys --json` prints one array, however many keys there are', async () => {
+  const node = await aNode();
+  for (let i = 0; i < 1001; i++) node.store.counter(`k${i}`).increment();
+  for (const prefix of ['k', 'none'])
+    expect(JSON.parse((await run(['keys', prefix, '--json', '--at', urlOf(node)])).out)).toEqual(
+      node.store.keys(prefix),
+    );
+});
+
+it('`call` refuses to watch a write', async () => {
+  const merganser = await aCommandLine();
+  expect((await merganser('call', 'counter', 'n', 'increment', '1', '--watch')).err).toContain('increment writes');
+});
