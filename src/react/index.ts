@@ -36,7 +36,7 @@ export function useQuery<T extends object>(
 
 /** A document of a collection. */
 export function useDocument<T extends object>(collection: Collection<T>, id: string): Readonly<T> | null | undefined {
-  return useShared(collection, `document ${id}`, (listener: (doc: Readonly<T> | undefined) => void) =>
+  return useShared(collection, `document ${JSON.stringify(id)}`, (listener: (doc: Readonly<T> | undefined) => void) =>
     collection.subscribeDocument(listener, id),
   );
 }
@@ -68,11 +68,25 @@ export function usePresence(
 }
 
 /**
- * Otherwise the refused query `{ state: undefined }` would share the subscription of `{}`, and show all documents.
- * Likewise `{ lt: Infinity }` and `{ lt: -Infinity }`, which are the same in JSON.
+ * Keeps operands apart that are the same in JSON. Otherwise the refused query `{ state: undefined }` would share the
+ * subscription of `{}`, and show all documents. Likewise `Infinity` and `NaN`, which become null, and a Date.
  */
-function markNonJson(_name: string, value: unknown): unknown {
-  return value === undefined || value === Infinity || value === -Infinity ? `(${value})` : value;
+function markNonJson(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
+  // A signal ends a subscription, so only components with the same signal may share one.
+  if (value instanceof AbortSignal) return `(signal ${numberOf(value)})`;
+  // The value before `toJSON`.
+  const given = this[name];
+  const isJson = given === value && value !== undefined && (typeof value !== 'number' || Number.isFinite(value));
+  return isJson ? value : { [`(${typeof given})`]: String(value) };
+}
+
+const SIGNALS = new WeakMap<AbortSignal, number>();
+let lastSignal = 0;
+
+function numberOf(signal: AbortSignal): number {
+  const number = SIGNALS.get(signal) ?? (lastSignal += 1);
+  SIGNALS.set(signal, number);
+  return number;
 }
 
 /** `null` for types whose value can be missing; other types have no `null`. */

@@ -180,3 +180,39 @@ it('a component that was hidden for long shows each new value without a gap', as
   await tab.close();
   page.close();
 });
+
+it('a refused query does not share the subscription of a query with the same JSON', async () => {
+  await db.collection('times').set('none', { n: 1 });
+  const page = await pageWith(`
+    import { createRoot } from 'react-dom/client';
+    import { createClient } from 'merganser/client';
+    import { useQuery } from 'merganser/react';
+    const times = createClient('${node.url}').collection('times');
+    const Found = ({ at }) => <p>{useQuery(times, { at })?.length}</p>;
+    createRoot(document.getElementById('root')).render(<><Found at={null} /><Found at={NaN} /></>);`);
+  const tab = await chromium.context.newPage();
+  const error = tab.waitForEvent('pageerror');
+  await tab.goto(page.url);
+  expect((await error).message).toContain('NaN');
+  await tab.close();
+  page.close();
+});
+
+it("a component's signal does not end the subscription of another component", async () => {
+  const page = await pageWith(`
+    import { createRoot } from 'react-dom/client';
+    import { createClient } from 'merganser/client';
+    import { useValue } from 'merganser/react';
+    const db = createClient('${node.url}');
+    const [first, second] = [(globalThis.first = new AbortController()), new AbortController()];
+    const Count = ({ signal }) => <p>{useValue(db.counter('signalled'), { signal })}</p>;
+    createRoot(document.getElementById('root')).render(<><Count signal={first.signal} /><Count signal={second.signal} /></>);`);
+  const tab = await chromium.context.newPage();
+  await tab.goto(page.url);
+  await expect.poll(() => tab.locator('p').allTextContents()).toEqual(['0', '0']);
+  await tab.evaluate('first.abort()');
+  await db.counter('signalled').increment();
+  await expect.poll(() => tab.locator('p').allTextContents()).toEqual(['0', '1']);
+  await tab.close();
+  page.close();
+});
