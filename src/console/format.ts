@@ -45,11 +45,26 @@ export function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Number of bytes that are shown of a byte array. */
+const SHOWN_BYTES = 32;
+
+/** Formats a value as JSON. Bytes become a description, because JSON would show them as an object with numbers. */
+export function asJson(value: unknown, indent = 0): string {
+  return (
+    JSON.stringify(value, (_, part: unknown) => (part instanceof Uint8Array ? bytesText(part) : part), indent) ?? '—'
+  );
+}
+
+function bytesText(bytes: Uint8Array): string {
+  const digits = Array.from(bytes.subarray(0, SHOWN_BYTES), (byte) => byte.toString(16).padStart(2, '0'));
+  return `<bytes (${bytes.length}): ${digits.join(' ')}${bytes.length > SHOWN_BYTES ? ' …' : ''}>`;
+}
+
 /** Formats any value on one line, truncated to 120 characters. */
 export function brief(value: unknown): string {
   if (value === undefined) return '—';
   // A string is shown without quotes unless it is empty or has control characters.
   const isPlain = typeof value === 'string' && /^\P{Cc}+$/u.test(value);
-  const text = isPlain ? value : JSON.stringify(value);
+  const text = isPlain ? value : asJson(value);
   return text.length > 120 ? `${text.slice(0, 119)}…` : text;
 }

@@ -6,7 +6,7 @@
  */
 import type { Database, Member } from '../client/index.js';
 import { type BuiltIn, SCHEMA, TYPE_NAMES } from '../crdt/schema.js';
-import { brief, count } from './format.js';
+import { asJson, brief, count } from './format.js';
 
 /** The largest number of elements that is read. Of larger sets and maps, only the size is shown. */
 const MAX_ELEMENTS = 1_000;
@@ -104,7 +104,7 @@ export class KeyValues {
   async readWhole(key: string): Promise<string> {
     const read = WHOLE_READERS[this.#types.get(key) ?? ''];
     if (read === undefined) return (await this.readLine(key))[1];
-    return JSON.stringify(await read(this.#db, key), null, 2) ?? '—';
+    return asJson(await read(this.#db, key), 2);
   }
 }
 
