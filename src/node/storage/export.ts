@@ -7,6 +7,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
+import { checkIntegers } from '../../store/export/json-encoder.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
@@ -122,7 +123,7 @@ export async function importKeys(
   return importer.summary;
 }
 
-/** Parses one line of an export. Errors: BAD_ARGUMENT. */
+/** Parses one line of an export. Errors: BAD_ARGUMENT, BAD_VALUE. */
 function plainKeyIn(line: string): PlainKey {
   let plain: Partial<PlainKey> | null;
   try {
@@ -131,6 +132,7 @@ function plainKeyIn(line: string): PlainKey {
     const remedy = 'each line must be a JSON object, as jq -c writes it';
     throw new MerganserError('BAD_ARGUMENT', `${(error as Error).message}; ${remedy}`);
   }
+  checkIntegers(line);
   const { key, type, value } = plain ?? {};
   if (typeof key === 'string' && typeof type === 'string' && value !== undefined) return plain as PlainKey;
   throw new MerganserError('BAD_ARGUMENT', 'a line must be an object with "key", "type" and "value"');

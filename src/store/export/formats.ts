@@ -15,6 +15,7 @@ import {
 } from '../../base/argument.js';
 import { toBase64url } from '../../base/base64url.js';
 import { MerganserError } from '../../base/error.js';
+import { checkKnown } from '../../base/known-options.js';
 import {
   DEFAULT_KEEP_MS,
   DEFAULT_LOG_CAP,
@@ -41,7 +42,7 @@ import type { SetHandle } from '../handles/set.js';
 import type { Sorted } from '../handles/sorted.js';
 import type { Stream } from '../handles/stream.js';
 import type { Trace } from '../handles/stream-cells.js';
-import type { PendingEntry } from '../handles/stream-group.js';
+import type { PendingEntry, Progress } from '../handles/stream-group.js';
 import type { Top } from '../handles/top.js';
 import type { Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
@@ -109,7 +110,8 @@ export const listFormat: KeyFormat<List> = {
  *
  *   [id, value]                  an entry
  *   { last, deleted, removed }   what the stream remembers of removed entries
- *   { group, after }             a consumer group, which has delivered all entries up to the identifier `after`
+ *   { group, after, read }       a consumer group, which has delivered all entries up to the identifier `after`; `read`
+ *                                is their number, which Redis clients show
  *   { group, consumer }          a consumer of the group
  *   { group, id, consumer, … }   a pending entry of the group
  */
@@ -124,7 +126,10 @@ export const streamFormat: KeyFormat<Stream> = {
     if (removed > 0) value.push({ last, deleted, removed });
     for (const name of stream.groups()) {
       const group = stream.group(name);
-      value.push({ group: name, after: yield* group.settledInSteps() });
+      const after = yield* group.settledInSteps();
+      const progress = group.progress() as Progress;
+      const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, true);
+      value.push({ group: name, after, ...(read !== undefined && { read }) });
       for (const consumer of group.consumers()) value.push({ group: name, consumer: consumer.name });
       yield* mapInSteps(group.pendingInSteps(), (pending) => value.push({ group: name, ...pending }));
     }
@@ -135,6 +140,10 @@ export const streamFormat: KeyFormat<Stream> = {
   },
 };
 
+const STREAM_FIELDS = Object.fromEntries(
+  'last deleted removed group after read consumer id deliveredAt deliveries'.split(' ').map((name) => [name, true]),
+);
+
 function writeStreamElement(stream: Stream, element: unknown): void {
   if (Array.isArray(element)) {
     const [id, value] = element as unknown as readonly [string, unknown];
@@ -142,13 +151,13 @@ function writeStreamElement(stream: Stream, element: unknown): void {
     return;
   }
   if (!isPlainObject(element)) throw wrongArgument('an element of a stream must be a pair or an object', element);
-  const { group: name, after, ...rest } = element;
+  const { group: name, after, ...rest } = checkKnown(element, STREAM_FIELDS, 'field');
   if (name === undefined) {
     const { last, deleted, removed } = rest as unknown as Trace;
     return stream.setHistory(last, deleted, removed);
   }
   const group = stream.group(name as string);
-  if (after !== undefined) group.startAfter(after as string);
+  if (after !== undefined) group.startAfter(after as string, rest.read as number | undefined);
   else if ('id' in rest) {
     const { id, consumer, deliveredAt, deliveries } = rest as unknown as PendingEntry;
     group.assign(id, consumer, deliveredAt, deliveries);
@@ -296,8 +305,12 @@ export const mapFormat: KeyFormat<MapHandle> = {
 /** Errors: BAD_ARGUMENT. */
 function fieldsIn(value: unknown): readonly Field[] {
   const fields = isPlainObject(value) ? Object.entries(value) : undefined;
-  if (fields?.every(([, field]) => isPlainObject(field)) === true) return fields as unknown as Field[];
-  throw wrongArgument('the value must have an object for each field, as {"name":{"register":"Ann"}}', value);
+  if (fields?.every(([, field]) => isPlainObject(field) && Object.keys(field).length === 1) === true)
+    return fields as unknown as Field[];
+  throw wrongArgument(
+    'the value must have an object with one type for each field, as {"name":{"register":"Ann"}}',
+    value,
+  );
 }
 
 /** Divides sets with too many elements for one step. The same field can then occur several times. */

@@ -15,6 +15,7 @@ import { PROTO } from '../../base/storable.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_VALUE_DEPTH } from '../../base/limits.js';
 import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { isWellFormed } from '../../base/text.js';
 import { BYTES, bytesIn, OBJECT } from './json-value.js';
 
 /** Characters that the first pass reads before it may pause. */
@@ -22,6 +23,7 @@ const STEP_CHARACTERS = 2 << 10;
 /** Integers that JavaScript cannot represent have at least so many digits. */
 const LONG_DIGITS = 16;
 const LONG_INTEGER = /^-?\d{16,}$/;
+const HAS_LONG_INTEGER = /[\s,:[-]\d{16}/;
 const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const SHOWN_CHARACTERS = 20;
 /** Codes of characters. An array begins and ends with the same codes as an object, except for one bit. */
@@ -128,13 +130,17 @@ class JsonEncoder {
 
   #string(): string {
     const end = endOfString(this.#text, this.#at);
+    let string: string;
     try {
-      const string = JSON.parse(this.#text.slice(this.#at, end)) as string;
-      this.#at = end;
-      return string;
+      string = JSON.parse(this.#text.slice(this.#at, end)) as string;
     } catch {
       throw this.#syntaxError();
     }
+    // The encoding would replace a lone surrogate, and the text may be a name: different names would become one.
+    if (!isWellFormed(string))
+      throw new MerganserError('BAD_VALUE', `the text at position ${this.#at} must not contain a lone surrogate`);
+    this.#at = end;
+    return string;
   }
 
   #scalar(): boolean | number | null {
@@ -144,16 +150,7 @@ class JsonEncoder {
     this.#at = SCALAR.lastIndex;
     if (scalar === 'null') return null;
     if (scalar === 'true' || scalar === 'false') return scalar === 'true';
-    const number = Number(scalar);
-    if (scalar.length < LONG_DIGITS && Number.isFinite(number)) return number;
-    // A long integer is accepted if JavaScript prints it with the same digits, or represents it exactly.
-    const isRounded = LONG_INTEGER.test(scalar) && `${number}` !== scalar && !isExact(scalar, number);
-    if (!isRounded && Number.isFinite(number)) return number;
-    const shown = scalar.slice(0, 2 * SHOWN_CHARACTERS);
-    throw new MerganserError(
-      'BAD_VALUE',
-      isRounded ? `the number ${shown} would be rounded to ${number}; send it as a text` : `${shown} is too large`,
-    );
+    return numberOf(scalar);
   }
 
   /** Skips white space. Returns the code of the next character; undefined at the end. */
@@ -199,6 +196,30 @@ function* countCommas(text: string): Steps<number[]> {
     yield;
   }
   return commas;
+}
+
+/** Refuses a JSON text in which `JSON.parse` would round an integer. Errors: BAD_VALUE. */
+export function checkIntegers(text: string): void {
+  if (!HAS_LONG_INTEGER.test(text)) return;
+  const tokens = /"|-?\d[\d.eE+-]*/g;
+  for (let token = tokens.exec(text); token !== null; token = tokens.exec(text)) {
+    if (token[0] === '"') tokens.lastIndex = endOfString(text, token.index);
+    else numberOf(token[0]);
+  }
+}
+
+/** The value of a number in JSON. Errors: BAD_VALUE if it is too large, or an integer that would be rounded. */
+function numberOf(scalar: string): number {
+  const number = Number(scalar);
+  if (scalar.length < LONG_DIGITS && Number.isFinite(number)) return number;
+  // A long integer is accepted if JavaScript prints it with the same digits, or represents it exactly.
+  const isRounded = LONG_INTEGER.test(scalar) && `${number}` !== scalar && !isExact(scalar, number);
+  if (!isRounded && Number.isFinite(number)) return number;
+  const shown = scalar.slice(0, 2 * SHOWN_CHARACTERS);
+  throw new MerganserError(
+    'BAD_VALUE',
+    isRounded ? `the number ${shown} would be rounded to ${number}; send it as a text` : `${shown} is too large`,
+  );
 }
 
 function isExact(integer: string, number: number): boolean {

@@ -113,3 +113,19 @@ it('a long payload is read in steps', () => {
     expect(Array.from(plainPartsOf('key', content)).length).toBeGreaterThan(50);
   }
 });
+
+it('a group keeps its number of read entries when it is restored, and when it is exported and imported', async () => {
+  const client = await RawClient.open(urlOf(await aNode()));
+  const entriesRead = async (key: string): Promise<unknown[]> => {
+    const groups = (await client.call('XINFO', 'GROUPS', key)) as unknown[][];
+    return groups.map((fields) => fields[fields.indexOf('entries-read') + 1]);
+  };
+  await client.call('RESTORE', 'k', '0', STREAM);
+  await client.call('XGROUP', 'CREATE', 'k', 'h', '0');
+  await client.call('XGROUP', 'CREATE', 'k', 'i', '0');
+  await client.call('XREADGROUP', 'GROUP', 'h', 'ann', 'STREAMS', 'k', '>');
+  // COPY exports and imports the key.
+  await client.call('COPY', 'k', 'copy');
+  expect(await entriesRead('k')).toEqual([2, 3, null]);
+  expect(await entriesRead('copy')).toEqual([2, 3, null]);
+});

@@ -383,3 +383,20 @@ it('an import replaces all types that regions have created under a name at the s
   await importKeys(db, bytesOf(line), { ...MERGE, replace: true });
   expect([db.replica.unmergedCells, db.type('k'), db.set('k').size()]).toEqual([0, 'set', 3000]);
 });
+
+it.each([
+  ['register', '{"id": 12345678901234567890}', 'would be rounded'],
+  ['stream', '[{"group": "g", "after": "0-0", "raed": 1}]', 'there is no field "raed"'],
+  ['map', '{"a": {}}', 'with one type for each field'],
+])('an import refuses the %s %s, of which it would lose a part', async (type, value, error) => {
+  const line = `{"key": "a", "type": "${type}", "value": ${value}}\n`;
+  await expect(importKeys(store(), bytesOf(line), MERGE)).rejects.toThrow(error);
+});
+
+it('an import keeps long numbers that are exact or in texts', async () => {
+  const [db, copy] = [store(), store()];
+  const value = [2 ** 60, 1e20, 0.1 + 0.2, '" 12345678901234567890'];
+  db.register('a').set(value);
+  await importKeys(copy, bytesOf(await exported(db)), MERGE);
+  expect(copy.register('a').get()).toEqual(value);
+});

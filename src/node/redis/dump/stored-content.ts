@@ -87,9 +87,9 @@ function* streamElements({ entries, last, deleted, removed, groups }: StreamCont
   const lastEntryId = entries.at(-1)?.[0] ?? FIRST_ID;
   const historyFollowsFromEntries = last === lastEntryId && removed === 0;
   if (!historyFollowsFromEntries) yield { last, deleted, removed };
-  for (const { name, after, consumers } of groups) {
+  for (const { name, after, read, consumers } of groups) {
     const group = storedName(name);
-    yield { group, after };
+    yield { group, after, read };
     for (const { name: bytes, pending } of consumers) {
       const consumer = storedName(bytes);
       yield { group, consumer };

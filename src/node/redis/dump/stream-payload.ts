@@ -48,6 +48,8 @@ export interface GroupContent {
   readonly name: Buffer;
   /** The last ID that was delivered. */
   readonly after: string;
+  /** The number of entries that were read, if the payload has it. */
+  readonly read?: number;
   readonly consumers: readonly ConsumerContent[];
 }
 
@@ -127,8 +129,8 @@ function* entriesIn(items: readonly Buffer[], baseId: Buffer): Generator<Entry, 
 function* readGroup(reader: PayloadReader, version: Version): Steps<GroupContent> {
   yield;
   const [name, after] = [reader.readString(), readId(reader)];
-  // Skip the number of entries read.
-  if (version >= 2) reader.readUint64();
+  // Redis writes an unknown number as -1, which is the largest unsigned one.
+  const read = version >= 2 ? Number(reader.readUint64()) : undefined;
   const allPending = new Map<string, PendingContent>();
   for (let left = reader.readLength(); left > 0; left--) {
     const id = readRawId(reader);
@@ -150,7 +152,7 @@ function* readGroup(reader: PayloadReader, version: Version): Steps<GroupContent
     consumers.push({ name: consumer, seenAt, pending });
     yield;
   }
-  return { name, after, consumers };
+  return { name, after, ...(Number.isSafeInteger(read) && { read: read as number }), consumers };
 }
 
 function readId(reader: PayloadReader): string {
