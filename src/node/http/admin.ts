@@ -16,7 +16,7 @@ import type { EvictOrder } from '../peers/eviction-relay.js';
 import type { Verification } from '../waits.js';
 import { invitationApp, type InvitationSource } from './invitation-routes.js';
 import { omitFromAudit } from './audit.js';
-import { answerWithProblems, readJsonBody } from './json-request.js';
+import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 import { isOwnPage } from './origins.js';
 import { problem } from './problem.js';
 import { tokenApp } from './token-routes.js';
@@ -63,15 +63,15 @@ export function adminApp(source: AdminSource): Hono {
   );
   app.use('*', checkCredentialsWithBody(source));
   app.use('*', checkRecipient(source));
-  app.post('/bootstrap', (c) => {
+  app.post('/bootstrap', withFields({}), (c) => {
     source.bootstrap();
     return c.json({ complete: true });
   });
   // An operator sends `node` and `force`. A node that passes the order on sends `node`, `incarnation` and `by`.
-  app.post('/evict', async (c) => {
-    const { node, force, incarnation, by } = await readJsonBody(c);
-    if (typeof node !== 'string')
-      return problem('BAD_ARGUMENT', 400, 'the body must be {"node": NAME, "force": true or false}');
+  const evictFields = withFields({ node: 'string', force: 'boolean?', incarnation: 'number?', by: 'object?' });
+  app.post('/evict', evictFields, async (c) => {
+    const { force, incarnation, by, ...fields } = await readJsonBody(c);
+    const node = fields['node'] as string;
     if (typeof incarnation === 'number' && isProcess(by)) {
       // Nodes repeat an order that is not carried out, so only one that changes something is logged.
       if (!source.carryOutEviction({ node, incarnation, by })) omitFromAudit(c);
@@ -79,25 +79,25 @@ export function adminApp(source: AdminSource): Hono {
     }
     return answerWithProblems(() => c.json(source.evict(node, force === true)));
   });
-  app.post('/verify', async (c) => {
+  app.post('/verify', withFields({ repair: 'boolean?' }), async (c) => {
     const { repair } = await readJsonBody(c);
     return c.json(await source.verify(repair === true));
   });
-  app.post('/leave', async (c) => {
+  app.post('/leave', withFields({ force: 'boolean?' }), async (c) => {
     const { force } = await readJsonBody(c);
     return answerWithProblems(() => {
       source.leave(force === true);
       return c.json({ state: 'leaving' }, 202);
     });
   });
-  app.post('/drain', async () => {
+  app.post('/drain', withFields({}), async () => {
     const result = await source.drain().catch((error: unknown) => error);
     return answerWithProblems(() => {
       if (result instanceof Error) throw result;
       return Response.json({ state: 'drained' });
     });
   });
-  app.get('/slowlog', (c) => c.json(source.slowCommands()));
+  app.get('/slowlog', withFields({}), (c) => c.json(source.slowCommands()));
   app.route('/tokens', tokenApp(source));
   app.route('/invitations', invitationApp(source));
   return app;

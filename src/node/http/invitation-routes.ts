@@ -9,7 +9,7 @@ import type { AccessControl } from '../access/access-control.js';
 import type { NodeLog } from '../log.js';
 import { hostForOthers } from '../reachability.js';
 import type { NodeStatus } from '../status.js';
-import { answerWithProblems, readJsonBody } from './json-request.js';
+import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 
 export interface InvitationSource {
   readonly access: AccessControl;
@@ -24,7 +24,7 @@ const MAX_TTL_MS = 604_800_000;
 /** Creates invitations, for administrators. */
 export function invitationApp(source: InvitationSource): Hono {
   const app = new Hono();
-  app.post('/', async (c) => {
+  app.post('/', withFields({ ttl: 'number' }), async (c) => {
     const { ttl } = await readJsonBody(c);
     return answerWithProblems(() => {
       if (typeof ttl !== 'number' || !(ttl > 0 && ttl <= MAX_TTL_MS))

@@ -1,20 +1,59 @@
 /** Reads requests with a JSON body, and answers errors as problem documents with their code. */
-import type { Context } from 'hono';
+import type { Context, MiddlewareHandler } from 'hono';
+import { isPlainObject, wrongArgument } from '../../base/argument.js';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
+import { checkKnown } from '../../base/known-options.js';
 import { problem } from './problem.js';
 
 const STATUS: Readonly<Partial<Record<ErrorCode, 400 | 404 | 409>>> = { NOT_FOUND: 404, MEMBER_ALIVE: 409 };
 
 type Fields = Readonly<Record<string, unknown>>;
 
+/** The types of the fields of a body, as `typeof` names them. A question mark allows omitting the field. */
+type FieldTypes = Readonly<Record<string, `${'string' | 'number' | 'boolean' | 'object'}${'' | '?'}`>>;
+
 /** The body if it is a JSON object, or else an empty object. The context keeps it for later calls and the audit log. */
 export async function readJsonBody(c: Context): Promise<Fields> {
   const known = c.get('body') as Fields | undefined;
   if (known !== undefined) return known;
-  const body: unknown = await c.req.raw.json().catch(() => undefined);
-  const fields = typeof body === 'object' && body !== null ? (body as Fields) : {};
-  c.set('body', fields);
-  return fields;
+  const text = await c.req.raw.text().catch(() => '');
+  const fields = text === '' ? {} : objectIn(text);
+  c.set('isMalformed', fields === undefined);
+  c.set('body', fields ?? {});
+  return fields ?? {};
+}
+
+function objectIn(text: string): Fields | undefined {
+  try {
+    const value: unknown = JSON.parse(text);
+    return isPlainObject(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Refuses a request with parameters, or whose body has other fields than these and `recipient` (admin.ts). Otherwise
+ * `{"expires": 60000}` would create a token that never expires.
+ */
+export function withFields(types: FieldTypes): MiddlewareHandler {
+  return async (c, next) => {
+    const { recipient: _, ...fields } = await readJsonBody(c);
+    try {
+      if (c.get('isMalformed') === true) throw new MerganserError('BAD_ARGUMENT', 'the body must be a JSON object');
+      checkKnown<object>({ ...c.req.query() }, {}, 'parameter');
+      checkKnown(fields, types, 'field');
+      for (const [name, type] of Object.entries(types)) {
+        const value = fields[name];
+        const isValid = value === undefined ? type.endsWith('?') : type.startsWith(typeof value);
+        if (!isValid) throw wrongArgument(`the field ${name} must have the type ${type.replace('?', '')}`, value);
+      }
+    } catch (error) {
+      return problem('BAD_ARGUMENT', 400, (error as MerganserError).message);
+    }
+    await next();
+    return undefined;
+  };
 }
 
 /** Answers with the result of `work`, or with its error as a problem document. */

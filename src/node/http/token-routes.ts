@@ -3,7 +3,7 @@ import { type Context, Hono } from 'hono';
 import { MerganserError } from '../../base/error.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { Tokens } from '../access/tokens.js';
-import { answerWithProblems, readJsonBody } from './json-request.js';
+import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 
 export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
   const app = new Hono();
@@ -12,8 +12,8 @@ export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
     const message = 'this node has no secret, so it requires no tokens; start all nodes with --secret-file';
     throw new MerganserError('BAD_ARGUMENT', message);
   };
-  app.get('/', (c) => answerWithProblems(() => c.json(tokens().list())));
-  app.post('/', async (c) => {
+  app.get('/', withFields({}), (c) => answerWithProblems(() => c.json(tokens().list())));
+  app.post('/', withFields({ name: 'string', allow: 'object', ttl: 'number?' }), async (c) => {
     const { name, allow, ttl } = await readJsonBody(c);
     return answerWithProblems(() => {
       if (!Array.isArray(allow) || !allow.every((rule) => typeof rule === 'string'))
@@ -21,7 +21,7 @@ export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
       return answerToken(c, tokens().create(String(name), allow, checkMilliseconds('ttl', ttl)));
     });
   });
-  app.post('/rotate', async (c) => {
+  app.post('/rotate', withFields({ name: 'string', overlap: 'number?', ttl: 'number?' }), async (c) => {
     const { name, overlap, ttl } = await readJsonBody(c);
     return answerWithProblems(() => {
       const overlapMs = checkMilliseconds('overlap', overlap) ?? 0;
@@ -29,7 +29,7 @@ export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
     });
   });
   // Returns the credentials with which an S3 client uses a token.
-  app.post('/s3', async (c) => {
+  app.post('/s3', withFields({ name: 'string' }), async (c) => {
     const { name } = await readJsonBody(c);
     return answerWithProblems(() => {
       const secretKey = tokens().signers(String(name))[0]?.secretKeys[0];
@@ -38,7 +38,7 @@ export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
       return c.json({ accessKey: name, secretKey });
     });
   });
-  app.post('/revoke', async (c) => {
+  app.post('/revoke', withFields({ name: 'string' }), async (c) => {
     const { name } = await readJsonBody(c);
     return answerWithProblems(() => {
       tokens().revoke(String(name));

@@ -128,3 +128,19 @@ it('logs the administration of a node without a secret, also attempts of web pag
   const line = { audit: 'bootstrap', by: 'anyone', from: '127.0.0.1' };
   expect(lines()).toEqual([line, { ...line, code: 'ORIGIN_REFUSED' }]);
 });
+
+it('refuses an administrative request with an unknown, missing or wrong field', async () => {
+  const node = await aClosedNode();
+  const ops = await aToken(node, 'ops', ['admin']);
+  const web = { name: 'web', allow: ['read:*'] };
+  for (const [path, body] of [
+    ['tokens', { ...web, expires: 60_000 }],
+    ['tokens?ttl=60000', web],
+    ['tokens', { allow: web.allow }],
+    ['tokens/rotate', { name: 'ops', expires: 60_000 }],
+    ['verify', { repair: 'true' }],
+    ['verify', [{ repair: true }]],
+    ['leave', { dryRun: true }],
+  ] as const)
+    expect([path, await send(node, `/v1/admin/${path}`, ops, body)]).toMatchObject([path, { status: 400 }]);
+});
