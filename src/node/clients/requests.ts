@@ -119,7 +119,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
 
   #welcome(session: ClientSession, isCurrent: boolean): void {
     // A returning client learns the outcome of its unanswered writes: their results, and in the welcome their errors.
-    for (const [number, result] of session.results) this.#connection.answers.writeResult(number, result);
+    for (const [number] of session.results.list()) {
+      const result = session.results.get(number);
+      if (result !== undefined) this.#connection.answers.writeResult(number, result);
+    }
     this.#connection.answers.welcome({
       ...this.#gateway.identity,
       done: session.done,

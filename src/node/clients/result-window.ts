@@ -24,8 +24,8 @@ export interface ResultWindow {
   /** The client has received the answers up to this write. */
   readonly acked: number;
   readonly failures: readonly FailureRun[];
-  /** Results of writes by number, encoded. */
-  readonly results?: readonly (readonly [number: number, result: Uint8Array])[];
+  /** Results of writes by number (write-results.ts). */
+  readonly results?: readonly (readonly [number: number, result: KeptResult])[];
   /** Time after which the window may be deleted, in milliseconds since 1970. */
   readonly until: number;
   /** Only for sessions with `exactlyOnce`: whether nodes may still execute writes (session-closing.ts). */
@@ -34,8 +34,20 @@ export interface ResultWindow {
   readonly owner?: string;
 }
 
+/** An encoded result, or the parts in which it is stored. */
+export type KeptResult = Uint8Array | ResultParts;
+
+export interface ResultParts {
+  /** The size of all parts together. */
+  readonly bytes: number;
+  /** The reserved names of the parts, in order. */
+  readonly names: readonly string[];
+}
+
 /** Prefix of the reserved names of windows. */
 export const SESSION_PREFIX = 'session/';
+/** Prefix of the reserved names of the parts of results. */
+const PART_PREFIX = 'result/';
 
 /** How far the clock of a node may be wrong. */
 const MARGIN_MS = 3_600_000;
@@ -44,6 +56,11 @@ const MARGIN_MS = 3_600_000;
 const CELLS_PER_CALL = 1 << 20;
 /** The flags of a cell with a reserved name that was not deleted. */
 const LIVE_INTERNAL = LIVE | INTERNAL;
+
+/** The reserved name of a part of a result. The name of the session ends at the last slash. */
+export function partName(session: string, part: string): string {
+  return `${PART_PREFIX}${session}/${part.replaceAll('/', '%2F')}`;
+}
 
 /** Whether a value has the form of a window. A restored backup can contain any value. */
 function isWindow(value: unknown): boolean {
@@ -62,7 +79,8 @@ function isRunning({ replica: { actors } }: Engine, process: string): boolean {
 
 /**
  * Searches the next part of the store's cells. Deletes windows that expired more than an hour ago, and the counter
- * sums of sessions without a window (store/handles/session-sums.ts). Returns the cell at which the next call begins.
+ * sums (store/handles/session-sums.ts) and parts of results of sessions without a window. Returns the cell at which the
+ * next call begins.
  * @param from the result of the last call, or 0
  * @param close ends a session with `exactlyOnce`, instead of deleting its window
  */
@@ -81,6 +99,11 @@ export function forgetExpired(store: Engine, now: number, from: number, close: (
     const isExactlyOnce = versions.some(({ sums }) => sums !== undefined);
     if (isExactlyOnce) close(name.slice(SESSION_PREFIX.length));
     else register.delete();
+  }
+  for (const name of names) {
+    const isLeftOver =
+      name.startsWith(PART_PREFIX) && lacksWindow(name.slice(PART_PREFIX.length, name.lastIndexOf('/')));
+    if (isLeftOver) store.reservedRegister(name).delete();
   }
   return to < store.replica.cells.end ? to : 0;
 }

@@ -15,11 +15,7 @@
  *
  * Invariant: `done` only rises.
  */
-import { joinBytes } from '../../base/byte-array.js';
 import { ERRORS, isErrorCode, MerganserError } from '../../base/error.js';
-import { MAX_VALUE_BYTES } from '../../base/limits.js';
-import { finish } from '../../base/steps.js';
-import { ValueEncoder } from '../../protocol/value-encoder.js';
 import type { Share } from '../../store/data-type.js';
 import type { Counter } from '../../store/handles/counter.js';
 import type { Register } from '../../store/handles/register.js';
@@ -34,10 +30,8 @@ import { type ResultWindow, SESSION_PREFIX } from './result-window.js';
 import type { ShareRemoval } from './share-removal.js';
 import { Shares } from './shares.js';
 import { ClientSnapshots } from './snapshots.js';
+import { WriteResults } from './write-results.js';
 import type { Timers } from '../timers.js';
-
-/** Limit for the results of a session, which are part of its window: a single value in the store. */
-const MAX_RESULT_BYTES = MAX_VALUE_BYTES / 2;
 
 /** The connection that serves a session. */
 export interface SessionConnection {
@@ -63,8 +57,7 @@ export class ClientSession {
   readonly #window: Register<ResultWindow>;
   readonly #shares: Shares;
   readonly failures: FailureRuns = new FailureRuns();
-  /** The encoded results of writes that the client may not have received. */
-  readonly results: Map<number, Uint8Array> = new Map();
+  readonly results: WriteResults;
   readonly snapshots: ClientSnapshots;
   /** Undefined while the client is not connected to this process. */
   connection: SessionConnection | undefined;
@@ -92,6 +85,7 @@ export class ClientSession {
     this.page = id;
     this.#context = context;
     this.snapshots = new ClientSnapshots(context.store, context.timers, context.process);
+    this.results = new WriteResults(context.store, id, context.process);
     this.#shares = new Shares(context.removal);
     this.#window = context.store.reservedRegister<ResultWindow>(SESSION_PREFIX + id);
     this.refresh();
@@ -111,7 +105,7 @@ export class ClientSession {
       this.#acked = Math.max(this.#acked, acked);
       if (region !== this.#context.region) this.doneElsewhere = Math.max(this.doneElsewhere, done);
       this.failures.join(failures);
-      for (const [number, result] of results) this.results.set(number, result);
+      this.results.join(results);
       if (process !== this.#context.process) isFromOther = true;
     }
     this.#forgetAcknowledged();
@@ -156,21 +150,7 @@ export class ClientSession {
 
   #forgetAcknowledged(): void {
     this.failures.forget(this.#acked);
-    for (const number of this.results.keys()) if (number <= this.#acked) this.results.delete(number);
-  }
-
-  /** Keeps the result of a write until the client has received it, and returns it encoded. Errors: VALUE_TOO_LARGE. */
-  keepResult(number: number, result: unknown): Uint8Array {
-    const encoded = joinBytes(finish(new ValueEncoder().encode(result)));
-    let bytes = encoded.length;
-    for (const other of this.results.values()) bytes += other.length;
-    if (bytes > MAX_RESULT_BYTES)
-      throw new MerganserError(
-        'VALUE_TOO_LARGE',
-        `documents that one client takes at the same time have at most ${MAX_RESULT_BYTES} bytes; take fewer at once, and move large fields to keys of their own`,
-      );
-    this.results.set(number, encoded);
-    return encoded;
+    this.results.forget(this.#acked);
   }
 
   /**
@@ -234,6 +214,7 @@ export class ClientSession {
   save(state: 'open' | 'closed' = 'open'): void {
     const { region, process, newExpiry } = this.#context;
     const failures = this.failures.toRuns();
+    const results = this.results.list();
     const until = newExpiry();
     this.#window.set({
       region,
@@ -242,12 +223,13 @@ export class ClientSession {
       acked: this.#acked,
       failures,
       until,
-      ...(this.results.size > 0 && { results: [...this.results] }),
+      ...(results.length > 0 && { results }),
       ...(this.#owner !== '' && { owner: this.#owner }),
       ...(this.countsOnce && { sums: state }),
     });
     this.expiresAt = until;
     this.isStored = true;
+    this.results.deleteReceivedParts();
   }
 
   /**
@@ -265,7 +247,10 @@ export class ClientSession {
 
   #deleteWindowIf(condition: (window: ResultWindow) => boolean): void {
     const windows = this.#window.values();
-    if (windows.length > 0 && windows.every(condition)) this.#window.delete();
+    if (windows.length === 0 || !windows.every(condition)) return;
+    this.#window.delete();
+    this.results.forget(this.done);
+    this.results.deleteReceivedParts();
   }
 
   /** Failed writes whose errors the client may not have received. */

@@ -173,7 +173,7 @@ export class ClientWrites {
   #take(operation: Operation): Steps<void> {
     const number = this.#next;
     return takeDocument(this.#gateway.store, operation, (taken) => {
-      if (taken !== undefined) this.#connection.answers.writeResult(number, this.session.keepResult(number, taken));
+      if (taken !== undefined) this.#connection.answers.writeResult(number, this.session.results.keep(number, taken));
     });
   }
 

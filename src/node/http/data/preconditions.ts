@@ -75,3 +75,9 @@ export function preconditionOf(
   const change = tag === undefined ? 'does not exist' : match === undefined ? 'exists already' : 'has changed';
   throw new MerganserError('VERSION_CHANGED', `"${key}" ${change}; nothing was done`);
 }
+
+/** For a write that cannot test a condition, and must not be executed without it. Errors: BAD_ARGUMENT. */
+export function refuseConditions(headers: IncomingHttpHeaders, write: string): void {
+  if (headers['if-match'] === undefined && headers['if-none-match'] === undefined) return;
+  throw new MerganserError('BAD_ARGUMENT', `If-Match and If-None-Match cannot be used for ${write}`);
+}

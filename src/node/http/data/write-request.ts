@@ -29,7 +29,7 @@ import { VersionReader } from '../../../store/key-version.js';
 import { type Address, addressIn } from './address.js';
 import { refuseTtl, ttlIn } from './cache-control.js';
 import type { Command } from './command.js';
-import { preconditionOf } from './preconditions.js';
+import { preconditionOf, refuseConditions } from './preconditions.js';
 import { bodyValue } from './request-body.js';
 import { isVerb, MethodRefused, type Verb } from './resources.js';
 import { anyWrite, transactionOf, transactionCommand } from './store-commands.js';
@@ -168,7 +168,7 @@ export class WriteRequest {
         throw new MerganserError('NOT_FOUND', `nothing exists at ${this.#request.url}`);
       if (created === undefined) return DONE;
       const reply: Reply = { status: 201, location: created.path, json: { id: created.id } };
-      session?.keepResult(ONLY_WRITE, reply);
+      session?.results.keep(ONLY_WRITE, reply);
       return reply;
     };
     return isSteps(result) ? finishWith(result as Steps<unknown>, finish) : finish(result);
@@ -179,7 +179,7 @@ export class WriteRequest {
     return takeDocument(this.#gateway.store, operation, (json) => {
       if (json === undefined) return DONE;
       const reply: Reply = { status: 200, json };
-      session?.keepResult(ONLY_WRITE, reply);
+      session?.results.keep(ONLY_WRITE, reply);
       return reply;
     });
   }
@@ -212,6 +212,8 @@ export class WriteRequest {
     const address = this.#address;
     if (address.resource === 'transaction' && method === 'POST') {
       checkKnown<object>(Object.fromEntries(address.parameters), { durable: true }, 'parameter');
+      if (address.key !== undefined) throw new MerganserError('NOT_FOUND', 'the path is /v1/transaction');
+      refuseConditions(headers, 'a whole transaction; give its requests ifMatch or ifNoneMatch');
       return transactionCommand(store, context, value);
     }
     const command = anyWrite(store, method as Verb, address, value);

@@ -1,0 +1,112 @@
+/**
+ * Keeps the results of a session's writes, such as taken documents, until the client has received them. They replicate,
+ * so that a client that continues at another node receives them there.
+ *
+ * The result window (result-window.ts) is a single value, and a document can be larger than that. A large result is
+ * therefore stored in *parts*, under reserved names that the window lists.
+ *
+ * Invariant: parts are written in the same turn of the event loop as the window that lists them.
+ */
+import { joinBytes } from '../../base/byte-array.js';
+import { MerganserError } from '../../base/error.js';
+import { MAX_ANSWER_BYTES, MAX_VALUE_BYTES } from '../../base/limits.js';
+import { finish } from '../../base/steps.js';
+import { ValueEncoder } from '../../protocol/value-encoder.js';
+import type { Engine } from '../../store/engine.js';
+import { type KeptResult, partName, type ResultParts } from './result-window.js';
+
+/** Limit for the results in the window, and for each part. */
+const MAX_BYTES = MAX_VALUE_BYTES / 2;
+/** A result up to this size would save no room in the window, which has to list its part. */
+const SMALL_BYTES = 1 << 10;
+
+export class WriteResults {
+  readonly #store: Engine;
+  readonly #session: string;
+  readonly #process: string;
+  /** By the number of the write. */
+  readonly #kept = new Map<number, KeptResult>();
+  /** Parts that the client has received, and that the stored window may still list. */
+  #receivedParts: string[] = [];
+
+  /** @param process this process, as `node@incarnation` */
+  constructor(store: Engine, session: string, process: string) {
+    this.#store = store;
+    this.#session = session;
+    this.#process = process;
+  }
+
+  /** Keeps a result, and returns it encoded. Errors: VALUE_TOO_LARGE; for a large result, those of a write. */
+  keep(number: number, result: unknown): Uint8Array {
+    const encoded = joinBytes(finish(new ValueEncoder().encode(result)));
+    let [inWindow, total] = [0, encoded.length];
+    for (const other of this.#kept.values()) {
+      inWindow += bytesInWindow(other);
+      total += isInParts(other) ? other.bytes : other.length;
+    }
+    // Half of the room stays free for small results and the names of parts.
+    const fits = encoded.length <= SMALL_BYTES || inWindow + encoded.length <= MAX_BYTES / 2;
+    const kept = fits ? encoded : this.#partsFor(number, encoded.length);
+    if (inWindow + bytesInWindow(kept) > MAX_BYTES || total > MAX_ANSWER_BYTES)
+      throw new MerganserError(
+        'VALUE_TOO_LARGE',
+        'the documents that this client takes at the same time are too many or too large; take fewer at once',
+      );
+    for (const [i, name] of partsOf(kept).entries())
+      this.#store.reservedRegister(name).set(encoded.subarray(i * MAX_BYTES, (i + 1) * MAX_BYTES));
+    this.#kept.set(number, kept);
+    return encoded;
+  }
+
+  /** The encoded result of a write; undefined if it has none. */
+  get(number: number): Uint8Array | undefined {
+    const kept = this.#kept.get(number);
+    if (kept === undefined || !isInParts(kept)) return kept;
+    const parts = kept.names.map((name) => this.#store.reservedRegister<Uint8Array>(name).get());
+    return parts.every((part) => part !== undefined) ? joinBytes(parts) : undefined;
+  }
+
+  /** All results, in the form that the window has. */
+  list(): [number: number, result: KeptResult][] {
+    return [...this.#kept];
+  }
+
+  /** Adds the results of a stored window. */
+  join(results: Iterable<readonly [number, KeptResult]>): void {
+    for (const [number, result] of results) this.#kept.set(number, result);
+  }
+
+  /** Forgets the results of the writes up to this number. */
+  forget(last: number): void {
+    for (const [number, kept] of this.#kept) {
+      if (number > last) continue;
+      this.#kept.delete(number);
+      this.#receivedParts.push(...partsOf(kept));
+    }
+  }
+
+  /** Deletes the parts of forgotten results. Must be called after the window was saved or deleted. */
+  deleteReceivedParts(): void {
+    if (this.#receivedParts.length === 0) return;
+    for (const name of this.#receivedParts) this.#store.reservedRegister(name).delete();
+    this.#receivedParts = [];
+  }
+
+  #partsFor(number: number, bytes: number): ResultParts {
+    // The name contains the process, because two nodes can execute the same write with different results.
+    const nameOf = (i: number): string => partName(this.#session, `${this.#process}:${number}:${i}`);
+    return { bytes, names: Array.from({ length: Math.ceil(bytes / MAX_BYTES) }, (_, i) => nameOf(i)) };
+  }
+}
+
+function isInParts(result: KeptResult): result is ResultParts {
+  return 'names' in result;
+}
+
+function partsOf(result: KeptResult): readonly string[] {
+  return isInParts(result) ? result.names : [];
+}
+
+function bytesInWindow(result: KeptResult): number {
+  return isInParts(result) ? Buffer.byteLength(result.names.join()) : result.length;
+}
