@@ -5,13 +5,13 @@
  * on the keys that exist. A backup is restored by merging it, which is possible at any time.
  */
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
-import { wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
 import type { BackupSummary, RestoreOptions } from '../storage/backup-summary.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
 import type { ImportOptions } from '../storage/export.js';
 import { realTimers } from '../timers.js';
+import { type Parameters, parametersIn, takeSwitch } from './data/address.js';
 import { limitPauses } from './download.js';
 import { problem } from './problem.js';
 
@@ -71,7 +71,7 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
 function refuseOtherParameters(known: Readonly<Record<string, true>>): MiddlewareHandler {
   return async (c, next) => {
     try {
-      checkKnown({ ...c.req.query() }, known, 'parameter');
+      checkKnown(Object.fromEntries(parametersOf(c)), known, 'parameter');
     } catch (error) {
       return problem('BAD_ARGUMENT', 400, (error as MerganserError).message);
     }
@@ -80,12 +80,14 @@ function refuseOtherParameters(known: Readonly<Record<string, true>>): Middlewar
   };
 }
 
-/** Whether an option is in the query, as `?replace` or `?replace=true`. Errors: BAD_ARGUMENT. */
+/** Errors: BAD_ARGUMENT. */
+function parametersOf(c: Context): Parameters {
+  return parametersIn(new URL(c.req.url).search);
+}
+
+/** Whether an option is on. Errors: BAD_ARGUMENT. */
 function hasOption(c: Context, name: string): boolean {
-  const text = c.req.query(name) ?? 'false';
-  if (['', 'true', '1'].includes(text)) return true;
-  if (['false', '0'].includes(text)) return false;
-  throw wrongArgument(`${name} must be true or false`, text);
+  return takeSwitch(parametersOf(c), name);
 }
 
 function answerDownload(content: AsyncIterable<Uint8Array>, type: string): Response {

@@ -5,13 +5,15 @@
  * percent-encoded, so they can contain slashes, and an element can be empty. Example: `/v1/maps/user%2F7/name` is the
  * field `name` of the map `user/7`.
  */
-import { describeValue } from '../../../base/argument.js';
+import { describeValue, wrongArgument } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
 
 /** The beginning of the paths of data. */
 export const DATA_PATH = '/v1/';
 /** Paths that begin in the same way, but belong to administration (http/routes.ts). */
 const ADMINISTRATION = /^\/v1\/(?:admin|join|backup|export|import|slices)(?:[/?]|$)/;
+
+const ESCAPES = /(?:%[\da-f]{2})+/gi;
 
 /** The parameters of the query. Code that reads a parameter removes it, so those that remain can be refused. */
 export type Parameters = Map<string, string>;
@@ -66,8 +68,19 @@ function decodePart(text: string): string {
   }
 }
 
+/** Removes a parameter that is on or off, and returns whether it is on: `?watch`, `?watch=true`. Errors: BAD_ARGUMENT. */
+export function takeSwitch(parameters: Parameters, name: string): boolean {
+  const text = parameters.get(name) ?? 'false';
+  parameters.delete(name);
+  if (['', 'true', '1'].includes(text)) return true;
+  if (['false', '0'].includes(text)) return false;
+  throw wrongArgument(`${name} must be true or false`, text);
+}
+
 /** Errors: BAD_ARGUMENT. */
-function parametersIn(query: string): Parameters {
+export function parametersIn(query: string): Parameters {
+  // `URLSearchParams` would replace bytes that are not UTF-8, so that different names would become one.
+  for (const escapes of query.match(ESCAPES) ?? []) decodePart(escapes);
   const parameters: Parameters = new Map();
   for (const [name, value] of new URLSearchParams(query)) {
     if (parameters.has(name))

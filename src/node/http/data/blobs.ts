@@ -20,7 +20,9 @@ import { bodyOf } from '../objects/object-body.js';
 import { permissionKey } from '../objects/permission-key.js';
 import { addressIn } from './address.js';
 import { refuseTtl } from './cache-control.js';
+import { refuseConditions } from './preconditions.js';
 import type { RecentBlobs } from './recent-blobs.js';
+import { bodyRefusal } from './request-body.js';
 import { MethodRefused } from './resources.js';
 import { JSON_TYPE, send } from './value-answers.js';
 
@@ -51,6 +53,7 @@ export async function answerBlob(
   }
   if (method === 'DELETE') {
     permissions.check('delete', permissionKey(BUCKET, id));
+    refuseConditions(request.headers, 'a blob, which never changes');
     await store.delete(BUCKET, id);
     return void response.writeHead(204).end();
   }
@@ -82,6 +85,8 @@ async function storeBlob(
   if (!ALGORITHMS.has(algorithm))
     throw new MerganserError('BAD_ARGUMENT', `checksum is one of ${[...ALGORITHMS].join(', ')}`);
   refuseTtl(request, 'a blob');
+  const refusal = bodyRefusal(request);
+  if (refusal !== undefined) throw refusal;
   const signal = connectionSignal(response);
   await store.buckets.create(BUCKET);
   const hash = createHash(algorithm);

@@ -8,12 +8,13 @@
  *   GET /v1/collections/calls?state=queued&at:gte=5&limit=10
  *   find({ where: { state: 'queued', at: { gte: 5 } }, limit: 10 })
  */
-import { isPlainObject, wrongArgument } from '../../../base/argument.js';
+import { describeValue, isPlainObject, wrongArgument } from '../../../base/argument.js';
 import { joinBytes } from '../../../base/byte-array.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../../base/collection-name.js';
 import { openValue } from '../../../base/encoded-items.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
+import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
 import { finish } from '../../../base/steps.js';
 import { Op } from '../../../protocol/methods.js';
@@ -24,7 +25,7 @@ import type { Condition, Scalar } from '../../../store/collections/query.js';
 import type { Engine } from '../../../store/engine.js';
 import { fromJson } from '../../../store/export/json-value.js';
 import { Target } from '../../clients/target.js';
-import type { Address, Parameters } from './address.js';
+import { type Address, type Parameters, takeSwitch } from './address.js';
 import { withoutInfiniteLimit } from '../../../base/query-options.js';
 import { toSentQuery } from '../../../protocol/query-codec.js';
 import { type Command, expiryIn, parameterOf } from './command.js';
@@ -65,7 +66,9 @@ export function readCollection({ key = '', element, parameters }: Address): Comm
     throw new MethodRefused('GET', ['POST'], 'take changes a document, so send it with POST');
   const prefix = takeParameter(parameters, 'keys');
   if (prefix !== undefined) return collectionCommand(Op.store.ids, { name, prefix, options: pageIn(parameters) });
-  const read = Object.keys(READS).find((candidate) => takeParameter(parameters, candidate) !== undefined);
+  const [read, otherRead] = Object.keys(READS).filter((candidate) => takeMethod(parameters, candidate));
+  if (otherRead !== undefined)
+    throw new MerganserError('BAD_ARGUMENT', `a request has ${read} or ${otherRead}, not both`);
   if (read === 'policy') refuseParameters(parameters);
   const query = queryIn(parameters);
   const operand = { name, query: toSentQuery(query) };
@@ -89,13 +92,13 @@ export function writeCollection(verb: Verb, address: Address, body: unknown, sto
   const { key = '', element, parameters } = address;
   const name = checkCollectionName(key);
   if (element !== undefined) return writeDocument(verb, name, element, parameters, body);
-  if (verb === 'POST' && takeParameter(parameters, 'take') !== undefined) return takeDocument(name, parameters, body);
+  if (verb === 'POST' && takeMethod(parameters, 'take')) return takeDocument(name, parameters, body);
   if (verb === 'POST') {
     const id = store.collection(name).newId();
     const path = `/v1/collections/${encodeURIComponent(name)}/${id}`;
     return { ...writeDocument('PUT', name, id, parameters, body), created: { id, path } };
   }
-  if (verb !== 'PUT' || takeParameter(parameters, 'policy') === undefined)
+  if (verb !== 'PUT' || !takeMethod(parameters, 'policy'))
     throw new MethodRefused(verb, ['GET', 'POST'], 'send a document with POST to add it, or a policy with PUT ?policy');
   refuseParameters(parameters);
   const operand = { ...checkKnown(objectIn(body), POLICY_FIELDS), name, replaces: true };
@@ -104,7 +107,7 @@ export function writeCollection(verb: Verb, address: Address, body: unknown, sto
 
 /** Takes a document and changes it, or deletes it if there is no body. */
 function takeDocument(name: string, parameters: Parameters, body: unknown): Command {
-  const atLeastOnce = takeParameter(parameters, 'atLeastOnce') !== undefined;
+  const atLeastOnce = takeSwitch(parameters, 'atLeastOnce');
   const changes = body === undefined ? {} : changesIn(body);
   const operand = { name, query: toSentQuery(queryIn(parameters)), ...changes, atLeastOnce };
   return collectionCommand(Op.store.take, encodedLikeBody(body, operand));
@@ -113,7 +116,10 @@ function takeDocument(name: string, parameters: Parameters, body: unknown): Comm
 function writeDocument(verb: Verb, name: string, id: string, parameters: Parameters, body: unknown): Command {
   const expiry = verb === 'DELETE' ? undefined : expiryIn(parameters);
   refuseParameters(parameters);
-  if (verb === 'DELETE') return documentCommand(Op.store.delete, name, id, []);
+  if (verb === 'DELETE') {
+    if (body !== undefined) throw wrongArgument('DELETE takes no body', body);
+    return documentCommand(Op.store.delete, name, id, []);
+  }
   if (verb === 'PUT') {
     const fields = objectIn(body);
     return documentCommand(Op.store.setDocument, name, id, [EncodedValue.is(body) ? body : fields], expiry);
@@ -165,15 +171,19 @@ function documentCommand(
 
 /** The query: the options `order`, `limit`, `after` and `scan`, and all other parameters as conditions. */
 function queryIn(parameters: Parameters): object {
-  const [order, limit, after, scan] = ['order', 'limit', 'after', 'scan'].map((name) =>
-    takeParameter(parameters, name),
-  );
+  const [order, limit, after] = ['order', 'limit', 'after'].map((name) => takeParameter(parameters, name));
+  const scan = takeSwitch(parameters, 'scan');
   // A map, because an object would ignore a condition on `__proto__`, which must be refused.
   const where = new Map<string, Condition<Scalar>>();
   for (const [name, text] of parameters) {
     const [, field, comparison] = COMPARISON.exec(name) ?? [];
     if (field === undefined || comparison === undefined) where.set(name, equalTo(text));
     else {
+      if (parameters.has(field) && !COMPARISON.test(field))
+        throw new MerganserError(
+          'BAD_ARGUMENT',
+          `${describeValue(field)} has a value and a comparison; omit one of them`,
+        );
       const otherComparisons = where.get(field) as object | undefined;
       const value = comparison === 'in' ? listedTexts(text).flatMap(scalarsIn) : limitIn(text, comparison);
       where.set(field, { ...otherComparisons, [comparison]: value });
@@ -184,7 +194,7 @@ function queryIn(parameters: Parameters): object {
     ...(order !== undefined && { order }),
     ...(limit !== undefined && { limit: parameterOf(limit, 'number') }),
     ...(after !== undefined && { after: readPlace(after) }),
-    ...(scan !== undefined && { scan: scan !== 'false' }),
+    ...(scan && { scan }),
   };
 }
 
@@ -230,6 +240,17 @@ function pageIn(parameters: Parameters): object {
     string
   >;
   return limit === undefined ? rest : withoutInfiniteLimit({ ...rest, limit: parameterOf(limit, 'number') });
+}
+
+/**
+ * Removes a parameter that selects a method, and returns whether it was there. Errors: BAD_ARGUMENT for `count=3`, which
+ * is probably meant as a condition.
+ */
+function takeMethod(parameters: Parameters, name: string): boolean {
+  const text = takeParameter(parameters, name);
+  if (text === undefined || text === '' || text === 'true') return text !== undefined;
+  const remedy = `write a condition on a field of this name as ${name}:in=VALUE`;
+  throw new MerganserError('BAD_ARGUMENT', `${name} takes no value; ${remedy}`);
 }
 
 /** Removes a parameter and returns it. */

@@ -7,7 +7,7 @@
  * Cost: at most 8 MB, when 1,000 URLs and answers of 4,096 characters are remembered.
  */
 import type { HeaderList } from '../whole-answer.js';
-import { addressIn } from './address.js';
+import { addressIn, takeSwitch } from './address.js';
 import type { Command } from './command.js';
 import { anyRead } from './store-commands.js';
 
@@ -37,7 +37,7 @@ export class RecentReads {
     const recent = this.#reads.get(url);
     if (recent !== undefined) return recent;
     const address = addressIn(url);
-    const isLive = address.parameters.delete('watch');
+    const isLive = takeSwitch(address.parameters, 'watch');
     const read: UrlRead = { url, command: anyRead(address), isLive, answer: undefined };
     if (url.length > MAX_CHARACTERS) return read;
     if (this.#reads.size >= MAX_READS) {

@@ -17,16 +17,28 @@ const BYTES_TYPE = 'application/octet-stream';
 const BYTE_ORDER_MARK = '\u{feff}';
 /** Up to this length, `JSON.parse` is used. It then takes less than a millisecond, even for deeply nested values. */
 const SHORT_CHARACTERS = 1 << 10;
-/** Every integer that `JSON.parse` would round has at least 16 digits. */
-const LONG_INTEGER = /\d{16}/;
+/** What `JSON.parse` accepts and the encoder may refuse: an integer that would be rounded, and a surrogate. */
+const NEEDS_CHECK = /\d{16}|\\u[dD][89a-fA-F]/;
 
-/** Collects a whole body. Errors: MESSAGE_TOO_LARGE; BAD_ARGUMENT if it is compressed; OVER_BUDGET; DISCONNECTED. */
-export function readBody(request: IncomingMessage, connectionMemory: ConnectionMemory): Promise<Buffer> {
-  const { 'content-encoding': encoding = 'identity' } = request.headers;
+/** The error for a body that is not the value itself, but a compressed form or a part of it; otherwise undefined. */
+export function bodyRefusal({ headers }: IncomingMessage): MerganserError | undefined {
+  const { 'content-encoding': encoding = 'identity', 'content-range': range } = headers;
   if (encoding.toLowerCase() !== 'identity')
-    return Promise.reject(
-      new MerganserError('BAD_ARGUMENT', `the body has the encoding ${encoding}; send it without Content-Encoding`),
+    return new MerganserError(
+      'BAD_ARGUMENT',
+      `the body has the encoding ${encoding}; send it without Content-Encoding`,
     );
+  if (range === undefined) return undefined;
+  return new MerganserError(
+    'BAD_ARGUMENT',
+    'a value cannot be written in parts; send all of it, without Content-Range',
+  );
+}
+
+/** Collects a whole body. Errors: MESSAGE_TOO_LARGE; that of `bodyRefusal`; OVER_BUDGET; DISCONNECTED. */
+export function readBody(request: IncomingMessage, connectionMemory: ConnectionMemory): Promise<Buffer> {
+  const refusal = bodyRefusal(request);
+  if (refusal !== undefined) return Promise.reject(refusal);
   const length = Number(request.headers['content-length'] ?? 0);
   const isEmpty = length === 0 && request.headers['transfer-encoding'] === undefined;
   if (isEmpty) return Promise.resolve(Buffer.alloc(0));
@@ -77,7 +89,7 @@ export function bodyValue(body: Buffer, contentType = ''): unknown {
 }
 
 function parseJson(text: string): unknown {
-  if (text.length <= SHORT_CHARACTERS && !LONG_INTEGER.test(text)) {
+  if (text.length <= SHORT_CHARACTERS && !NEEDS_CHECK.test(text)) {
     try {
       return JSON.parse(text);
     } catch {

@@ -15,7 +15,7 @@ import type { Operation } from '../../../protocol/operands.js';
 import { TransactionWriter } from '../../../protocol/transaction.js';
 import type { Engine } from '../../../store/engine.js';
 import { Target } from '../../clients/target.js';
-import { type Address, addressIn } from './address.js';
+import { type Address, addressIn, isDataUrl } from './address.js';
 import { readCollection, writeCollection } from './collections.js';
 import { type Command, parameterOf, readCommand, writeCommand } from './command.js';
 import { type ConditionContext, preconditionOf } from './preconditions.js';
@@ -107,7 +107,12 @@ function transactionPart(
 ): { readonly write: Command | undefined; readonly condition: VersionCondition | undefined } {
   if (!isPlainObject(request)) throw wrongArgument(TRANSACTION_FORM, request);
   const { method, path, body, ifMatch, ifNoneMatch } = checkKnown(request, REQUEST_FIELDS, 'field');
-  const address = addressIn(checkString('path', decoded(path)));
+  const url = checkString('path', decoded(path));
+  if (!isDataUrl(url)) throw wrongArgument('path must be /v1/TYPE/KEY or /v1/TYPE/KEY/ELEMENT', url);
+  const address = addressIn(url);
+  if (address.parameters.has('durable'))
+    throw new MerganserError('BAD_ARGUMENT', 'durable applies to the whole transaction: /v1/transaction?durable=1');
+  if (method === 'GET' && body !== undefined) throw wrongArgument('GET takes no body', body);
   const headers = { 'if-match': textOf(decoded(ifMatch)), 'if-none-match': textOf(decoded(ifNoneMatch)) };
   const isConditionOnly = method === 'GET' && (ifMatch ?? ifNoneMatch) !== undefined;
   if (!isVerb(method) && !isConditionOnly)

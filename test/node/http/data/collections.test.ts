@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WriteRequest } from '../../../../src/node/http/data/write-request.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
+import { Collection } from '../../../../src/store/collections/collection.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { eventsAt, type Http, httpTo, nextOf } from './http.js';
@@ -253,5 +254,48 @@ describe('collections over HTTP', () => {
       expect([line, answer.status, answer.headers['content-type']]).toEqual([line, status, 'application/problem+json']);
       expect((answer.json as { readonly detail: string }).detail).toContain(text);
     }
+  });
+});
+
+describe('a request with a part that could not have its effect', () => {
+  const PUT = { method: 'PUT', path: '/v1/registers/a', body: 1 };
+  const LONG = ' '.repeat(2000);
+
+  it('is refused, and changes nothing', async () => {
+    const { node, http } = await aServer();
+    node.store.collection('c').set('1', { at: 1 });
+    const requests: Parameters<Http>[] = [
+      ['GET /v1/collections/c?at:gte=4&at=1'],
+      ['GET /v1/collections/c?at=1&at:in=2'],
+      ['GET /v1/collections/c?count=1'],
+      ['GET /v1/collections/c?count&explain'],
+      ['GET /v1/collections/c?scan=no'],
+      ['POST /v1/collections/c?take=3'],
+      ['DELETE /v1/collections/c/1', '{"ifMatch": "x"}', { 'content-length': '16' }],
+      ['GET /v1/sets/s?has=%FF'],
+      ['GET /v1/export?prefix=a&prefix=b'],
+      ['POST /v1/sets/s', `{"add": "\\ud800"}${LONG}`],
+      ['PUT /v1/collections/c/1', `{"\\ud800": 1}${LONG}`],
+      ['PUT /v1/registers/a', '{"\\uD800": 1}'],
+      ['PUT /v1/registers/a', '1', { 'content-range': 'bytes 0-0/5' }],
+      ['POST /v1/transaction', JSON.stringify([PUT]), { 'if-match': '"x"' }],
+      ['POST /v1/transaction', JSON.stringify([{ ...PUT, path: '/v2/registers/a' }])],
+      ['POST /v1/transaction', JSON.stringify([{ ...PUT, method: 'GET', ifNoneMatch: '*' }])],
+      ['POST /v1/blobs', 'x', { 'content-encoding': 'gzip' }],
+      ['DELETE /v1/blobs/1', undefined, { 'if-match': '"x"' }],
+    ];
+    for (const request of requests) expect([request[0], (await http(...request)).status]).toEqual([request[0], 400]);
+    expect([node.store.keys(), node.store.collection('c').get('1')]).toEqual([['c:1'], { at: 1 }]);
+    expect((await http('PUT /v1/registers/a', '"\\ud83d\\ude00"')).status).toBe(204);
+  });
+
+  it('has an option turned off by false', async () => {
+    const { node, http } = await aServer();
+    node.store.register('a').set(1);
+    expect((await http('GET /v1/registers/a?watch=false')).json).toBe(1);
+    const takes = vi.spyOn(Collection.prototype, 'takeInSteps');
+    onTestFinished(() => takes.mockRestore());
+    await http('POST /v1/collections/c?take&atLeastOnce=false');
+    expect(takes.mock.calls[0]?.[1]).toEqual({ atLeastOnce: false });
   });
 });
