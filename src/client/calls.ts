@@ -103,6 +103,11 @@ export function withCallerErrors<T>(call: () => T): T {
   }
 }
 
+/** Handles a rejection whose error arose elsewhere. The new stack leads to the `await` of the application. */
+export function throwWithNewStack(error: unknown): never {
+  throw error instanceof MerganserError ? error.withNewStack() : error;
+}
+
 /** An error that is no `MerganserError` comes from the caller's own code: a getter or a proxy among the arguments. */
 function toCallerError(error: unknown): MerganserError {
   return error instanceof MerganserError

@@ -35,7 +35,7 @@ import {
   WRITE_OPTIONS,
   type WriteOptions,
 } from './call-options.js';
-import { type Calls, withCallerErrors, whetherExisted, type Unsubscribe } from './calls.js';
+import { type Calls, throwWithNewStack, withCallerErrors, whetherExisted, type Unsubscribe } from './calls.js';
 import { sortByName } from './handles.js';
 import { anyTypeTarget, newTarget } from './target.js';
 
@@ -277,7 +277,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   /** Runs a read, which rejects if the node refuses the policy. */
   #withPolicy<R>(read: () => Promise<R>): Promise<R> {
     if (this.#policy === undefined) return super.promised(read);
-    return Promise.all([this.#declare(), super.promised(read)]).then(([, value]) => value);
+    return Promise.all([this.#declare(), super.promised(read)]).then(([, value]) => value, throwWithNewStack);
   }
 
   /**
@@ -301,10 +301,9 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
 
   /** @param replaces whether the policy replaces the stored one, as in `configure`, instead of being declared */
   #policyOperand(policy: CollectionPolicy, replaces: boolean): unknown {
-    const { ttl, ...rest } = definedFields(checkKnown(policy, POLICY_OPTIONS)) as CollectionPolicy;
+    const { ttl, ...rest } = checkKnown(policy, POLICY_OPTIONS);
     // Infinity has no encoding.
-    const time = ttl === undefined ? {} : { ttl: ttl === Number.POSITIVE_INFINITY ? null : ttl };
-    return toOperand({ ...rest, ...time, name: this.name, replaces });
+    return toOperand(withoutUndefined({ ...rest, ttl: ttl === Infinity ? null : ttl, name: this.name, replaces }));
   }
 }
 

@@ -18,7 +18,7 @@ import { Collection } from './collection.js';
 import { resolveConnectOptions, type ConnectOptions } from './connect-options.js';
 import { Connection } from './connection.js';
 import { Emitter } from './emitter.js';
-import { Calls, withCallerErrors } from './calls.js';
+import { Calls, throwWithNewStack, withCallerErrors } from './calls.js';
 import type { Handle } from './handle.js';
 import { KeyWrites } from './key-writes.js';
 import { newHandle } from './handles.js';
@@ -339,10 +339,6 @@ export function createClient(url: string | readonly string[], options: Omit<Conn
 /** Connects to the nearest of several nodes, or to the only one. */
 export async function connect(url: string | readonly string[], options: ConnectOptions = {}): Promise<Database> {
   const database = createClient(url, options);
-  try {
-    await database.start();
-  } catch (error) {
-    throw error instanceof MerganserError ? error.withNewStack() : error;
-  }
+  await database.start().catch(throwWithNewStack);
   return database;
 }

@@ -238,7 +238,7 @@ function checkBytes(bytes: unknown, label: string): Uint8Array {
   if (!isBytes(bytes)) throw wrongArgument(`${label} must be a Uint8Array`, bytes);
   // Not `slice`, which does not copy a Buffer.
   if (bytes.length <= MAX_OPERAND_BYTES) return new Uint8Array(bytes);
-  const remedy = 'send several smaller updates, or connect a Yjs provider to /doc';
+  const remedy = 'send smaller updates, or connect a Yjs provider to /doc';
   throw new MerganserError(
     'MESSAGE_TOO_LARGE',
     `${label} may have at most ${MAX_OPERAND_BYTES} bytes, not ${bytes.length}; ${remedy}`,

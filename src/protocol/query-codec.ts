@@ -3,7 +3,9 @@
  * so these travel as their eight bytes: no condition accepts bytes otherwise.
  */
 import { isPlainObject, mapLeaves, withoutUndefined } from '../base/argument.js';
+import { checkElement } from '../base/element.js';
 import { checkDefined } from '../base/query-options.js';
+import { isWellFormed } from '../base/text.js';
 
 /** Errors: BAD_ARGUMENT. */
 export function toSentQuery(query: object | undefined): unknown {
@@ -35,8 +37,12 @@ function onlyPath(value: unknown, [first, ...rest]: readonly string[]): unknown 
   return withoutUndefined({ [first]: onlyPath(Reflect.get(value, first), rest) });
 }
 
+/** Errors: BAD_ARGUMENT for a lone surrogate, which the encoding would replace: the query would find other documents. */
 function withoutInfinity(query: object): unknown {
-  return mapLeaves(query, (leaf) => (isInfinite(leaf) ? new Uint8Array(Float64Array.of(leaf).buffer) : leaf));
+  return mapLeaves(query, (leaf) => {
+    if (typeof leaf === 'string' && !isWellFormed(leaf)) checkElement(leaf, 'a query');
+    return isInfinite(leaf) ? new Uint8Array(Float64Array.of(leaf).buffer) : leaf;
+  });
 }
 
 function isInfinite(value: unknown): value is number {

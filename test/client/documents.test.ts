@@ -1,7 +1,11 @@
+import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
+import { finish } from '../../src/base/steps.js';
 import { type Change, type Collection, createClient, type Database } from '../../src/client/index.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { Op } from '../../src/protocol/methods.js';
+import { engineOf } from '../../src/store/engine.js';
+import { forgetExpired } from '../../src/node/clients/result-window.js';
 import { TurnShare } from '../../src/node/clients/turn-share.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { operation, RawClient } from '../node/raw-client.js';
@@ -127,6 +131,17 @@ describe('a collection of the SDK', () => {
     expect(await calls.count()).toBe(0);
   });
 
+  it("has the caller's line in the error of a refused policy", async () => {
+    const node = await aNode();
+    node.store.collection('calls', { ttl: 5000 });
+    const calls = (await aClient(urlOf(node))).collection('calls', { ttl: 9000 });
+    async function caller(read: () => Promise<unknown>): Promise<void> {
+      await read();
+    }
+    for (const read of [() => calls.get('a'), () => calls.find()])
+      await expect(caller(read)).rejects.toHaveProperty('stack', expect.stringContaining('caller'));
+  });
+
   it('rejects exactly the writes that the node has not executed because of a refused policy', async () => {
     const node = await aNode();
     const embedded = node.store.collection('calls', { ttl: 500_000 });
@@ -212,7 +227,7 @@ describe('a collection of the SDK', () => {
     expect(await calls.get('c1')).toEqual({ at: 1 });
   });
 
-  it('refuses lone surrogates in the names of fields, which would become one field', async () => {
+  it('refuses lone surrogates in the names of fields and in queries, which would concern other ones', async () => {
     const db = await aClient(urlOf(await aNode()));
     const calls = db.collection('calls');
     await calls.set('c1', { '\ufffd': 1 });
@@ -223,6 +238,8 @@ describe('a collection of the SDK', () => {
       () => calls.update('c1', { '\ud800': undefined }),
       () => calls.take({}, { set: fields }),
       () => db.map('calls:c1').assign(fields),
+      () => calls.find({ name: '\ud800' }),
+      () => calls.take({ name: { in: ['\ud800'] } }),
     ])
       await expect(write()).rejects.toThrow('must not contain a lone surrogate');
     expect(await calls.get('c1')).toEqual({ '\ufffd': 1 });
@@ -361,5 +378,50 @@ describe('a live query of the SDK', () => {
     eu!.store.collection<Call>('calls').update('c1', { state: 'up' });
     eu!.store.collection<Call>('calls').update('c2', { state: 'queued' });
     await vi.waitFor(() => expect([...queued]).toEqual([['c2', { state: 'queued', at: 2 }]]));
+  });
+});
+
+describe('a document that has grown larger than a value', () => {
+  const doc = Object.fromEntries(['a', 'b', 'c'].map((field) => [field, field.repeat(500_000)]));
+  const partsAt = ({ store }: MerganserNode): string[] =>
+    finish(engineOf(store).reservedNamesInSteps('result/', '', 100));
+
+  it('is taken, also several at once, and leaves nothing behind', async () => {
+    const node = await aNode();
+    for (const id of ['1', '2', '3'])
+      for (const [field, text] of Object.entries(doc)) node.store.map(`jobs:${id}`).set(field, text);
+    const db = await aClient(urlOf(node));
+    const jobs = db.collection('jobs');
+    const taken = await Promise.all([jobs.take(), jobs.take()]);
+    await jobs.set('small', { n: 1 });
+    expect(partsAt(node)).toEqual([]);
+    taken.push(await jobs.take({ n: null }));
+    expect(taken.map((entry) => isDeepStrictEqual(entry?.doc, doc))).toEqual([true, true, true]);
+    await db.close();
+    await expect.poll(() => partsAt(node)).toEqual([]);
+  });
+
+  it('reaches a client that continues in another region, and is deleted with an expired session', async () => {
+    const [us, eu] = (await aCluster('us', 'eu')) as [MerganserNode, MerganserNode];
+    for (const [field, text] of Object.entries(doc)) us.store.map('jobs:1').set(field, text);
+    const first = await RawClient.to(urlOf(us));
+    first.send(
+      1,
+      (batch) => {
+        batch.define(0, 'register', 'none', {});
+        batch.write(operation(Op.store.take, 0, { value: { name: 'jobs', atLeastOnce: true } }));
+      },
+      1,
+    );
+    await first.hears('writesDone');
+    await first.breaks();
+    const second = await RawClient.to(urlOf(eu));
+    expect(isDeepStrictEqual(second.of('writeResult'), [['writeResult', 1, { id: '1', doc }]])).toBe(true);
+    const store = engineOf(eu.store);
+    forgetExpired(store, 0, 0, () => undefined);
+    expect(partsAt(eu).length).toBeGreaterThan(0);
+    for (const name of finish(store.reservedNamesInSteps('session/', '', 100))) store.reservedRegister(name).delete();
+    forgetExpired(store, 0, 0, () => undefined);
+    expect(partsAt(eu)).toEqual([]);
   });
 });

@@ -47,7 +47,7 @@ describe('an operation that is too large for a message', () => {
 
   it('names the remedy for a large update of a document', async () => {
     const { db } = await aWatchedClient();
-    await expect(db.doc('k').apply(BYTES)).rejects.toThrow(/several smaller updates, or connect a Yjs provider/);
+    await expect(db.doc('k').apply(BYTES)).rejects.toThrow(/send smaller updates, or connect a Yjs provider/);
   });
 
   it('leaves room in a message for what is as large as it may be, whatever stands before it', async () => {
