@@ -90,13 +90,22 @@ async function storeBlob(
   const signal = connectionSignal(response);
   await store.buckets.create(BUCKET);
   const hash = createHash(algorithm);
-  const { 'content-type': type = DEFAULT_TYPE, 'content-length': length } = request.headers;
-  const { key, size } = await store.put(BUCKET, () => hash.digest('hex'), hashed(bodyOf(request), hash), {
+  const { 'content-type': type = DEFAULT_TYPE, 'content-length': length, 'content-md5': md5 } = request.headers;
+  const body = md5 === undefined ? bodyOf(request) : verified(bodyOf(request), String(md5));
+  const { key, size } = await store.put(BUCKET, () => hash.digest('hex'), hashed(body, hash), {
     headers: { 'content-type': type },
     signal,
     ...(length !== undefined && { size: Number(length) }),
   });
   send(response, `${JSON.stringify({ id: key, size })}\n`, JSON_TYPE, ['location', `/v1/blobs/${key}`], 201);
+}
+
+/** Passes a body on, and fails at its end if it lacks the checksum `md5`, in Base64. Errors: BAD_ARGUMENT. */
+async function* verified(body: AsyncIterable<Buffer>, md5: string): AsyncGenerator<Buffer, void, undefined> {
+  const hash = createHash('md5');
+  yield* hashed(body, hash);
+  if (hash.digest('base64') !== md5)
+    throw new MerganserError('BAD_ARGUMENT', 'the body does not match its header Content-MD5; send it again');
 }
 
 /** Passes a body on, and adds its bytes to `hash`. */

@@ -27,6 +27,14 @@ describe('a blob', () => {
     }
   });
 
+  it('is not stored if it does not match its Content-MD5', async () => {
+    const url = `${urlOf(await aNode())}/v1/blobs`;
+    const headers = { 'content-md5': createHash('md5').update('sent').digest('base64') };
+    const post = async (body: string): Promise<number> => (await fetch(url, { method: 'POST', body, headers })).status;
+    expect([await post('sent'), await post('damaged')]).toEqual([201, 400]);
+    expect((await fetch(`${url}/${createHash('sha256').update('damaged').digest('hex')}`)).status).toBe(404);
+  });
+
   it('is refused with a parameter that would have no effect', async () => {
     const answer = await fetch(`${urlOf(await aNode())}/v1/blobs?ttl=5`, { method: 'POST', body: 'x' });
     expect(await answer.json()).toMatchObject({ code: 'BAD_ARGUMENT', detail: expect.stringContaining('"ttl"') });
