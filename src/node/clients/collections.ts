@@ -1,5 +1,5 @@
 /** Executes the operations of clients on collections and documents (protocol/collections.ts). */
-import { readDocumentKey } from '../../base/collection-name.js';
+import { documentPrefix, readDocumentKey } from '../../base/collection-name.js';
 import { openValue } from '../../base/encoded-items.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
@@ -79,18 +79,19 @@ export function writeDocument(store: Engine, key: string, operation: Operation):
 /**
  * Takes a document that matches a query (`Collection.take`), in steps, which wait for indexes as `find` does. Returns
  * the result of `keep`. Errors: those of the collection and of `keep`; MALFORMED_MESSAGE.
- * @param keep receives the document with its id; undefined if none matches
+ * @param keep receives the document with its id, undefined if none matches, and the prefix of the collection's keys
  */
 export function takeDocument<R>(
   store: Engine,
   operation: Operation,
-  keep: (taken: Entry<AnyDocument> | undefined) => R,
+  keep: (taken: Entry<AnyDocument> | undefined, prefix: string) => R,
 ): Steps<R> {
   const { name, query = {}, atLeastOnce = false, ...changes } = readCollectionOperand(operation);
   const options = changes.set === undefined ? { atLeastOnce } : { atLeastOnce, set: changesIn(changes) };
   const collection = store.collection(name);
   // A transaction, so that the document stays if its result is too large to keep.
-  const complete = (take: () => Entry<AnyDocument> | undefined): R => store.transaction(() => keep(take()));
+  const complete = (take: () => Entry<AnyDocument> | undefined): R =>
+    store.transaction(() => keep(take(), documentPrefix(name)));
   return collection.takeInSteps(query, options, complete);
 }
 

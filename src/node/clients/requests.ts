@@ -117,10 +117,11 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#connection.runInSteps({ steps: this.#gateway.longWrites.waitFor(session), done: welcome, failed });
   }
 
+  /** Errors: NOT_ALLOWED if the session has a result that the client may not read. */
   #welcome(session: ClientSession, isCurrent: boolean): void {
     // A returning client learns the outcome of its unanswered writes: their results, and in the welcome their errors.
     for (const [number] of session.results.list()) {
-      const result = session.results.get(number);
+      const result = session.results.get(number, this.#permissions);
       if (result !== undefined) this.#connection.answers.writeResult(number, result);
     }
     this.#connection.answers.welcome({

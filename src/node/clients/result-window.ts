@@ -25,7 +25,7 @@ export interface ResultWindow {
   readonly acked: number;
   readonly failures: readonly FailureRun[];
   /** Results of writes by number (write-results.ts). */
-  readonly results?: readonly (readonly [number: number, result: KeptResult])[];
+  readonly results?: readonly ResultEntry[];
   /** Time after which the window may be deleted, in milliseconds since 1970. */
   readonly until: number;
   /** Only for sessions with `exactlyOnce`: whether nodes may still execute writes (session-closing.ts). */
@@ -33,6 +33,9 @@ export interface ResultWindow {
   /** The name of the client's access token, if it has one. */
   readonly owner?: string;
 }
+
+/** If a result contains a document, `prefix` is that of the keys of its collection. */
+export type ResultEntry = readonly [number: number, result: KeptResult, prefix?: string];
 
 /** An encoded result, or the parts in which it is stored. */
 export type KeptResult = Uint8Array | ResultParts;

@@ -13,7 +13,8 @@ import { MAX_ANSWER_BYTES, MAX_VALUE_BYTES } from '../../base/limits.js';
 import { finish } from '../../base/steps.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import type { Engine } from '../../store/engine.js';
-import { type KeptResult, partName, type ResultParts } from './result-window.js';
+import type { Permissions } from '../access/permissions.js';
+import { type KeptResult, partName, type ResultEntry, type ResultParts } from './result-window.js';
 
 /** Limit for the results in the window, and for each part. */
 const MAX_BYTES = MAX_VALUE_BYTES / 2;
@@ -25,7 +26,7 @@ export class WriteResults {
   readonly #session: string;
   readonly #process: string;
   /** By the number of the write. */
-  readonly #kept = new Map<number, KeptResult>();
+  readonly #kept = new Map<number, ResultEntry>();
   /** Parts that the client has received, and that the stored window may still list. */
   #receivedParts: string[] = [];
 
@@ -36,12 +37,15 @@ export class WriteResults {
     this.#process = process;
   }
 
-  /** Keeps a result, and returns it encoded. Errors: VALUE_TOO_LARGE; for a large result, those of a write. */
-  keep(number: number, result: unknown): Uint8Array {
+  /**
+   * Keeps a result, and returns it encoded. Errors: VALUE_TOO_LARGE; for a large result, those of a write.
+   * @param prefix if given, `get` requires the permission to read all keys that begin with it
+   */
+  keep(number: number, result: unknown, prefix?: string): Uint8Array {
     const encoded = joinBytes(finish(new ValueEncoder().encode(result)));
-    let [inWindow, total] = [0, encoded.length];
-    for (const other of this.#kept.values()) {
-      inWindow += bytesInWindow(other);
+    let [inWindow, total] = [Buffer.byteLength(prefix ?? ''), encoded.length];
+    for (const [, other, otherPrefix = ''] of this.#kept.values()) {
+      inWindow += bytesInWindow(other) + Buffer.byteLength(otherPrefix);
       total += isInParts(other) ? other.bytes : other.length;
     }
     // Half of the room stays free for small results and the names of parts.
@@ -54,31 +58,35 @@ export class WriteResults {
       );
     for (const [i, name] of partsOf(kept).entries())
       this.#store.reservedRegister(name).set(encoded.subarray(i * MAX_BYTES, (i + 1) * MAX_BYTES));
-    this.#kept.set(number, kept);
+    this.#kept.set(number, prefix === undefined ? [number, kept] : [number, kept, prefix]);
     return encoded;
   }
 
-  /** The encoded result of a write; undefined if it has none. */
-  get(number: number): Uint8Array | undefined {
-    const kept = this.#kept.get(number);
+  /**
+   * The encoded result of a write; undefined if it has none. A session belongs to the name of an access token, and a
+   * later token of that name can have fewer permissions. Errors: NOT_ALLOWED.
+   */
+  get(number: number, permissions: Permissions): Uint8Array | undefined {
+    const [, kept, prefix] = this.#kept.get(number) ?? [];
+    if (prefix !== undefined) permissions.checkAll('read', prefix);
     if (kept === undefined || !isInParts(kept)) return kept;
     const parts = kept.names.map((name) => this.#store.reservedRegister<Uint8Array>(name).get());
     return parts.every((part) => part !== undefined) ? joinBytes(parts) : undefined;
   }
 
   /** All results, in the form that the window has. */
-  list(): [number: number, result: KeptResult][] {
-    return [...this.#kept];
+  list(): ResultEntry[] {
+    return [...this.#kept.values()];
   }
 
   /** Adds the results of a stored window. */
-  join(results: Iterable<readonly [number, KeptResult]>): void {
-    for (const [number, result] of results) this.#kept.set(number, result);
+  join(results: Iterable<ResultEntry>): void {
+    for (const entry of results) this.#kept.set(entry[0], entry);
   }
 
   /** Forgets the results of the writes up to this number. */
   forget(last: number): void {
-    for (const [number, kept] of this.#kept) {
+    for (const [number, kept] of this.#kept.values()) {
       if (number > last) continue;
       this.#kept.delete(number);
       this.#receivedParts.push(...partsOf(kept));

@@ -90,7 +90,8 @@ export class ClientWrites {
 
   /**
    * Executes the next write of the batch, unless it is a repeated one.
-   * Errors: QUEUE_FULL, SESSION_EXPIRED and NOT_READY, which end the connection. All others become answers.
+   * Errors: QUEUE_FULL, SESSION_EXPIRED, NOT_READY, and NOT_ALLOWED for a kept result, which end the connection. All
+   * others become answers.
    * @param bytes the encoded size of the write
    */
   write(target: Target, operation: Operation, bytes: number): void {
@@ -172,8 +173,9 @@ export class ClientWrites {
   /** Takes a document of a collection for the client. Errors: those of the collection, VALUE_TOO_LARGE. */
   #take(operation: Operation): Steps<void> {
     const number = this.#next;
-    return takeDocument(this.#gateway.store, operation, (taken) => {
-      if (taken !== undefined) this.#connection.answers.writeResult(number, this.session.results.keep(number, taken));
+    return takeDocument(this.#gateway.store, operation, (taken, prefix) => {
+      if (taken !== undefined)
+        this.#connection.answers.writeResult(number, this.session.results.keep(number, taken, prefix));
     });
   }
 
@@ -221,7 +223,7 @@ export class ClientWrites {
   /** Answers a write that was executed when the client sent it for the first time. */
   #answerRepeated(number: number): void {
     this.#next = number + 1;
-    const result = this.session.results.get(number);
+    const result = this.session.results.get(number, this.#permissions);
     if (result !== undefined) this.#connection.answers.writeResult(number, result);
     const code = this.session.failures.codeOf(number);
     if (code !== undefined) this.#connection.answers.writeFailed(number, code, describeCode(code));

@@ -296,6 +296,32 @@ describe('a client of a node with a secret', () => {
     expect(thief.of('closingError')[0]).toMatchObject(['closingError', 'NOT_ALLOWED', expect.any(String)]);
     expect(owner.socket.readyState).toBe(WebSocket.OPEN);
   });
+
+  it.each([
+    ['read:jobs:*', 'welcome', 1],
+    ['write:jobs:*', 'closingError', 0],
+  ] as const)(
+    'receives a document that an earlier token of its name has taken only if it may read it: %s',
+    async (allow, answer, documents) => {
+      const us = await aClosedNode({ region: 'us' });
+      const eu = await aClosedNode({ region: 'eu', join: [urlOf(us)] });
+      us.store.collection('jobs').add({ state: 'queued' });
+      const first = await RawClient.returns(urlOf(us), 0, SESSION, await aToken(us, 'web', ['read,write,delete:*']));
+      first.send(1, (batch) => {
+        batch.define(0, 'register', 'jobs', {});
+        batch.write(operation(Op.store.take, 0, { value: { name: 'jobs', atLeastOnce: true } }));
+      });
+      await first.hears('writeResult');
+      await administer(us, '/v1/admin/tokens/revoke', { name: 'web' });
+      const token = await aToken(us, 'web', [allow]);
+      await vi.waitFor(() => expect(new Tokens(engineOf(eu.store), Date.now, undefined).find(token)).toBeDefined());
+      for (const node of [eu, us]) {
+        const later = await RawClient.returns(urlOf(node), 0, SESSION, token);
+        await vi.waitFor(() => expect(later.answers.length).toBeGreaterThan(1));
+        expect([later.answers.at(-1)?.[0], later.of('writeResult').length]).toEqual([answer, documents]);
+      }
+    },
+  );
 });
 
 describe('the access tokens of a cluster', () => {

@@ -95,10 +95,8 @@ export class WriteRequest {
     const { sessions } = this.#gateway;
     const { session, isCurrent } = sessions.find(this.#sessionIdOf(idempotencyKey));
     if (session.done >= ONLY_WRITE) {
-      // The result of `take` is a document, and a later token of the same name can have fewer permissions.
-      if (this.#address.resource === 'collections' && this.#address.parameters.has('take')) this.#command(body);
+      const result = session.results.get(ONLY_WRITE, this.#permissions);
       if (this.copies !== 0 && !isCurrent) this.#adopt(session);
-      const result = session.results.get(ONLY_WRITE);
       return result === undefined ? DONE : (new EncodedValue(result).decode() as Reply);
     }
     if (session.connection !== undefined)
@@ -176,10 +174,10 @@ export class WriteRequest {
 
   /** Hands out a document of a collection, and keeps it as the session's result in the same transaction. */
   #take(operation: Operation, session: ClientSession | undefined): Steps<Reply> {
-    return takeDocument(this.#gateway.store, operation, (json) => {
+    return takeDocument(this.#gateway.store, operation, (json, prefix) => {
       if (json === undefined) return DONE;
       const reply: Reply = { status: 200, json };
-      session?.results.keep(ONLY_WRITE, reply);
+      session?.results.keep(ONLY_WRITE, reply, prefix);
       return reply;
     });
   }
