@@ -234,11 +234,6 @@ export class ByteArena {
     return this.#segmentBytes + this.#long.bytes;
   }
 
-  /** The size of the strings that are long or on disk. */
-  get longOrSpilledBytes(): number {
-    return this.#long.bytes + (this.#disk?.diskBytes ?? 0);
-  }
-
   /** The part of `bytes` that new strings can use. */
   get freeBytes(): number {
     let words = 0;

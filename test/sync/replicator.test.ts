@@ -88,10 +88,10 @@ describe('two nodes', () => {
   it('send a frame in fragments if it exceeds the message limit', () => {
     const { lab, a, b } = pair();
     const large = new Uint8Array(900_000).fill(7);
-    for (let i = 0; i < 12; i++) a.store.register(`blob ${i}`).set(large);
+    for (let i = 0; i < 8; i++) a.store.register(`blob ${i}`).set(large);
     lab.run(10);
     expect(lab.sent.filter((bytes) => bytes[0] === FRAGMENT).length).toBeGreaterThan(2);
-    expect([b.store.size, b.store.digest()]).toEqual([12, a.store.digest()]);
+    expect([b.store.size, b.store.digest()]).toEqual([8, a.store.digest()]);
   });
 
   it('send no message that would take too long on a slow connection', () => {
@@ -105,7 +105,7 @@ describe('two nodes', () => {
   it('start again when a fragment is lost, and apply nothing of the rest', () => {
     const { lab, a, b } = pair();
     const large = new Uint8Array(900_000).fill(7);
-    for (let i = 0; i < 12; i++) a.store.register(`blob ${i}`).set(large);
+    for (let i = 0; i < 8; i++) a.store.register(`blob ${i}`).set(large);
     lab.hold(a, b, true);
     lab.run(10);
     lab.waiting(a, b).splice(1, 1);
@@ -113,7 +113,7 @@ describe('two nodes', () => {
     lab.deliver();
     expect(b.store.size).toBe(0);
     lab.run(50);
-    expect([b.store.size, a.closed, b.closed]).toEqual([12, [], []]);
+    expect([b.store.size, a.closed, b.closed]).toEqual([8, [], []]);
   });
 
   // Found by the simulator: the NACK named the epoch before, and the sender waited for ever.

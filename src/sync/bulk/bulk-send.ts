@@ -126,9 +126,14 @@ export class BulkSend {
     return this.#cursor.round > 0;
   }
 
+  /** Whether further rounds would not get shorter. */
+  get isOutOfRounds(): boolean {
+    return this.#cursor.round >= ROUNDS;
+  }
+
   /** Whether all remaining cells should now be sent in one step. */
   isLastStep(sliceCells: number): boolean {
-    return this.#cursor.round >= ROUNDS || this.remaining <= sliceCells;
+    return this.isOutOfRounds || this.remaining <= sliceCells;
   }
 
   /**

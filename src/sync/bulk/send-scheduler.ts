@@ -10,11 +10,11 @@
  * sends as many to the second. If the first peer loses its link and returns, its transfer continues after the last
  * chunk that it has.
  */
-import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
+import type { MemoryPort } from '../options.js';
 import { PerLink } from '../per-link.js';
 import type { SendStream } from '../replication/send-stream.js';
 import { writeActors } from '../wire/actor-numbers.js';
@@ -30,6 +30,8 @@ const SMALL_BYTES = 256;
 const RESUME_WAIT_MS = 2000;
 /** A chunk ends with the cell that exceeds this share of the message limit, so most chunks stay within the limit. */
 const CHUNK_FILL = 0.75;
+/** The share of `maxInFlightBytes` that a node may have in transit although it is short of memory. */
+const FULL_NODE_SHARE = 0.25;
 /** A transfer without a confirmation for this many milliseconds does not delay others. */
 const STALLED_MS = 2000;
 
@@ -40,6 +42,7 @@ export interface SendSchedulerOptions {
   readonly fragmentBytes: number;
   readonly maxInFlightBytes: number;
   readonly keepMs: number;
+  readonly memory: MemoryPort;
 }
 
 /** The transfers to one peer. */
@@ -86,16 +89,24 @@ export class SendScheduler {
    * did; otherwise the caller sends the frame itself.
    */
   takeOver(link: Link, stream: SendStream, now: number): boolean {
-    const { actors } = this.#replica;
-    const { hasAcked, openedAt, epoch, seq } = stream;
+    const { hasAcked, openedAt } = stream;
     // A peer that has kept chunks sends RESUME just before its first ACK. Until then, nothing is sent.
     const mayStillResume = !hasAcked && now - openedAt < RESUME_WAIT_MS && this.#kept.has(nodeOf(link));
     if (mayStillResume) return true;
-    let transfer = this.#resumeKept(link, stream, now);
-    if (transfer === undefined) {
-      if (this.#fitsOneStep(stream)) return false;
-      transfer = new BulkSend(this.#replica, ++this.#lastTransferId, stream, now);
-    }
+    const kept = this.#resumeKept(link, stream, now);
+    if (kept !== undefined) this.#announce(link, stream, kept);
+    else if (this.#fitsOneStep(stream)) return false;
+    else this.begin(link, stream, now);
+    return true;
+  }
+
+  /** Sends the next frame as a new transfer. */
+  begin(link: Link, stream: SendStream, now: number): void {
+    this.#announce(link, stream, new BulkSend(this.#replica, ++this.#lastTransferId, stream, now));
+  }
+
+  #announce(link: Link, { epoch, seq }: SendStream, transfer: BulkSend): void {
+    const { actors } = this.#replica;
     this.#transfers.of(link).current = transfer;
     const begin = {
       epoch,
@@ -107,7 +118,6 @@ export class SendScheduler {
     };
     const message = writeBegin(begin, (w) => writeActors(w, actors, link.actors.confirmedDefinitions));
     this.#links.send(link, message);
-    return true;
   }
 
   /**
@@ -121,8 +131,7 @@ export class SendScheduler {
     const { changes, cells } = this.#replica;
     const { sliceCells, lightCells } = this.#options;
     const count = full ? cells.end : changes.countAfter(feedPosition);
-    if (count <= this.#cellsInOneStep) return true;
-    if (count <= sliceCells) return !full && this.#longValueBytes(feedPosition) <= this.#options.maxInFlightBytes;
+    if (count <= sliceCells) return true;
     // A small cell that the peer knows weighs 1. Any other cell weighs as much as `lightCells` of those.
     const heavyWeight = lightCells;
     const maxWeight = heavyWeight * sliceCells;
@@ -130,28 +139,6 @@ export class SendScheduler {
     let weight = 0;
     changes.scan(feedPosition, (cell) => (weight += definedCells.has(cell) && this.#isSmall(cell) ? 1 : heavyWeight));
     return weight <= maxWeight;
-  }
-
-  /**
-   * How many cells can be sent in one step without a look at their values. In a store with many long values, a slice
-   * could be as large as the store, and both nodes would need that memory once more for the message.
-   */
-  get #cellsInOneStep(): number {
-    const { sliceCells, maxInFlightBytes } = this.#options;
-    if (this.#replica.slots.arena.longOrSpilledBytes <= maxInFlightBytes) return sliceCells;
-    return Math.min(sliceCells, Math.ceil(maxInFlightBytes / MAX_VALUE_BYTES));
-  }
-
-  /** The size of the long values that have changed after a position in the feed. One on disk counts as the longest. */
-  #longValueBytes(feedPosition: number): number {
-    const { changes, cells, slots } = this.#replica;
-    let bytes = 0;
-    changes.scan(feedPosition, (cell) => {
-      const head = cells.head(cell);
-      if (this.#replica.type(cell).content === 'bytes per slot' && !slots.hasShortValues(head, MAX_VALUE_BYTES))
-        bytes += slots.valueBytes(head) || MAX_VALUE_BYTES;
-    });
-    return bytes;
   }
 
   /** Whether the state of a cell consists of numbers or short values. */
@@ -182,9 +169,9 @@ export class SendScheduler {
     const peerVector = stream.sent.baseOf(transfer.isIncluded, this.#replica.vv);
     // Tombstones that the peer lacks were dropped meanwhile. Only a frame with all cells can convey these removals.
     if (!transfer.full && !peerVector.covers(this.#replica.ghostFloor)) return 'needs full frame';
-    for (let i = 0; i < CHUNKS_PER_STEP; i++) {
-      if (transfer.isLastStep(this.#cellsInOneStep)) {
-        this.#commit(link, stream, transfer, now);
+    for (let i = 0; i < CHUNKS_PER_STEP && (i === 0 || this.#maySendMore(transfer)); i++) {
+      if (transfer.isLastStep(this.#options.sliceCells)) {
+        if (this.#sendRest(link, stream, transfer, peerVector)) this.#commit(link, stream, transfer, now);
         break;
       }
       this.#sendChunk(link, stream, transfer, peerVector);
@@ -258,7 +245,14 @@ export class SendScheduler {
   #canContinue(link: Link): boolean {
     const transfer = this.current(link);
     if (transfer === undefined || !link.writable || this.#replica.unmergedCells > 0) return false;
-    return transfer.unconfirmedBytes < this.#options.maxInFlightBytes;
+    return this.#maySendMore(transfer);
+  }
+
+  /** Whether more chunks may be in transit. They and their copies take memory, so a full node sends fewer. */
+  #maySendMore({ unconfirmedBytes }: BulkSend): boolean {
+    const { maxInFlightBytes, memory } = this.#options;
+    if (unconfirmedBytes < maxInFlightBytes * FULL_NODE_SHARE) return true;
+    return memory.hasRoomFor(unconfirmedBytes) && unconfirmedBytes < maxInFlightBytes;
   }
 
   /**
@@ -287,11 +281,22 @@ export class SendScheduler {
     if (chunk !== undefined) this.#send(link, stream, chunk);
   }
 
-  /** Sends the end of a transfer: all cells that remain. */
+  /**
+   * Sends all cells that remain. Returns false if it has paused, because they are too long to be in transit at once.
+   * After the last round it cannot pause, or a steady load of writes would keep the transfer from ending.
+   */
+  #sendRest(link: Link, stream: SendStream, transfer: BulkSend, since: VersionVector): boolean {
+    while (transfer.remaining > 0) {
+      if (!transfer.isOutOfRounds && !this.#maySendMore(transfer)) return false;
+      this.#sendChunk(link, stream, transfer, since);
+    }
+    return true;
+  }
+
+  /** Sends the end of a transfer. */
   #commit(link: Link, stream: SendStream, transfer: BulkSend, now: number): void {
     const { vv, changes } = this.#replica;
     const base = stream.sent.baseOf(transfer.isIncluded, vv);
-    while (transfer.remaining > this.#options.sliceCells) this.#sendChunk(link, stream, transfer, base);
     const bytes = transfer.encodeCommit(stream.lastTop, positionOf(link, stream), base);
     stream.feedPosition = changes.seal();
     stream.definedCells.join(transfer.definedCells);

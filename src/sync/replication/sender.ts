@@ -18,7 +18,7 @@ import type { Links } from '../links.js';
 import { unknownType } from '../membership/known-types.js';
 import type { Link } from '../link.js';
 import type { ReplicatorOptions } from '../options.js';
-import { encodeFrame } from '../wire/frame.js';
+import { encodeShortFrame } from '../wire/frame.js';
 import type { Ack, Nack, Want } from '../wire/message.js';
 import { fragmentsOf } from '../wire/fragment-message.js';
 import type { FeedCheckpoints } from './feed-checkpoints.js';
@@ -27,6 +27,11 @@ import { SendStream } from './send-stream.js';
 import type { ActorFilter } from './sent-changes.js';
 
 const FIRST_EPOCH = 0;
+/**
+ * A frame that is longer than this share of `maxInFlightBytes` becomes a bulk transfer, however few cells it has. As
+ * one message, it could be as large as the store, and both nodes would need that memory once more.
+ */
+const FRAME_SHARE = 0.5;
 
 export class Sender {
   readonly #replica: Replica;
@@ -84,7 +89,9 @@ export class Sender {
     const included = stream.eagerActors();
     const { epoch, seq, full } = stream;
     const { confirmedDefinitions } = link.actors;
-    const bytes = encodeFrame(this.#replica, stream, { epoch, seq, full, confirmedDefinitions, base });
+    const header = { epoch, seq, full, confirmedDefinitions, base };
+    const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_SHARE);
+    if (bytes === undefined) return this.#bulk.begin(link, stream, now);
     stream.noteSent(included, this.#replica.vv, bytes.length, now);
     for (const fragment of fragmentsOf(bytes, epoch, stream.messageCount++, this.#options.fragmentBytes))
       this.#links.send(link, fragment);

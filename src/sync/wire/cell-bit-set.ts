@@ -33,6 +33,10 @@ export class CellBitSet {
     this.#before?.delete(cell);
   }
 
+  clear(): void {
+    this.#bits.fill(0);
+  }
+
   /** Adds the definitions of a completed bulk transfer. */
   join(transfer: CellBitSet): void {
     const other = transfer.#bits;

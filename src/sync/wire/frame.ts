@@ -61,14 +61,36 @@ export interface FrameHeader {
  * `sender`, so the frame must be sent.
  */
 export function encodeFrame(replica: Replica, sender: EncoderState, header: FrameHeader): Uint8Array {
+  return encodeShortFrame(replica, sender, header, Number.POSITIVE_INFINITY) as Uint8Array;
+}
+
+/**
+ * Like `encodeFrame`, but gives up and returns undefined as soon as the frame exceeds `maxBytes`. Only encoding tells
+ * the size of a cell for every data type.
+ */
+export function encodeShortFrame(
+  replica: Replica,
+  sender: EncoderState,
+  header: FrameHeader,
+  maxBytes: number,
+): Uint8Array | undefined {
   const w = new Writer();
   w.byte(FRAME);
-  writeFrameStart(w, replica, sender.lastTop, header);
+  writeFrameStart(w, replica, sender.lastTop.clone(), header);
   const feedEnd = replica.changes.seal();
   const encoder = new CellEncoder(replica, w, sender.definedCells);
   const since = header.full ? undefined : header.base;
-  if (header.full) replica.cells.forEach((cell) => encoder.write(cell, since));
-  else replica.changes.scan(sender.feedPosition, (cell) => encoder.write(cell, since));
+  const write = (cell: number): void => {
+    if (w.length <= maxBytes) encoder.write(cell, since);
+  };
+  if (header.full) replica.cells.forEach(write);
+  else replica.changes.scan(sender.feedPosition, write);
+  if (w.length > maxBytes) {
+    // The peer never gets the definitions in this frame. It does no harm to repeat the others too.
+    sender.definedCells.clear();
+    return undefined;
+  }
+  sender.lastTop.join(replica.vv);
   sender.feedPosition = feedEnd;
   return w.finish();
 }

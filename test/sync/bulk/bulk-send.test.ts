@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { MAX_CELLS } from '../../../src/base/limits.js';
 import { Reader, Writer } from '../../../src/base/bytes.js';
 import { readChunkStart, readResume, writeBegin, writeResume } from '../../../src/sync/bulk/bulk-message.js';
-import { BEGIN, CHUNK, COMMIT, FRAGMENT, FRAME, RESUME } from '../../../src/sync/wire/message.js';
+import { BEGIN, CHUNK, COMMIT, FRAGMENT, FRAME, NACK, RESUME } from '../../../src/sync/wire/message.js';
 import { ActorNumbers } from '../../../src/sync/wire/actor-numbers.js';
 import { Lab, type LabNode } from '../lab.js';
 import { connect } from '../liar.js';
@@ -77,13 +77,38 @@ describe('a bulk transfer', () => {
     expect([same(a, b), count(lab, BEGIN) - before]).toEqual([true, transfers]);
   });
 
-  it.each([0, 2100])('sends a few long values after %i short ones in chunks, not in one message', (keys) => {
-    const { lab, a, b } = apart(keys, { maxInFlightBytes: 100_000 });
-    for (let i = 0; i < 50; i++) a.store.register(`long${i}`).set(new Uint8Array(10_000));
+  describe.each([
+    ['registers', ({ store }: LabNode, key: string) => store.register(key).set(new Uint8Array(10_000))],
+    ['logs', ({ store }: LabNode, key: string) => store.log(key).append(new Uint8Array(10_000))],
+  ])('of a few long %s', (_, write) => {
+    it.each([0, 2100])('after %i counters has short messages, and few of them in transit', (keys) => {
+      const { lab, a, b } = apart(keys, { maxInFlightBytes: 100_000 });
+      for (let i = 0; i < 50; i++) write(a, `long${i}`);
+      lab.link(a, b);
+      lab.run(2000);
+      // A message of more than 32 kB is sent in fragments.
+      expect([same(a, b), count(lab, BEGIN), count(lab, FRAGMENT)]).toEqual([true, 1, 0]);
+      expect(kinds(lab).indexOf(RESUME)).toBeLessThan(kinds(lab).indexOf(COMMIT));
+      // The peer has not received the definitions of the frame that was given up.
+      write(a, 'long0');
+      lab.run(100);
+      expect([same(a, b), count(lab, NACK)]).toEqual([true, 0]);
+    });
+  });
+
+  it('has less in transit while the sender is short of memory, and still ends', () => {
+    const memory = { share: 0.95, isFull: true, hasRoomFor: (bytes: number) => bytes < 10_000 };
+    const lab = new Lab();
+    const [a, b] = [lab.start('a', { maxInFlightBytes: 200_000, memory }), lab.start('b')];
+    for (let i = 0; i < 30; i++) a.store.register(`long${i}`).set(new Uint8Array(30_000));
     lab.link(a, b);
-    lab.run(2000);
-    // A message of more than 32 kB is sent in fragments.
-    expect([same(a, b), count(lab, BEGIN), count(lab, FRAGMENT)]).toEqual([true, 1, 0]);
+    until(lab, BEGIN, 1);
+    lab.hold(b, a, true);
+    lab.run(500);
+    expect(count(lab, CHUNK)).toBeLessThanOrEqual(4);
+    lab.hold(b, a, false);
+    lab.run(3000);
+    expect(same(a, b)).toBe(true);
   });
 
   it('shows no data before it is complete', () => {
