@@ -47,7 +47,7 @@ class ListAndArray {
     const actor = this.random.below(ACTORS);
     const n = this.dots.get(actor) + 1;
     this.dots.set(actor, n);
-    return { time, actor, n, lift: 0, value: n, arrival: 0 };
+    return { time, actor, n, lift: 0, value: n, bytes: n, arrival: 0 };
   }
 
   #append(count: number): void {
@@ -95,6 +95,11 @@ class ListAndArray {
   look(): void {
     const { array, list, random } = this;
     this.#same('length', list.length, array.length);
+    this.#same(
+      'bytes',
+      list.bytes,
+      array.reduce((sum, { bytes }) => sum + bytes, 0),
+    );
     this.#same('ends', [list.first, list.last], [array[0], array.at(-1)]);
     this.#same('all', list.all(), array);
     const n = random.below(array.length + 2);

@@ -10,10 +10,11 @@
  *     value
  */
 import type { Reader, Writer } from '../base/bytes.js';
+import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
 import { MAX_LOG_CAP } from '../base/limits.js';
-import { readLazyValue, writeValue } from '../base/value.js';
+import { readLazyValue, type Storable, writeValue } from '../base/value.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
 import { readDot, writeActor, writeDot } from './chain-codec.js';
 import type { WireContext } from './crdt.js';
@@ -25,6 +26,14 @@ import { emptyLog, type LogState } from './log-state.js';
 const NO_STATE = 0;
 /** The least size of an encoded entry: eight bytes for its time, and one each for its actor, dot and value. */
 const MIN_ENTRY_BYTES = 11;
+/** The most that a number takes. */
+const NUMBER_BYTES = 9;
+
+/** About the length of an entry with this value in a message. */
+export function entryBytes(value: Storable): number {
+  if (EncodedValue.is(value)) return MIN_ENTRY_BYTES + value.encoded.length;
+  return MIN_ENTRY_BYTES + (typeof value === 'string' ? value.length : NUMBER_BYTES);
+}
 
 /** @param since the dots that the receiver has; undefined for the whole state */
 export function write(
@@ -62,7 +71,10 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) {
     const id = readId(r, context);
-    const entry = { ...id, lift: lift === 0 ? 0 : r.uint(), value: readLazyValue(r), arrival: 0 };
+    const entryLift = lift === 0 ? 0 : r.uint();
+    const start = r.position;
+    const value = readLazyValue(r);
+    const entry = { ...id, lift: entryLift, value, bytes: MIN_ENTRY_BYTES + r.position - start, arrival: 0 };
     const previous = entries.at(-1);
     if (previous !== undefined && compareIds(slots, previous, entry) >= 0)
       throw new MerganserError('MALFORMED_MESSAGE', 'the entries of a log are out of order');

@@ -30,6 +30,8 @@ export interface Entry extends Id {
   readonly lift: number;
   /** Large values stay encoded, which saves time and memory. */
   readonly value: LazyValue;
+  /** About the length of the entry in a message. */
+  readonly bytes: number;
   /** Sequence number in which entries became visible in this replica. */
   readonly arrival: number;
 }
@@ -62,6 +64,7 @@ export function compareIds(slots: Slots, a: Id, b: Id): number {
 export class Entries {
   #chunks: Chunk[] = [];
   #length = 0;
+  #bytes = 0;
   /** Number of chunks at the front that `#frontDots` covers. */
   #frontChunks = 0;
   #frontDots = new VersionVector();
@@ -71,11 +74,17 @@ export class Entries {
     const list = new Entries();
     list.#replace(0, 0, chunksOf(entries, CHUNK_LENGTH));
     list.#length = entries.length;
+    list.#bytes = bytesOf(entries);
     return list;
   }
 
   get length(): number {
     return this.#length;
+  }
+
+  /** About the length of all entries in a message. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   get first(): Entry | undefined {
@@ -91,6 +100,7 @@ export class Entries {
     for (const chunk of this.#chunks) chunk.isShared = true;
     copy.#chunks = this.#chunks.slice();
     copy.#length = this.#length;
+    copy.#bytes = this.#bytes;
     copy.#frontChunks = this.#frontChunks;
     copy.#frontDots = this.#frontDots.clone();
     return copy;
@@ -146,7 +156,10 @@ export class Entries {
     const isAbove = (entry: Entry | undefined): boolean => entry !== undefined && compareIds(slots, entry, id) > 0;
     const firstKept = this.#chunks.findIndex(({ entries }) => isAbove(entries.at(-1)));
     const removed = this.#chunks.splice(0, firstKept === -1 ? this.#chunks.length : firstKept);
-    for (const { entries } of removed) this.#length -= entries.length;
+    for (const { entries } of removed) {
+      this.#length -= entries.length;
+      this.#bytes -= bytesOf(entries);
+    }
     this.#frontChunks = Math.max(0, this.#frontChunks - removed.length);
     while (this.#length > 0 && !isAbove(this.first)) this.shift();
   }
@@ -160,6 +173,7 @@ export class Entries {
       this.#frontChunks = Math.max(0, this.#frontChunks - 1);
     }
     this.#length--;
+    this.#bytes -= first.bytes;
     return first;
   }
 
@@ -177,6 +191,7 @@ export class Entries {
     chunk.entries.push(entry);
     chunk.dots?.raise(entry.actor, entry.n);
     this.#length++;
+    this.#bytes += entry.bytes;
   }
 
   /**
@@ -216,12 +231,13 @@ export class Entries {
     const merged = existing.slice(0, start);
     let arrival = lastArrival;
     let next = start;
-    for (const { time, actor, n, lift, value } of more) {
+    for (const { time, actor, n, lift, value, bytes } of more) {
       const id = { time, actor, n };
       while (next < existing.length && compareIds(slots, existing[next] as Entry, id) < 0)
         merged.push(existing[next++] as Entry);
       if (next < existing.length && compareIds(slots, existing[next] as Entry, id) === 0) continue;
-      merged.push({ time, actor, n, lift, value, arrival: ++arrival });
+      merged.push({ time, actor, n, lift, value, bytes, arrival: ++arrival });
+      this.#bytes += bytes;
     }
     const isAtEnd = next === existing.length && at >= this.#chunks.length - 1;
     while (next < existing.length) merged.push(existing[next++] as Entry);
@@ -259,6 +275,10 @@ export class Entries {
 function share(chunk: Chunk): readonly Entry[] {
   chunk.isShared = true;
   return chunk.entries;
+}
+
+function bytesOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 function dotsIn(chunk: Chunk): VersionVector {

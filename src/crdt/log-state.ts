@@ -47,10 +47,10 @@ export function emptyLog(cap: number): LogState {
 /** Adds an entry, unless the cap drops it at once. */
 export function insertEntry(slots: Slots, state: LogState, entry: Omit<Entry, 'arrival'>): void {
   const { entries, cap } = state;
-  const { time, actor, n, lift, value } = entry;
+  const { time, actor, n, lift, value, bytes } = entry;
   const isTooOld = entries.length >= cap && compareIds(slots, entry, entries.first as Entry) < 0;
   if (isTooOld) return state.droppedByCap.raise(actor, n);
-  entries.add(slots, { time, actor, n, lift, value, arrival: ++state.lastArrival });
+  entries.add(slots, { time, actor, n, lift, value, bytes, arrival: ++state.lastArrival });
   applyCap(state, cap);
 }
 

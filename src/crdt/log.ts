@@ -65,6 +65,8 @@ export interface NewEntry {
   /** The result of `liftAt`. */
   readonly lift: number;
   readonly value: LazyValue;
+  /** The result of `entryBytes` (log-codec.ts). */
+  readonly bytes: number;
   /** The number of entries to keep. */
   readonly cap: number;
 }
@@ -74,7 +76,7 @@ export function append(
   head: number,
   actor: number,
   dot: number,
-  { time, lift, value, cap }: NewEntry,
+  { time, lift, value, bytes, cap }: NewEntry,
 ): number {
   let newHead = recordDot(slots, head, actor, dot);
   let state = cellObject<LogState>(slots, newHead);
@@ -85,7 +87,7 @@ export function append(
   }
   applyCap(state, cap);
   state.lift = Math.max(state.lift, lift);
-  insertEntry(slots, state, { time: time + lift, actor, n: dot, lift, value });
+  insertEntry(slots, state, { time: time + lift, actor, n: dot, lift, value, bytes });
   return newHead;
 }
 
@@ -135,6 +137,16 @@ export function newest(slots: Slots, head: number, n: number): EntryParts {
 
 export function size(slots: Slots, head: number): number {
   return cellObject<LogState>(slots, head)?.entries.length ?? 0;
+}
+
+/** Whether one more entry of this length would make the log grow beyond `maxBytes`. */
+export function wouldExceed(slots: Slots, head: number, bytes: number, maxBytes: number): boolean {
+  const state = cellObject<LogState>(slots, head);
+  if (state === undefined) return false;
+  const { entries, cap } = state;
+  if (entries.bytes + bytes <= maxBytes) return false;
+  const growth = bytes - (entries.length < cap ? 0 : (entries.first as Entry).bytes);
+  return growth > 0 && entries.bytes + growth > maxBytes;
 }
 
 export function capOf(slots: Slots, head: number): number | undefined {

@@ -30,7 +30,7 @@ import { Endpoints } from './endpoints.js';
 import { History } from './history.js';
 import { nextIncarnation } from './incarnation.js';
 import { InternalErrors } from './internal-errors.js';
-import { connectionBudget, connectionLimit, docBudget, transferBudget } from './memory/budgets.js';
+import { connectionBudget, connectionLimit, keyBudget, transferBudget } from './memory/budgets.js';
 import { ConnectionMemory } from './memory/connection-memory.js';
 import { MemoryControl } from './memory/memory-control.js';
 import type { ResolvedOptions } from './node-options.js';
@@ -379,6 +379,7 @@ function makeEngine({ ttl, cache, maxMemory }: ResolvedOptions, { name, previous
   if (ttl !== undefined) engine.defaultTtls = ttl;
   if (cache !== undefined && cache.length > 0) engine.cachePrefixes = cache;
   engine.rights.assignInitialRights();
-  engine.replica.docMemory.limit = docBudget(maxMemory);
+  engine.replica.docMemory.limit = keyBudget(maxMemory);
+  engine.replica.maxLogBytes = keyBudget(maxMemory);
   return engine;
 }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { EncodedValue } from '../../src/base/encoded-value.js';
 import { listAll } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
-import type { LogEntry } from '../../src/store/handles/log.js';
+import type { Log, LogEntry } from '../../src/store/handles/log.js';
 import { Lab, pair } from '../sync/lab.js';
 
 const MINUTE_MS = 60_000;
@@ -116,4 +116,24 @@ describe('a register after a write with a wrong clock', () => {
     lab.run(1000);
     expect([one, other].map(({ store }) => store.register('r').get())).toEqual(['last', 'last']);
   });
+});
+
+it('a log refuses to grow beyond the size that a joining node can receive, whichever node has appended', () => {
+  const { lab, a, b } = pair();
+  const [here, there] = [a, b].map(({ store }) => store.log('l', { cap: 4 })) as [Log, Log];
+  a.store.replica.maxLogBytes = 3500;
+  const [long, short] = ['x'.repeat(1000), 'x'];
+  const tooLarge = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
+  there.append(long);
+  there.append({ long });
+  lab.run(100);
+  here.append(long);
+  expect(() => here.append(long)).toThrow(tooLarge);
+  here.append(short);
+  // These displace long entries.
+  for (let i = 0; i < 3; i++) here.append(long);
+  expect(() => here.append(long)).toThrow(tooLarge);
+  here.clear();
+  for (let i = 0; i < 3; i++) here.append(long);
+  expect(here.size()).toBe(3);
 });

@@ -5,9 +5,10 @@ import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../bas
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
 import { finish, listAll, type Batches, sortInSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { EncodedValue } from '../../base/encoded-value.js';
-import { copyForCaller, toLazyValue } from '../../base/value.js';
+import { copyForCaller, toLazyValue, toStorable } from '../../base/value.js';
 import { joinMods } from '../../crdt/chain.js';
 import * as type from '../../crdt/log.js';
+import { entryBytes } from '../../crdt/log-codec.js';
 import { checkRanges } from '../../crdt/settings.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
@@ -64,9 +65,10 @@ export class Log<T = unknown> extends Handle {
       return this.expiring({ ttl, expireAt }, () => this.append(value, { at }));
     const { wall } = this.access.replica.clock;
     if (at !== undefined) checkAhead(at, wall);
-    const copy = toLazyValue(value);
+    const storable = toStorable(value);
+    const copy = toLazyValue(storable);
     const cell = this.writableCell();
-    const { slots, self, cells } = this.access.replica;
+    const { slots, self, cells, maxLogBytes } = this.access.replica;
     const existing = type.capOf(slots, cells.head(cell));
     if (existing !== undefined && this.#cap !== undefined && existing !== this.#cap) {
       throw new MerganserError(
@@ -74,11 +76,13 @@ export class Log<T = unknown> extends Handle {
         `${describeValue(this.key)} keeps ${existing} entries, not ${this.#cap}`,
       );
     }
+    const bytes = entryBytes(storable);
+    if (type.wouldExceed(slots, cells.head(cell), bytes, maxLogBytes)) throw tooLarge(this.key, maxLogBytes);
     const cap = existing ?? this.#cap ?? DEFAULT_LOG_CAP;
     const time = at ?? this.access.now();
     this.access.mutate(cell, (head, dot) =>
       // The lift is an offset that crdt/log.ts adds to the stored time; `toLogEntry` subtracts it again.
-      type.append(slots, head, self, dot, { time, lift: type.liftAt(slots, head, wall), value: copy, cap }),
+      type.append(slots, head, self, dot, { time, lift: type.liftAt(slots, head, wall), value: copy, bytes, cap }),
     );
   }
 
@@ -138,6 +142,12 @@ export class Log<T = unknown> extends Handle {
     const { slots, self } = this.access.replica;
     this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
   }
+}
+
+function tooLarge(key: string, maxBytes: number): MerganserError {
+  const remedy = 'clear it, use several logs or a stream, or give the node more memory';
+  const message = `${describeValue(key)} would take more than ${Math.round(maxBytes / 1e6)} MB; ${remedy}`;
+  return new MerganserError('VALUE_TOO_LARGE', message);
 }
 
 function* inBatches<T>(parts: readonly (readonly type.Entry[])[]): Batches<LogEntry<T>> {

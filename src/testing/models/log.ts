@@ -243,7 +243,7 @@ export const logSubject: Subject<LogOp> = {
   perform(slots, head, self, dot, op) {
     if (op.kind === 'clear') return type.size(slots, head) === 0 ? undefined : type.clear(slots, head, self, dot);
     const { time, lift, value, cap = USUAL_CAP } = op;
-    return type.append(slots, head, self, dot, { time: time - lift, lift, value, cap });
+    return type.append(slots, head, self, dot, { time: time - lift, lift, value, bytes: 1, cap });
   },
   value: (slots, head) => shownEntries(type.newest(slots, head, Infinity).flat(), Infinity),
   model: logModel,
