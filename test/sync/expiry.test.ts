@@ -153,6 +153,23 @@ describe('a clock that is an hour wrong', () => {
     expectEqual(a, b);
   });
 
+  it('at the start of a node removes no key before the node has met a member that its disk names', () => {
+    const { lab, a, b } = pair();
+    a.store.map('session').set('user', 'ann', { ttl: MINUTE });
+    a.store.register('cached').set('x', { ttl: MINUTE });
+    lab.run(500);
+    lab.kill(a);
+    const again = lab.start('a', { incarnation: 2, ahead: 60 * MINUTE, isFirst: () => false });
+    replicate(a.store, again.store);
+    again.replicator.membership.savedMembers.load({
+      ...a.replicator.membership.savedMembers.tableToSave,
+      complete: false,
+    });
+    lab.run(15_000);
+    replicate(again.store, b.store);
+    expect(b.store.keys()).toEqual(['cached', 'session']);
+  });
+
   it('by an hour at a linked node does not change how long a new key lives', () => {
     const { lab, a, b } = pair();
     lab.run(500);

@@ -29,11 +29,14 @@ export function horizonOf(
   onlyLinked: boolean,
   now: number,
 ): Horizon | undefined {
-  const { members, own } = membership;
+  const { members, own, savedMembers } = membership;
   const areWritersKnown = knowsAllWriters(replica, membership);
   // Without any sign that it knows the other nodes, this node cannot tell which writes it lacks.
   const mayKnowMembers = areWritersKnown || own.complete || members.isAnyLinked;
   if (own.state !== 'alive' || !mayKnowMembers) return undefined;
+  // Members that only the disk names count as members without a link. Temporary ones never return.
+  const hasUnmetMembers = savedMembers.unmet.some(({ temporary }) => !temporary);
+  if (hasUnmetMembers && !onlyLinked) return undefined;
 
   let wall = Number.POSITIVE_INFINITY;
   let monotonic = areWritersKnown ? Number.POSITIVE_INFINITY : now - FOREIGN_WRITER_MS;
@@ -52,5 +55,5 @@ export function horizonOf(
     hasReadClock = true;
   }
   // If there are members, at least one of their clocks is needed: the clock of this node alone may be wrong.
-  return hasReadClock || members.isEmpty ? { wall, monotonic } : undefined;
+  return hasReadClock || (members.isEmpty && !hasUnmetMembers) ? { wall, monotonic } : undefined;
 }
