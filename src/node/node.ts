@@ -30,6 +30,7 @@ import { partProblems } from './status-problems.js';
 import { nodeStatus } from './status-report.js';
 import type { BackupSummary, RestoreOptions } from './storage/backup-summary.js';
 import { exportKeys, ImportMemory, type ImportOptions, importKeys } from './storage/export.js';
+import { membersOf } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
 import { type Fresh, type Verification, type VerifyOptions, WAIT, type WaitOptions } from './waits.js';
 
@@ -315,8 +316,9 @@ export class MerganserNode {
   async #readFolder(): Promise<void> {
     const saved = await this.#parts.stored?.read();
     if (saved === undefined) return;
-    if (saved.node === this.name) {
-      this.#parts.replicator.membership.savedMembers.load(saved);
+    const members = membersOf(saved, this.name);
+    if (members !== undefined) {
+      this.#parts.replicator.membership.savedMembers.load(members);
       return;
     }
     // The folder was copied from another node. Its list of members is not used: the list lacks the node that saved it,

@@ -6,6 +6,9 @@
  * Invariant: a node sends nothing while a change of its members is not on disk (driver.ts). Otherwise it could give
  * rights to a new member, crash, and start again without knowing that this member exists. If the disk fails, or takes
  * longer than MAX_WAIT_MS, the node sends its messages anyway.
+ *
+ * A start by mistake must not destroy the file. It stays as it is while a node with another name is refused, and it
+ * keeps its members after a run under another name or without a network.
  * Cost: one small file, written when a node joins, restarts or leaves.
  */
 import type { Membership } from '../../sync/membership/membership.js';
@@ -28,12 +31,16 @@ export interface SavedMembers extends SavedTable {
   readonly node: string;
   /** The incarnation of the process that wrote the file. */
   readonly incarnation?: number;
+  /** What the file contained before a node with another name used the folder. */
+  readonly former?: SavedMembers | undefined;
 }
 
 export class MemberFile {
   readonly #disk: Disk;
   readonly #log: NodeLog;
   readonly #isAlone: () => boolean;
+  /** The contents of the file at the start. */
+  #loaded: SavedMembers | undefined;
   /** The hash of the table at the last check. */
   #hash: number | undefined;
   /** The fields of the file that must not be lost, as text. The file is written only when this text changes. */
@@ -65,6 +72,12 @@ export class MemberFile {
     }
   }
 
+  /** Reads the file, and remembers what later versions of it must keep. */
+  async load(): Promise<SavedMembers | undefined> {
+    this.#loaded = await MemberFile.read(this.#disk);
+    return this.#loaded;
+  }
+
   /**
    * Writes the present members if the file lacks them, and then calls `onSaved`. Returns whether the node may send
    * messages now: the file has these members, or cannot have them soon.
@@ -72,6 +85,7 @@ export class MemberFile {
   ensureSaved(membership: Membership, now: number, onSaved: () => void): boolean {
     if (this.#writing !== undefined) return now - this.#beganAt >= MAX_WAIT_MS;
     if (this.#replacements !== this.#disk.replacements) this.#noteReplacement();
+    if (this.#isStranger(membership)) return true;
     const { hash } = membership.table;
     if (hash === this.#hash || now < this.#retryAt || this.#isClosed) return true;
     this.#hash = hash;
@@ -84,11 +98,21 @@ export class MemberFile {
     return false;
   }
 
+  /** Whether the file has another name, and this node has neither met a member nor begun to serve. */
+  #isStranger({ own, table }: Membership): boolean {
+    const hasOtherName = this.#loaded !== undefined && this.#loaded.node !== own.node && this.#hash === undefined;
+    return hasOtherName && own.state !== 'alive' && table.size === 1;
+  }
+
   #membersToSave({ savedMembers, own: { node, incarnation } }: Membership): SavedMembers {
     const table = savedMembers.tableToSave;
+    const former = this.#loaded && formerOf(this.#loaded, node);
+    if (!this.#isAlone()) return { ...table, node, incarnation, former };
     // `complete`: this node knows every node that has ever written. A node that is alone only assumes that, and must
-    // not rely on it after a restart with other settings.
-    return { ...table, node, incarnation, complete: table.complete && !this.#isAlone() };
+    // not rely on it after a restart with other settings. It knows no more and no less than it has read.
+    const loaded = this.#loaded && membersOf(this.#loaded, node);
+    const known = loaded?.complete === true ? table : { ...table, ...loaded, complete: false };
+    return { ...known, node, incarnation, former };
   }
 
   /** Notes that the folder was created again, without the file. */
@@ -132,9 +156,22 @@ export class MemberFile {
   }
 }
 
+/** What the node with this name has saved; undefined if it has not used the folder. */
+export function membersOf(saved: SavedMembers, name: string): SavedMembers | undefined {
+  if (saved.node === name) return saved;
+  // The other node has written meanwhile, and may have met further nodes.
+  return saved.former?.node === name ? { ...saved.former, complete: false } : undefined;
+}
+
+/** What the node with this name keeps for another name: the last contents of the file that had members. */
+function formerOf({ former, ...last }: SavedMembers, name: string): SavedMembers | undefined {
+  return [last, former].find((saved) => saved !== undefined && saved.node !== name && saved.rows.length > 0);
+}
+
 /** The last incarnation of a node according to the file; 0 if it is unknown. */
-export function incarnationIn({ node, incarnation = 0, rows }: SavedMembers, name: string): number {
-  return node === name ? incarnation : (rows.find((row) => row.node === name)?.incarnation ?? 0);
+export function incarnationIn(saved: SavedMembers, name: string): number {
+  const asMember = saved.rows.find((row) => row.node === name);
+  return Math.max(membersOf(saved, name)?.incarnation ?? 0, asMember?.incarnation ?? 0);
 }
 
 /** The fields that must not be lost, as text. Of each row: its process, the public key, and whether it has ended. */

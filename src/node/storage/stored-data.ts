@@ -64,7 +64,7 @@ export class StoredData {
   async read(): Promise<SavedMembers | undefined> {
     const { folder, store, log, acceptDamage } = this.#options;
     const began = performance.now();
-    const members = await MemberFile.read(folder);
+    const members = await this.members.load();
     const hasOthers = this.#options.hasSeeds || members?.rows.some((row) => !hasEnded(row)) === true;
     const { torn, damage } = await this.journal.recover(acceptDamage || hasOthers);
     const ms = Math.round(performance.now() - began);

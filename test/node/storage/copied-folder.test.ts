@@ -1,9 +1,11 @@
-/** Data folders that were copied by hand: to a second node, or back from an older copy. */
+/** Data folders that were copied by hand, to a second node or back from an older copy, or opened by mistake. */
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { MerganserNode } from '../../../src/node/index.js';
+import { createNode, type MerganserNode } from '../../../src/node/index.js';
+import { Folder } from '../../../src/node/storage/disk.js';
+import { MemberFile } from '../../../src/node/storage/member-file.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 
@@ -88,5 +90,42 @@ describe('a node without a configured name', () => {
     expect([eu.name, eu.region]).toEqual([us.name, 'eu']);
     await eu.acquire((store) => store.bounded('seats').increment(8), PATIENCE);
     expect(eu.store.bounded('seats').value()).toBe(10);
+  });
+});
+
+describe('a start by mistake leaves the members in the data folder', () => {
+  /** The folder of `eu`, which has stopped, and its running peer `us`. */
+  async function folderOfMember(): Promise<{ data: string; us: MerganserNode }> {
+    const data = await aPlace();
+    const us = await aNode({ region: 'us', node: 'us' });
+    await (await aNode({ region: 'eu', node: 'eu', data, join: [urlOf(us)] })).close();
+    return { data, us };
+  }
+
+  async function savedIn(data: string): Promise<unknown> {
+    const folder = await Folder.open(data);
+    const saved = await MemberFile.read(folder);
+    await folder.close();
+    return saved;
+  }
+
+  it('if it is refused because of its name', async () => {
+    const { data, us } = await folderOfMember();
+    const before = await savedIn(data);
+    await expect(aNode({ node: 'us', data, join: [urlOf(us)] })).rejects.toMatchObject({ code: 'DUPLICATE_NODE' });
+    expect(await savedIn(data)).toEqual(before);
+  });
+
+  it('if it has another name', async () => {
+    const { data } = await folderOfMember();
+    for (const node of ['ue', 'ee', 'eu']) await (await aNode({ region: 'eu', node, data })).close();
+    expect(await savedIn(data)).toMatchObject({ node: 'eu', rows: [{ node: 'us' }] });
+  });
+
+  it('if it has no network', async () => {
+    const { data } = await folderOfMember();
+    const { complete } = (await savedIn(data)) as { complete: boolean };
+    for (let i = 0; i < 2; i++) await (await createNode({ data })).close();
+    expect(await savedIn(data)).toMatchObject({ node: 'eu', complete, rows: [{ node: 'us' }] });
   });
 });
