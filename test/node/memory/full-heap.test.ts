@@ -3,7 +3,9 @@ import { expect, it, vi } from 'vitest';
 import type { Database, MerganserError } from '../../../src/client/index.js';
 import type { NodeStatus } from '../../../src/node/index.js';
 import { Cluster } from '../../../src/testing/real/cluster.js';
-import { aClient, atTheEnd } from '../nodes.js';
+import { freePort } from '../../../src/testing/real/free-port.js';
+import { RegionProcess } from '../../../src/testing/real/region-process.js';
+import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from '../redis/raw-client.js';
 
 const PATIENT = { timeout: 60_000, interval: 200 };
@@ -117,20 +119,16 @@ it('a region with free memory refuses writes before a smaller one is full', asyn
   expect(died).not.toHaveBeenCalled();
 });
 
-it('a node that restarts receives data that takes more than a quarter of its memory', async () => {
-  const cluster = await Cluster.start({
-    name: `rejoin-${process.pid}`,
-    regions: ['us', 'eu'] as const,
-    oneWayMs: () => 1,
-    flags: ['--max-memory', '256mb', '--no-compress'],
-    died: () => undefined,
-  });
-  atTheEnd(() => cluster.stop());
-  await cluster.region('eu').kill();
-  const us = await aClient(cluster.region('us').clientUrl);
-  for (let i = 0; i < 140; i++) await us.register(`key/${i}`).set(new Uint8Array(500_000));
-  await cluster.region('eu').start();
-  expect(await (await aClient(cluster.region('eu').clientUrl)).keys()).toHaveLength(140);
+it('a node that joins receives data that takes more than a quarter of its memory', async () => {
+  const cluster = `rejoin-${process.pid}`;
+  const us = await aNode({ region: 'us', cluster, compress: false });
+  for (let i = 0; i < 110; i++) us.store.register(`key/${i}`).set(new Uint8Array(500_000));
+  const flags = ['--max-memory', '200mb', '--no-compress'];
+  const port = await freePort(new Set());
+  const eu = new RegionProcess({ region: 'eu', port, join: [urlOf(us)], cluster, flags }, () => undefined);
+  atTheEnd(() => eu.kill());
+  await eu.start();
+  expect(await (await aClient(eu.clientUrl)).keys()).toHaveLength(110);
 });
 
 it('Redis clients that read a large list at the same time do not fill the heap', async () => {
