@@ -25,8 +25,11 @@ describe('a cluster on disk', () => {
       for (let round = 0; round < 3; round++) {
         await Promise.all(regions.map((region) => region.start()));
         const seen = await aClient((regions[round % 3] as RegionProcess).clientUrl);
-        const orders = new Set(await seen.set('orders').values());
-        expect([...acknowledged].filter((order) => !orders.has(order))).toEqual([]);
+        // A write may be on the disk of another region only, or a client of the last round may have just repeated it.
+        await vi.waitFor(async () => {
+          const orders = new Set(await seen.set('orders').values());
+          expect([...acknowledged].filter((order) => !orders.has(order))).toEqual([]);
+        });
         const writers = regions.map(async ({ clientUrl }, i) => {
           const db = await aClient(clientUrl, { durable: 'disk' });
           db.on('error', () => undefined);
