@@ -203,6 +203,14 @@ export class NodeParts {
     });
   }
 
+  /** Members that only the data folder names, and whose addresses have not failed yet. */
+  #untriedMembers(): string[] {
+    const { unmet } = this.replicator.membership.savedMembers;
+    const isUntried = (addresses: readonly string[]): boolean =>
+      addresses.length > 0 && this.endpoints.dialFailure(addresses) === undefined;
+    return unmet.filter(({ addresses }) => isUntried(addresses)).map(({ node }) => node);
+  }
+
   #dialFailure({ node, link }: PeerStatus): DialFailure | undefined {
     const { addresses = [] } = this.replicator.membership.table.get(node) ?? {};
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
@@ -344,6 +352,7 @@ export class NodeParts {
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
       refusal: () => this.endpoints.exclusion,
       diallingMember: () => (needsData() ? this.endpoints.diallingMember : undefined),
+      untriedMembers: () => (this.isAlone || join?.length === 0 ? [] : this.#untriedMembers()),
       reusesActor: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
       transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),

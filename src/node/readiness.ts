@@ -14,8 +14,9 @@
  *      would never start
  *   3. a link to a serving member, if the member table has one. While another node refuses this one, for example
  *      because of its clock or version, the wait continues as well
- *   4. members that know the node from before and dial it when it returns; only briefly, and only if it has no data
- *      yet. While such a member dials without getting a link, for example because of another secret, the wait continues
+ *   4. members that know the node from before: one attempt to dial those that its disk names, and a short time in which
+ *      others may dial it. While such a member dials a node without data and gets no link, for example because of
+ *      another secret, the wait continues
  *   5. other joining nodes that may still find a serving member, if this one has found none
  *   6. its own preparations: the reuse of an earlier actor (sync/replication/actor-reuse.ts), and indexes
  *
@@ -86,6 +87,8 @@ export interface ReadinessOptions {
   readonly refusal: () => Refusal | undefined;
   /** The address of a node that has recently dialled this one as a known member, if this one depends on its data. */
   readonly diallingMember: () => string | undefined;
+  /** Members that the disk names, and that this node has neither reached nor failed to reach yet. */
+  readonly untriedMembers: () => readonly string[];
   /** Whether this node may soon write under the identity (actor) of its previous run. False after a while. */
   readonly reusesActor: () => boolean;
   /** Whether the indexes of collections are not complete: queries would fail or wait. */
@@ -237,7 +240,7 @@ export class Readiness {
 
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */
   #searchBlocker(): Blocker | undefined {
-    const { peers, seeds, refusal, transfer, diallingMember } = this.#options;
+    const { peers, seeds, refusal, transfer } = this.#options;
     const isSupplied = this.#isSupplied();
     if (isSupplied && this.#isStalled) return undefined;
     // Step 1: data that is arriving.
@@ -255,7 +258,14 @@ export class Readiness {
     if (serving.length > 0) return `waiting for a link to ${serving.join(', ')}, which has the data`;
     const recentRefusal = refusal();
     if (recentRefusal !== undefined) return recentRefusal;
-    // Step 4: members that may dial this node.
+    return this.#earlierMemberBlocker();
+  }
+
+  /** Step 4: why a member that knows this node from before may still link to it, or refuse it. */
+  #earlierMemberBlocker(): string | undefined {
+    const { diallingMember, untriedMembers } = this.#options;
+    const untried = this.#isStalled ? [] : untriedMembers();
+    if (untried.length > 0) return `dialling ${untried.join(', ')}, which the data folder names`;
     const address = this.#syncedPeers().size === 0 ? diallingMember() : undefined;
     if (address !== undefined) {
       const remedy = 'give both the same secret, authorities and --cluster, or start this one with --join none';

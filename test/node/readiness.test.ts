@@ -29,6 +29,7 @@ interface Surroundings {
   members: ReturnType<ReadinessOptions['members']>;
   refusal: ReturnType<ReadinessOptions['refusal']>;
   diallingMember: string | undefined;
+  untriedMembers: readonly string[];
   /** Other nodes that still search for data. */
   searching: readonly string[];
   buildsIndexes: boolean;
@@ -54,6 +55,7 @@ function joining(
     members: [],
     refusal: undefined,
     diallingMember: undefined,
+    untriedMembers: [],
     searching: [],
     buildsIndexes: false,
     ...given,
@@ -74,6 +76,7 @@ function joining(
     members: () => around.members,
     refusal: () => around.refusal,
     diallingMember: () => around.diallingMember,
+    untriedMembers: () => around.untriedMembers,
     searching: () => around.searching,
     announceSearch: search,
     reusesActor: () => false,
@@ -195,6 +198,14 @@ describe('a joining node is not ready', () => {
     await returned.close();
     const alone = await aNode({ ...options, returnMs: 300, join: [] });
     expect(alone.joiningReason).toBeUndefined();
+  });
+
+  it('while it dials a member that its disk names, but not for ever', () => {
+    const { readiness, pass } = joining({ untriedMembers: ['us-1'] });
+    pass(RETURN_MS);
+    expect([readiness.isReady, readiness.reason]).toEqual([false, expect.stringContaining('dialling us-1')]);
+    pass(JOIN_MS);
+    expect(readiness.isReady).toBe(true);
   });
 
   it('while a member dials it without a link', () => {

@@ -148,7 +148,9 @@ export class Admission {
    * clusters may have the default name. Errors: NOT_A_MEMBER.
    */
   #checkIsMember({ dialled, isTrusted }: Link, { node }: Hello): void {
-    if (!dialled || isTrusted || this.#membership.table.get(node) !== undefined) return;
+    const { table, savedMembers } = this.#membership;
+    if (!dialled || isTrusted || table.get(node) !== undefined) return;
+    if (savedMembers.unmet.some((row) => row.node === node)) return;
     throw new MerganserError(
       'NOT_A_MEMBER',
       `${node} answers at the address of a member, but ${this.#replica.node} does not know it`,

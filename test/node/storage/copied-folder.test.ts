@@ -122,6 +122,13 @@ describe('a start by mistake leaves the members in the data folder', () => {
     expect(await savedIn(data)).toMatchObject({ node: 'eu', rows: [{ node: 'us' }] });
   });
 
+  it('if it has no seeds, and asks them before it serves', async () => {
+    const { data, us } = await folderOfMember();
+    us.store.increment('calls');
+    const eu = await aNode({ region: 'eu', data, joinMs: PATIENCE.timeoutMs });
+    expect(eu.store.counter('calls').value()).toBe(1);
+  });
+
   it('if it has no network', async () => {
     const { data } = await folderOfMember();
     const { complete } = (await savedIn(data)) as { complete: boolean };
