@@ -75,7 +75,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H8',
     bug: 'the receiver of a full frame does not adopt its ghost floor, so it cannot forward the removals below it',
     bias: { types: ['set', 'register'], faults: ['crash', 'cut', 'break'], shape: 'mesh', isBusy: true },
-    from: 490,
+    from: 767,
     introduce: changingFrames((frame) => ({ ...frame, ghostFloor: new VersionVector() })),
   },
   'full-as-delta': {
@@ -89,7 +89,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H1',
     bug: 'a cell is forwarded only if its visible value changed, so removals of elements that never arrived stop here',
     bias: { types: ['set', 'register'], faults: ['cut', 'slow link', 'pause'], shape: 'mesh' },
-    from: 746,
+    from: 841,
     introduce: changingType('*', (type) => ({
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
         const before = new Writer();

@@ -123,7 +123,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H4',
     bug: 'frames that wait for each other are applied one after the other, so cells of the later ones count as removed',
     bias: LAZY,
-    from: 28,
+    from: 36,
     introduce({ store: { replica } }) {
       const apply = replica.apply.bind(replica);
       replica.apply = (frames) => {

@@ -190,7 +190,7 @@ export class Turn {
       now: EPOCH_MS + this.#now,
       elements: this.#plan.elements,
       allows: (kind) => this.#allows(kind),
-      unique: () => `${this.#process.title}#${store.dot + 1}`,
+      unique: () => `${this.#process.name}@${store.replica.incarnation}#${store.dot + 1}`,
       handleOnce: (open) => this.#process.handleOf(`${key.type} ${key.name}`, open),
     };
   }
