@@ -79,14 +79,12 @@ describe('a bucket in front of S3', () => {
     await storeElsewhere('a', bytes);
     const objects = await backed();
     let received = 0;
-    let hadFirst = false;
-    proxy.change = (chunk, position) => {
-      hadFirst ||= received > 0 && position + chunk.length < bytes.length;
-      return chunk;
-    };
+    // The last byte arrives only when the reader has others.
+    proxy.change = (chunk, position) => chunk.subarray(0, bytes.length - 1 - position);
+    proxy.tail = () => vi.waitUntil(() => received > 0 && bytes.subarray(-1), { timeout: 60_000 });
     const reader = (await objects.open(bucket, 'a'))!;
     for await (const chunk of reader.read(0, bytes.length, never)) received += chunk.length;
-    expect([received, hadFirst]).toEqual([bytes.length, true]);
+    expect(received).toBe(bytes.length);
   });
 
   it('continues where an answer of S3 was cut off', async () => {

@@ -11,6 +11,8 @@ export interface Proxy {
   change: (chunk: Buffer, position: number) => Buffer | undefined;
   /** Changes the headers of an answer, or holds it back until the promise resolves. */
   head: (headers: IncomingHttpHeaders, request: IncomingMessage) => unknown;
+  /** Returns further bytes for the end of an answer, which waits for them. */
+  tail: () => Promise<Buffer | undefined>;
   /** Refuses all requests with this status. */
   status: number | undefined;
   /** Refuses everything except reads. */
@@ -27,6 +29,7 @@ export async function startProxy(target: string): Promise<Proxy> {
     requests: [],
     change: (chunk) => chunk,
     head: () => undefined,
+    tail: () => Promise.resolve(undefined),
     status: undefined,
     refusesWrites: false,
     stop: async () => {
@@ -61,7 +64,7 @@ export async function startProxy(target: string): Promise<Proxy> {
           response.once('drain', () => answer.resume());
         }
       });
-      answer.on('end', () => response.end());
+      answer.on('end', () => void proxy.tail().then((bytes) => response.end(bytes)));
     };
     outgoing.on('error', () => response.destroy());
     response.on('close', () => outgoing.destroy());

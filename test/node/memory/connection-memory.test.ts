@@ -167,13 +167,13 @@ it('a client that does not read its answers is disconnected, and learns the reas
   const { url } = await aSmallNode();
   const writer = await aClient(url);
   const text = 'x'.repeat(900_000);
-  for (let i = 0; i < 30; i++) await writer.log('large', { cap: 30 }).append(i + text);
+  for (let i = 0; i < 30; i++) await writer.list('large').append(i + text);
   const client = await RawClient.to(url);
   const closed = once(client.socket, 'close');
   client.socket.pause();
   client.send(1, (batch) => {
-    batch.define(0, 'log', 'large', {});
-    batch.read(1, operation(Op.log.last, 0, { n: 30 }));
+    batch.define(0, 'list', 'large', {});
+    batch.read(1, operation(Op.list.values, 0, {}));
   });
   await vi.waitFor(async () => {
     const { released } = ((await (await fetch(`${url}/status`)).json()) as NodeStatus).memory.connections;

@@ -73,7 +73,8 @@ it('a transaction removes nothing that it cannot return, even if it was interrup
 
 it('a set that is named many times in a request is read once', async () => {
   for (let i = 0; i < 1000; i++) store.set('set').add(`${i}`);
-  const keys = Array.from({ length: 100_000 }, () => 'set');
+  // Nearly as many arguments as these commands may have.
+  const keys = Array.from({ length: 49_000 }, () => 'set');
   expect(await client.call('SUNION', ...keys)).toHaveLength(1000);
   expect(await client.call('SINTER', ...keys)).toHaveLength(1000);
   expect(await client.call('SDIFF', ...keys)).toEqual([]);

@@ -113,8 +113,9 @@ it('connect-redis keeps a session in both regions', async () => {
   expect(await visitUs()).toBe(1);
   await synchronised();
   expect(await visitEu()).toBe(2);
+  await synchronised();
   link.cut();
-  expect([await visitUs(), await visitEu(), await visitEu()]).toEqual([2, 3, 4]);
+  expect([await visitUs(), await visitEu(), await visitEu()]).toEqual([3, 3, 4]);
   link.heal();
   await synchronised();
   expect(await visitUs()).toBe(5);
