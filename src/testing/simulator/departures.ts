@@ -40,6 +40,7 @@ export function evict(operator: Process, victim: Process, processes: readonly Pr
   if (row === undefined || hasEnded(row)) return false;
   const force = true;
   membership.evict(victim.name, force, now);
+  victim.wasEvicted ||= row.incarnation === victim.store.replica.incarnation;
   return true;
 }
 
@@ -56,14 +57,17 @@ export function isReadyToLeave({ leavesBy, vvAtLeaving, replicator }: Process, n
 }
 
 /**
- * Whether the other nodes refuse a process that they have never known, because they have forgotten younger ones. An
- * operator must then restart it (docs/replication.md, "Separate groups").
+ * Whether the other nodes refuse a process as older than those that they have forgotten: they have never known it, or
+ * have evicted it while it was isolated. An operator must then restart it (docs/cluster.md, "Ended members").
  */
-export function needsRestartToJoin({ rejected, name, replicator }: Process, all: readonly Process[]): boolean {
+export function needsRestartToJoin(
+  { rejected, wasEvicted, name, replicator }: Process,
+  all: readonly Process[],
+): boolean {
   const { incarnation, complete } = replicator.membership.own;
   const excludes = ({ replicator: { membership } }: Process): boolean =>
     membership.table.get(name) === undefined && membership.own.forgotten >= incarnation;
-  return rejected && !complete && all.some(excludes);
+  return rejected && (!complete || wasEvicted) && all.some(excludes);
 }
 
 /** Announces that the node has left, and closes its links. */

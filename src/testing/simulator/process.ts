@@ -77,6 +77,8 @@ export class Process {
   leavesBy: number | undefined;
   /** The version vector when it began to leave. */
   vvAtLeaving: VersionVector = new VersionVector();
+  /** An operator has evicted this process, which may not know it. */
+  wasEvicted = false;
   /** The node knows that it was evicted. */
   fenced = false;
   /** All other nodes refuse this one, so it takes no writes. */
