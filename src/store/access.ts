@@ -190,18 +190,18 @@ export class Access {
     const mayBeFast = typeof key === 'string' && overlay === undefined;
     if (mayBeFast && this.incrementFast(cells.find(COUNTER, cells.encode(key, NO_PARENT), NO_PARENT), n)) return;
     checkCount(n);
-    if (this.incrementInPlace(key, n)) return;
+    if (this.guard.mayLackMemory && this.incrementInPlace(this.readableCell(COUNTER, key), n)) return;
     this.guard.checkMemory();
     this.incrementCell(this.writableCell(COUNTER, key), n);
   }
 
   /**
-   * While memory is short: adds to a counter that this node has incremented before, which needs no new memory.
-   * Returns false without changing anything if memory is not short, or if the increment would need memory. Errors: as
-   * `readableCell`.
+   * For times when memory is short: adds to a counter that this node has incremented before, which needs no new memory.
+   * Returns false without changing anything if the increment would need memory.
+   * @param cell a result of `readableCell`
    */
-  incrementInPlace(key: string, n: number): boolean {
-    return this.guard.mayLackMemory && this.incrementFast(this.readableCell(COUNTER, key), n, CONTESTED);
+  incrementInPlace(cell: number, n: number): boolean {
+    return this.incrementFast(cell, n, CONTESTED);
   }
 
   /**

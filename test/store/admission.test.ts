@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import type { Engine } from '../../src/store/engine.js';
 import { code } from '../error-code.js';
@@ -78,4 +78,14 @@ it('the store asks for the memory state again after the given number of writes',
   };
   for (let i = 0; i < 100; i++) store.register('k').set(i);
   expect(asked).toBe(10);
+});
+
+it('a new handle of a counter looks up its key only once, also when a check of the memory is due', () => {
+  const store = aStore();
+  store.increment('calls');
+  store.admitWrites = () => 0;
+  const find = vi.spyOn(store.replica.cells, 'find');
+  const calls = store.counter('calls');
+  for (let i = 0; i < 10; i++) calls.increment();
+  expect([calls.value(), find.mock.calls.length]).toEqual([11, 1]);
 });

@@ -60,7 +60,8 @@ export class Counter extends Handle {
     if (this.#isScaleConfirmed && this.access.incrementFast(this.lastCell, n)) return;
     checkCount(n);
     if (!this.#isScaleConfirmed) this.#confirmScale();
-    if (this.#isScaleConfirmed && this.access.incrementInPlace(this.key, n)) return;
+    const mustAvoidMemory = this.#isScaleConfirmed && this.access.guard.mayLackMemory;
+    if (mustAvoidMemory && this.access.incrementInPlace(this.readableCell(), n)) return;
     this.access.incrementCell(this.writableCell(), n);
     // The scale is still unconfirmed only if none is stored yet.
     if (!this.#isScaleConfirmed) this.#storeScale();
