@@ -8,9 +8,12 @@
  * Cost: one pass over the characters, which also computes the hash.
  */
 import { assert } from '../base/assert.js';
-import { charCodeAt, utf8, isWellFormed } from '../base/text.js';
+import { charCodeAt as importedCharCodeAt, utf8, isWellFormed } from '../base/text.js';
 import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES } from '../base/limits.js';
 import { beginHash, finishHash, hashWord } from './indexes/key-index.js';
+
+/** V8 inlines a function only from a constant of the same file. An imported one doubles the time of a look-up. */
+const charCodeAt = importedCharCodeAt;
 
 /** Size of the parent number at the start of a child cell's key. */
 export const PARENT_BYTES = 4;
