@@ -163,7 +163,7 @@ it('a client that uses ever more keys is served, and takes no more memory', asyn
   expect((await status()).memory.connections.heldBytes).toBeLessThan(500_000);
 });
 
-it('a client that does not read its answers is disconnected, and learns the reason when it returns', async () => {
+it('a client that does not read its answers is disconnected, and learns the reason at the latest when it returns', async () => {
   const { url } = await aSmallNode();
   const writer = await aClient(url);
   const text = 'x'.repeat(900_000);
@@ -181,9 +181,10 @@ it('a client that does not read its answers is disconnected, and learns the reas
   });
   client.socket.resume();
   await closed;
-  const again = await RawClient.returns(url);
-  await again.hears('closingError');
-  expect(again.of('closingError')).toMatchObject([
+  // If the node has found the excess before the answer was complete, the reason has arrived already.
+  const informed = client.of('closingError').length > 0 ? client : await RawClient.returns(url);
+  await informed.hears('closingError');
+  expect(informed.of('closingError')).toMatchObject([
     ['closingError', 'OVER_BUDGET', expect.stringContaining('MB') as string],
   ]);
 });
