@@ -163,28 +163,28 @@ it('a client that uses ever more keys is served, and takes no more memory', asyn
   expect((await status()).memory.connections.heldBytes).toBeLessThan(500_000);
 });
 
-it('a client that does not read its answers is disconnected, and learns the reason at the latest when it returns', async () => {
-  const { url } = await aSmallNode();
+it('a client that does not read its answers is disconnected, and learns the reason when it returns', async () => {
+  const { url, status } = await aSmallNode();
   const writer = await aClient(url);
   const text = 'x'.repeat(900_000);
   for (let i = 0; i < 30; i++) await writer.list('large').append(i + text);
-  const client = await RawClient.to(url);
-  const closed = once(client.socket, 'close');
-  client.socket.pause();
-  client.send(1, (batch) => {
-    batch.define(0, 'list', 'large', {});
-    batch.read(1, operation(Op.list.values, 0, {}));
-  });
-  await vi.waitFor(async () => {
-    const { released } = ((await (await fetch(`${url}/status`)).json()) as NodeStatus).memory.connections;
-    expect(released).toBe(1);
-  });
-  client.socket.resume();
-  await closed;
-  // If the node has found the excess before the answer was complete, the reason has arrived already.
-  const informed = client.of('closingError').length > 0 ? client : await RawClient.returns(url);
-  await informed.hears('closingError');
-  expect(informed.of('closingError')).toMatchObject([
+  // If the node finds the excess before the answer is complete, the reason still arrives. The client then tries again.
+  for (let attempt = 1, isInformed = true; isInformed; attempt++) {
+    const client = await RawClient.to(url);
+    const closed = once(client.socket, 'close');
+    client.socket.pause();
+    client.send(1, (batch) => {
+      batch.define(0, 'list', 'large', {});
+      batch.read(1, operation(Op.list.values, 0, {}));
+    });
+    await vi.waitFor(async () => expect((await status()).memory.connections.released).toBe(attempt));
+    client.socket.resume();
+    await closed;
+    isInformed = client.of('closingError').length > 0;
+  }
+  const again = await RawClient.returns(url);
+  await again.hears('closingError');
+  expect(again.of('closingError')).toMatchObject([
     ['closingError', 'OVER_BUDGET', expect.stringContaining('MB') as string],
   ]);
 });
