@@ -11,7 +11,7 @@ import { Agent as EncryptingAgent } from 'node:https';
 import { finished } from 'node:stream';
 import { onAbort } from '../base/abort.js';
 import type { Cluster, OtherNode } from '../objects/copies.js';
-import { MAX_SEALED_BYTES } from '../objects/slices/slice.js';
+import { MAX_SEALED_BYTES, type Sealed } from '../objects/slices/slice.js';
 import type { AccessControl } from './access/access-control.js';
 import { administratorHeader } from './access/administrator-proof.js';
 import { decryptSlice, encryptSlice, ENCRYPTION_BYTES } from './access/slice-encryption.js';
@@ -23,7 +23,7 @@ const TIMEOUT_MS = 10_000;
 /** Connections stay open for the next slice. */
 const KEEP_ALIVE = { keepAlive: true, timeout: 2 * TIMEOUT_MS };
 /** The path of slices at every node. */
-const SLICES_PATH = '/v1/slices/';
+export const SLICES_PATH = '/v1/slices/';
 
 export interface SliceExchangeOptions {
   readonly self: string;
@@ -38,7 +38,7 @@ interface SliceRequest {
   /** The name of the slice. */
   readonly name: string;
   readonly method: 'GET' | 'PUT';
-  readonly body?: Buffer;
+  readonly body?: readonly Buffer[];
   readonly signal?: AbortSignal;
 }
 
@@ -61,11 +61,13 @@ export class SliceExchange implements Cluster {
   }
 
   /** Sends a slice to a node. Returns whether the node has confirmed that it keeps the slice. */
-  async send(node: string, name: string, sealed: Buffer): Promise<boolean> {
+  async send(node: string, name: string, sealed: Sealed): Promise<boolean> {
     const { secret } = this.#options.access;
     const body = encryptSlice(secret, name, sealed);
     const receipt = await this.#request(node, { name, method: 'PUT', body });
-    return receipt !== undefined && decryptSlice(secret, receiptLabel(name, node, body), receipt) !== undefined;
+    return (
+      receipt !== undefined && decryptSlice(secret, receiptLabel(name, node, body[0] as Buffer), receipt) !== undefined
+    );
   }
 
   /**

@@ -13,7 +13,7 @@
  * Source: Thaler and Ravishankar, "Using name-based mappings to increase hit rates" (1998).
  */
 import { hashText, mix } from '../base/hash.js';
-import { type Blob, seal, unseal } from './slices/slice.js';
+import { type Blob, seal, type Sealed, unseal } from './slices/slice.js';
 
 export interface OtherNode {
   readonly name: string;
@@ -30,7 +30,7 @@ export interface Cluster {
   /** Reads a sealed slice: its bytes and their checksum. Undefined if the node lacks it or cannot be reached. */
   read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined>;
   /** Sends a sealed slice to a node. Returns whether the node has stored it. */
-  send(node: string, name: string, sealed: Buffer): Promise<boolean>;
+  send(node: string, name: string, sealed: Sealed): Promise<boolean>;
 }
 
 /** A node that is alone. */

@@ -43,6 +43,7 @@ import {
   isSliceName,
   newBlobId,
   seal,
+  type Sealed,
   SLICE_BYTES,
   type SentBlob,
   sliceName,
@@ -263,7 +264,7 @@ export class Objects implements ObjectStore {
   // Other nodes.
 
   /** A slice with its checksum, for another node; undefined if this node lacks it. */
-  async readOwnSlice(name: string): Promise<Buffer | undefined> {
+  async readOwnSlice(name: string): Promise<Sealed | undefined> {
     const bytes = isSliceName(name) ? await this.#slices.read(name) : undefined;
     return bytes && seal(name, bytes);
   }

@@ -180,7 +180,7 @@ describe('a node that searches for unused bytes', () => {
     // The next slice arrives an hour later.
     await objects.keepSlice(slices[1]!, Buffer.concat([bytesOf(1), checksumOf(slices[1]!, bytesOf(1))]));
     await objects.maintain(3_600_000);
-    expect(await objects.readOwnSlice(slices[0]!)).toEqual(sealed);
+    expect(Buffer.concat((await objects.readOwnSlice(slices[0]!))!)).toEqual(sealed);
     // Its object never arrives.
     await objects.maintain(4_200_000);
     await put(objects, 'b', bytesOf(800));

@@ -14,16 +14,23 @@ export const ENCRYPTION_BYTES: number = IV_BYTES + TAG_BYTES;
 const USE = 'slices';
 
 /**
- * Encrypts bytes. Without a secret, returns them as they are.
+ * Encrypts bytes that are given in pieces. The first piece of the result has the IV and the tag. Without a secret,
+ * returns the pieces as they are.
  * @param label names the bytes. Decryption needs the same label, so one slice cannot be passed off as another
  */
-export function encryptSlice(secret: ClusterSecret | undefined, label: string, bytes: Buffer): Buffer {
+export function encryptSlice(
+  secret: ClusterSecret | undefined,
+  label: string,
+  pieces: readonly Buffer[],
+): readonly Buffer[] {
   const [fingerprint] = secret?.fingerprints ?? [];
-  if (secret === undefined || fingerprint === undefined) return bytes;
+  if (secret === undefined || fingerprint === undefined) return pieces;
   const iv = randomBytes(IV_BYTES);
   const cipher = createCipheriv('aes-256-gcm', secret.derive(USE, fingerprint), iv).setAAD(Buffer.from(label));
-  const encrypted = [cipher.update(bytes), cipher.final()];
-  return Buffer.concat([iv, cipher.getAuthTag(), ...encrypted]);
+  const encrypted = pieces.map((piece) => cipher.update(piece));
+  // In GCM, `final` only computes the tag, and returns no further bytes.
+  cipher.final();
+  return [Buffer.concat([iv, cipher.getAuthTag()]), ...encrypted];
 }
 
 /** Decrypts bytes. Returns undefined unless a node of this cluster has encrypted them with this label. */
@@ -37,7 +44,10 @@ export function decryptSlice(secret: ClusterSecret | undefined, label: string, e
       })
         .setAAD(Buffer.from(label))
         .setAuthTag(encrypted.subarray(IV_BYTES, ENCRYPTION_BYTES));
-      return Buffer.concat([decipher.update(encrypted.subarray(ENCRYPTION_BYTES)), decipher.final()]);
+      const bytes = decipher.update(encrypted.subarray(ENCRYPTION_BYTES));
+      // Throws if the tag is wrong.
+      decipher.final();
+      return bytes;
     } catch {
       // The cluster has a second secret while an operator replaces it.
     }

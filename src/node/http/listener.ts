@@ -35,6 +35,7 @@ import { RefusalLog } from './refusal-log.js';
 import type { S3Sender } from '../s3/s3-requests.js';
 import { isSigned } from '../s3/is-signed.js';
 import { closeWhenIdle, createHttpServer, endWith, refuse } from './server.js';
+import { answerSlice, isSliceRequest } from './slice-requests.js';
 import { WebSocketEndpoints, type WebSocketHandlers } from './websockets.js';
 
 export interface ListenerRules extends HostRules {
@@ -216,7 +217,8 @@ export class Listener {
         // Uploads and downloads can take hours. They end when their credentials expire or are revoked.
         const unfollow = handlers.access.followRequest(request, 'HTTP request', () => socket.destroy());
         response.once('close', unfollow);
-        answerOperator(request, response);
+        if (isSliceRequest(request)) void answerSlice(handlers, request, response);
+        else answerOperator(request, response);
       } else if (isPublicRequest(request, refusal)) {
         const cancel = handlers.access.timers.after(STRANGER_LIMIT_MS, () => response.destroy());
         response.once('close', cancel);

@@ -6,7 +6,7 @@
  * The server may be a stranger who has taken the address of a node, so no answer may end the process or fill its
  * memory.
  */
-import { type Agent, type IncomingMessage, request as sendPlain } from 'node:http';
+import { type Agent, type IncomingMessage, type OutgoingMessage, request as sendPlain } from 'node:http';
 import { request as sendEncrypted } from 'node:https';
 import type { Socket } from 'node:net';
 import { pipeline, Readable } from 'node:stream';
@@ -27,7 +27,7 @@ export interface NodeRequest {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** The content, or a function that returns it for the connection of the request. */
-  readonly body?: RequestBody | Buffer | ((socket: Socket) => string);
+  readonly body?: RequestBody | readonly Uint8Array[] | ((socket: Socket) => string);
   readonly signal?: AbortSignal;
   /** Keeps connections for further requests. Without it, each request has its own. */
   readonly agent?: Agent;
@@ -73,9 +73,10 @@ export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSou
     request.setSocketKeepAlive(true, PROBE_AFTER_MS);
     const send = (socket: Socket): void => {
       const content = typeof body === 'function' ? body(socket) : body;
-      const authorization = authorise(channelId(socket), Buffer.isBuffer(content) ? undefined : content);
+      const authorization = authorise(channelId(socket), isInPieces(content) ? undefined : content);
       if (authorization !== undefined) request.setHeader('authorization', authorization);
-      if (typeof content !== 'object' || Buffer.isBuffer(content)) request.end(content);
+      if (typeof content !== 'object') request.end(content);
+      else if (isInPieces(content)) endWithPieces(request, content);
       // The callback ignores errors of the body: they destroy the request, which reports them.
       else pipeline(Readable.from(content), request, () => undefined);
     };
@@ -84,6 +85,21 @@ export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSou
       else socket.once(isEncrypted ? 'secureConnect' : 'connect', () => send(socket));
     });
   });
+}
+
+function isInPieces(body: RequestBody | readonly Uint8Array[]): body is readonly Uint8Array[] {
+  return Array.isArray(body);
+}
+
+/**
+ * Sends the pieces as the body of a request or an answer, without joining them. Names their length, so that the other
+ * node reserves no more memory than it needs.
+ */
+export function endWithPieces(message: OutgoingMessage, pieces: readonly Uint8Array[]): void {
+  const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+  message.setHeader('content-length', length);
+  for (const piece of pieces) message.write(piece);
+  message.end();
 }
 
 /** The body is received only as fast as it is read. Throws for a status that `Response` does not accept. */

@@ -18,7 +18,6 @@ import { consoleApp } from './console.js';
 import type { Metrics } from './metrics.js';
 import { acceptanceApp } from './invitation-routes.js';
 import { problem } from './problem.js';
-import { slicesApp } from './slices-app.js';
 import { openApi } from './data/openapi.js';
 import { RELEASE } from '../package-folder.js';
 
@@ -45,7 +44,7 @@ const webPages = consoleApp().get('/openapi.json', (c) => {
   return c.body(apiDescription, 200, { 'content-type': 'application/json' });
 });
 
-/** All endpoints except those for data, for administrators and monitoring programs. */
+/** All endpoints except those for data and slices, for administrators and monitoring programs. */
 export function httpApp(source: HttpSource): Hono {
   const app = new Hono();
   app.use('/v1/*', auditRequests(source.access, source.log));
@@ -78,7 +77,6 @@ export function httpApp(source: HttpSource): Hono {
   });
   app.route('/v1/admin', adminApp(source));
   app.route('/v1/join', acceptanceApp(source));
-  app.route('/v1/slices', slicesApp(source));
   app.route('/v1', backupApp(source, sameOrigin));
   app.route('/', webPages);
   app.onError((error) => failure(source.reportError(error)));

@@ -80,9 +80,11 @@ export function checksumOf(name: string, bytes: Uint8Array): Buffer {
   return checksum;
 }
 
-/** Returns a copy of the bytes of a slice, followed by their checksum. */
-export function seal(name: string, bytes: Uint8Array): Buffer {
-  return Buffer.concat([bytes, checksumOf(name, bytes)]);
+/** The bytes of a slice and their checksum. They are sent one after the other, because joining would copy them. */
+export type Sealed = readonly [bytes: Buffer, checksum: Buffer];
+
+export function seal(name: string, bytes: Buffer): Sealed {
+  return [bytes, checksumOf(name, bytes)];
 }
 
 /** Returns the bytes of a sealed slice; undefined if they do not match the checksum. */

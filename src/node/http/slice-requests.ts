@@ -1,0 +1,73 @@
+/**
+ * Answers the requests with which nodes exchange slices: pieces of objects of up to 4 MB. A slice travels "sealed" with
+ * its checksum, and encrypted if the cluster has a secret. node/slice-exchange.ts sends the requests.
+ *
+ * They do not pass through Hono, whose `Request` and `Response` would delay each write of an object.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { MerganserError } from '../../base/error.js';
+import type { Objects } from '../../objects/objects.js';
+import { MAX_SEALED_BYTES } from '../../objects/slices/slice.js';
+import type { AccessControl } from '../access/access-control.js';
+import { decryptSlice, ENCRYPTION_BYTES, encryptSlice } from '../access/slice-encryption.js';
+import { contentOf, receiptLabel, SLICES_PATH } from '../slice-exchange.js';
+import { endWithPieces } from './node-request.js';
+import { isOwnPage } from './origins.js';
+import { sendProblem, statusOf } from './problem.js';
+
+const NO_BYTES = Buffer.alloc(0);
+
+interface SlicesSource {
+  /** The name of this node. */
+  readonly node: string;
+  readonly objects: Pick<Objects, 'readOwnSlice' | 'keepSlice'>;
+  readonly access: AccessControl;
+  reportError(error: unknown): MerganserError;
+}
+
+export function isSliceRequest({ method, url = '' }: IncomingMessage): boolean {
+  return (method === 'GET' || method === 'PUT') && url.startsWith(SLICES_PATH);
+}
+
+/** The caller must have checked that the sender is a node or an administrator. */
+export async function answerSlice(
+  source: SlicesSource,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { origin, host } = request.headers;
+  const name = (request.url as string).slice(SLICES_PATH.length);
+  try {
+    if (origin !== undefined && !isOwnPage(origin, host))
+      throw new MerganserError('ORIGIN_REFUSED', `pages from ${origin} may not exchange slices`);
+    endWithPieces(response, await (request.method === 'GET' ? read(source, name) : keep(source, name, request)));
+  } catch (error) {
+    const { code, message } = source.reportError(error);
+    // A damaged slice counts as a failure of the transfer, which the other node may repeat.
+    sendProblem(response, code, code === 'BAD_ARGUMENT' ? 503 : statusOf(code), message);
+  }
+}
+
+/** Returns the encrypted slice. Errors: NOT_FOUND, DISK_FAILED. */
+async function read({ objects, access }: SlicesSource, name: string): Promise<readonly Uint8Array[]> {
+  const sealed = await objects.readOwnSlice(name);
+  if (sealed === undefined) throw new MerganserError('NOT_FOUND', 'this node lacks the slice');
+  return encryptSlice(access.secret, name, sealed);
+}
+
+/** Stores the slice in a request, and returns the receipt. Errors: MESSAGE_TOO_LARGE, and those of `keepSlice`. */
+async function keep(
+  { node, objects, access }: SlicesSource,
+  name: string,
+  request: IncomingMessage,
+): Promise<readonly Uint8Array[]> {
+  // Also refuses a request without `Content-Length` (NaN), whose body could have any length.
+  if (!(Number(request.headers['content-length']) <= MAX_SEALED_BYTES + ENCRYPTION_BYTES)) {
+    const message = `a slice has at most ${MAX_SEALED_BYTES} bytes, and the request names its length`;
+    throw new MerganserError('MESSAGE_TOO_LARGE', message);
+  }
+  // An incomplete or forged body becomes an empty one, which `keepSlice` refuses as damaged.
+  const encrypted = (await contentOf(request)) ?? NO_BYTES;
+  await objects.keepSlice(name, decryptSlice(access.secret, name, encrypted) ?? NO_BYTES);
+  return encryptSlice(access.secret, receiptLabel(name, node, encrypted), []);
+}
