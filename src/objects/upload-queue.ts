@@ -15,6 +15,11 @@ import type { QueueStatus } from './status.js';
 
 /** The number of writes at the same time. */
 const MAX_RUNNING = 8;
+/**
+ * A new key waits this long. The client's answer needs the confirmation of another node or the disk first, and the
+ * preparation of a write would delay it by milliseconds.
+ */
+const START_DELAY_MS = 10;
 const FIRST_PAUSE_MS = 1_000;
 const MAX_PAUSE_MS = 60_000;
 
@@ -40,6 +45,8 @@ export class UploadQueue {
   readonly #dueKeys = this.#due.values();
   /** The timers of the keys that pause after a failure. */
   readonly #retries = new Map<string, NodeJS.Timeout>();
+  /** The timer after which new keys are written. */
+  #start: NodeJS.Timeout | undefined;
   readonly #stopped = new AbortController();
   /** The longest time between two attempts. */
   #maxPauseMs = MAX_PAUSE_MS;
@@ -70,7 +77,7 @@ export class UploadQueue {
     if (known !== undefined || this.#stopped.signal.aborted) return;
     this.#entries.set(key, { since, failures: 0, hasChanged: false, waiting: [] });
     this.#due.add(key);
-    this.#startDueWrites();
+    this.#start ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
   }
 
   has(key: string): boolean {
@@ -87,6 +94,7 @@ export class UploadQueue {
     if (entry === undefined) return;
     const attempt = new Promise<MerganserError | undefined>((resolve) => entry.waiting.push(resolve));
     this.#retryNow(key);
+    this.#startDueWrites();
     const error = await attempt;
     if (error !== undefined) throw error.withNewStack();
   }
@@ -112,6 +120,8 @@ export class UploadQueue {
   }
 
   #startDueWrites(): void {
+    clearTimeout(this.#start);
+    this.#start = undefined;
     while (this.#running < MAX_RUNNING && this.#due.size > 0) {
       const key = this.#dueKeys.next().value as string;
       this.#due.delete(key);
