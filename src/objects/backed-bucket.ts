@@ -14,6 +14,7 @@
  */
 import { createHash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
@@ -246,9 +247,25 @@ export class BackedBucket {
     const running = this.#checks.get(key);
     if (running !== undefined) return running.result;
     const outdated = new AbortController();
-    const result = this.#compare(key, known, purpose, outdated.signal).finally(() => {
+    const wantsBytes = purpose === 'read' && known === undefined;
+    const end = (): void => {
       if (!outdated.signal.aborted) this.#checks.delete(key);
+    };
+    const note = (found: BackedRecord | undefined): void => {
+      end();
+      if (!outdated.signal.aborted) this.#updateRecord(key, known, found);
+    };
+    const result = this.#compare(key, known, wantsBytes).then((found) => {
+      if (!wantsBytes || found === undefined) note(found);
+      // The reader receives its first bytes before the record is written. Further readers join the check until then.
+      // If the write fails, the next reader asks the store again.
+      else
+        void nextTurn(found)
+          .then(note)
+          .catch(() => undefined);
+      return found;
     });
+    result.catch(end);
     this.#checks.set(key, { result, outdated });
     return result;
   }
@@ -258,18 +275,17 @@ export class BackedBucket {
    * not join these requests, and their answers are not written to a record.
    */
   #outdateCheck(key: string): void {
-    this.#checks.get(key)?.outdated.abort();
-    this.#checks.delete(key);
+    this.#cancelCheck(key);
     for (const read of this.#reads) read.isOutdated ||= read.key === key;
   }
 
-  /** Requests an object from the store, updates its backed record, and returns that record. */
-  async #compare(
-    key: string,
-    known: BackedRecord | undefined,
-    purpose: Purpose,
-    outdated: AbortSignal,
-  ): Promise<BackedRecord | undefined> {
+  #cancelCheck(key: string): void {
+    this.#checks.get(key)?.outdated.abort();
+    this.#checks.delete(key);
+  }
+
+  /** Requests an object from the store, and returns the backed record that describes it. */
+  async #compare(key: string, known: BackedRecord | undefined, wantsBytes: boolean): Promise<BackedRecord | undefined> {
     const { backing, bucket } = this.#options;
     const request = new AbortController();
     // `AbortSignal.any` would leak some memory in the bucket's long-lived signal for each request.
@@ -277,7 +293,7 @@ export class BackedBucket {
     let info: BackedInfo | undefined;
     let content: BackedContent | undefined;
     try {
-      if (purpose === 'read' && known === undefined) content = await backing.read(key, 0, undefined, request.signal);
+      if (wantsBytes) content = await backing.read(key, 0, undefined, request.signal);
       else info = await backing.info(key, request.signal);
       info ??= content?.info;
       // An empty object has no bytes that blob-checks.ts could compare with its MD5.
@@ -290,7 +306,6 @@ export class BackedBucket {
       removeAbortListener();
     }
     const record = info && toBackedRecord(bucket, info, known);
-    if (!outdated.aborted) this.#updateRecord(key, known, record);
     const [blob] = record?.blobs ?? [];
     if (content !== undefined && record !== undefined && blob !== undefined)
       this.#fetchFromAnswer(key, record, blob, content, request);
@@ -354,6 +369,8 @@ export class BackedBucket {
 
   /** Deletes the backed record if it still refers to this blob, so that the next reader asks the store. */
   forget(key: string, blob: Blob): void {
+    // The record may not be written yet.
+    this.#cancelCheck(key);
     if (this.#backedRecordOf(key)?.blobs.some(({ id }) => id === blob.id) === true)
       this.#storage.records.forgetBacked(this.#options.bucket, key);
   }

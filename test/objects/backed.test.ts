@@ -1,5 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { CreateBucketCommand, DeleteObjectCommand, GetObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
+import {
+  CreateBucketCommand,
+  DeleteBucketCommand,
+  DeleteObjectCommand,
+  GetObjectCommand,
+  PutObjectCommand,
+} from '@aws-sdk/client-s3';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
@@ -7,7 +13,17 @@ import type { Objects } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
 import { SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { Engine } from '../../src/store/engine.js';
-import { bytesOf, inChunks, never, objectStore, plain, readAll, type Storage, testFolder } from './an-object-store.js';
+import {
+  bytesOf,
+  inChunks,
+  md5,
+  never,
+  objectStore,
+  plain,
+  readAll,
+  type Storage,
+  testFolder,
+} from './an-object-store.js';
 import { type S3Server, startS3InNewFolder } from './minio.js';
 import { holdNext, type Proxy, startProxy } from './proxy.js';
 
@@ -127,6 +143,42 @@ describe('a bucket in front of S3', () => {
       for (const { status } of await Promise.allSettled(readers)) expect(status).toBe('rejected');
       expect((await read(objects, 'a'))?.equals(bytes)).toBe(true);
     }
+  });
+
+  it('reads further objects without the SDK, whatever their keys, and asks once for a missing one', async () => {
+    const keys = ['first', 'a b+c', "é/(x)!*'~", '%2F?#&=', 'folder/'];
+    for (const key of keys) await storeElsewhere(key, key.endsWith('/') ? Buffer.alloc(0) : Buffer.from(key));
+    const objects = await backed();
+    const isFromSdk: boolean[] = [];
+    proxy.head = (_, { headers }) => isFromSdk.push('amz-sdk-request' in headers);
+    for (const key of keys) expect(String(await read(objects, key))).toBe(key.endsWith('/') ? '' : key);
+    expect(await read(objects, 'missing')).toBeUndefined();
+    expect(isFromSdk).toEqual([true, false, false, false, false, false]);
+  });
+
+  it('leaves a read to the SDK if S3 refuses it, and takes no missing bucket for a missing object', async () => {
+    await storeElsewhere('a', bytesOf(10));
+    const backing = new S3Backing({ bucket, endpoint: proxy.endpoint, region: undefined });
+    const bytesFrom = async (start: number, etag?: string): Promise<Buffer> =>
+      readAll((await backing.read('a', start, etag, never))!.body);
+    await bytesFrom(0);
+    await expect(bytesFrom(0, 'other')).rejects.toMatchObject({ code: 'VERSION_CHANGED' });
+    await bytesFrom(0);
+    expect(await bytesFrom(4, md5(bytesOf(10)))).toEqual(bytesOf(10).subarray(4));
+    expect(proxy.requests).toHaveLength(5);
+    await backing.delete('a', never);
+    await server.client.send(new DeleteBucketCommand({ Bucket: bucket }));
+    await expect(bytesFrom(0)).rejects.toMatchObject({ name: 'NoSuchBucket' });
+  });
+
+  it('answers a write before it begins the upload', async () => {
+    const write = vi.spyOn(S3Backing.prototype, 'write');
+    onTestFinished(() => write.mockRestore());
+    const objects = await backed();
+    await put(objects, 'a', bytesOf(10));
+    expect(write).not.toHaveBeenCalled();
+    await uploaded(objects);
+    expect(await stored('a')).toEqual(bytesOf(10));
   });
 
   it('acknowledges writes while S3 fails, and writes the last version when it is back', async () => {

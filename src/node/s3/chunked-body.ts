@@ -16,7 +16,8 @@
 import { createHash, createHmac, type Hash } from 'node:crypto';
 import { isEqual } from '../access/secret.js';
 import { S3Error } from './s3-error.js';
-import { type Signature, signingKey } from './signature.js';
+import type { Signature } from './signature.js';
+import { signingKey } from '../../objects/backing/signing.js';
 
 /** The longest line before a chunk, or in the trailing headers. */
 const MAX_LINE_BYTES = 4096;

@@ -4,23 +4,17 @@
  *
  * A request is accepted within 15 minutes of the time at which it was signed, a presigned URL as long as it says. All
  * headers that begin with `x-amz-` must be signed: otherwise the owner of a presigned URL could add a source to copy.
- *
- * Cost: one SHA-256 and one HMAC over some hundred bytes; four more HMACs for the first request of a client on each
- * day.
  */
-import { createHash, createHmac } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { getCanonicalHeaders, getCanonicalQuery } from '@smithy/signature-v4';
+import { ALGORITHM, encodePathPart, sign, signedTime, UNSIGNED_PAYLOAD } from '../../objects/backing/signing.js';
 import { isEqual } from '../access/secret.js';
 import { S3Error } from './s3-error.js';
 
-const ALGORITHM = 'AWS4-HMAC-SHA256';
 /** The greatest difference between the time of a signature and this node's clock: 15 minutes. */
 const TOLERANCE_MS = 900_000;
 /** The longest validity of a presigned URL: seven days. */
 const MAX_EXPIRY_S = 604_800;
-const UNSIGNED = 'UNSIGNED-PAYLOAD';
-const MAX_CACHED_KEYS = 1000;
 
 /** The signature of a request, which is not verified yet. */
 export interface Signature {
@@ -75,7 +69,7 @@ function presigned(query: Query, headers: IncomingMessage['headers'], now: numbe
     time,
     query['X-Amz-SignedHeaders'],
     query['X-Amz-Signature'],
-    String(headers['x-amz-content-sha256'] ?? query['X-Amz-Content-Sha256'] ?? UNSIGNED),
+    String(headers['x-amz-content-sha256'] ?? query['X-Amz-Content-Sha256'] ?? UNSIGNED_PAYLOAD),
   );
   if (!(expiry >= 1 && expiry <= MAX_EXPIRY_S))
     throw new S3Error('AccessDenied', `X-Amz-Expires is a number of seconds from 1 to ${MAX_EXPIRY_S}`);
@@ -109,16 +103,7 @@ export function checkSignedHeaders(request: IncomingMessage, signature: Signatur
 
 /** Whether the request was signed with this secret key. */
 export function isSignedWith(secretKey: string, request: IncomingMessage, query: Query, signature: Signature): boolean {
-  const { time, scope, value } = signature;
-  const hash = createHash('sha256')
-    .update(canonicalRequest(request, query, signature), 'latin1')
-    .digest('hex');
-  const expected = createHmac('sha256', signingKey(secretKey, scope)).update([ALGORITHM, time, scope, hash].join('\n'));
-  return isEqual(value, expected.digest('hex'));
-}
-
-/** The request in the normal form that AWS defines. The client has signed the SHA-256 of this text. */
-function canonicalRequest(request: IncomingMessage, query: Query, { signedHeaders, bodyHash }: Signature): string {
+  const { signedHeaders, bodyHash, time, scope, value } = signature;
   const signed = new Set(signedHeaders);
   const given = Object.entries(request.headers).filter(([name]) => signed.has(name));
   const headers = getCanonicalHeaders(
@@ -126,46 +111,21 @@ function canonicalRequest(request: IncomingMessage, query: Query, { signedHeader
     undefined,
     signed,
   );
-  const names = Object.keys(headers).sort();
   const [path = ''] = (request.url as string).split('?');
-  return [
-    request.method,
-    canonicalPath(path),
-    getCanonicalQuery({ query } as never),
-    ...names.map((name) => `${name}:${headers[name]}`),
-    '',
-    names.join(';'),
-    bodyHash,
-  ].join('\n');
+  const target = {
+    method: request.method as string,
+    path: canonicalPath(path),
+    query: getCanonicalQuery({ query } as never),
+  };
+  return isEqual(value, sign(secretKey, { ...target, headers, bodyHash, time, scope }));
 }
 
 /** Encodes the path anew, because clients encode different characters. */
 function canonicalPath(path: string): string {
-  const encode = (text: string): string =>
-    encodeURIComponent(text).replace(
-      /[!'()*]/g,
-      (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`,
-    );
   return path
     .split('/')
-    .map((part) => encode(decodeURIComponent(part)))
+    .map((part) => encodePathPart(decodeURIComponent(part)))
     .join('/');
-}
-
-/** The derived keys, by secret key and scope. */
-const signingKeys = new Map<string, Buffer>();
-
-/** Derives the key with which a client signs requests, and the chunks of their bodies, on the day in `scope`. */
-export function signingKey(secretKey: string, scope: string): Buffer {
-  const id = `${secretKey} ${scope}`;
-  let key = signingKeys.get(id);
-  if (key === undefined) {
-    key = Buffer.from(`AWS4${secretKey}`);
-    for (const part of scope.split('/')) key = createHmac('sha256', key).update(part).digest();
-    if (signingKeys.size >= MAX_CACHED_KEYS) signingKeys.clear();
-    signingKeys.set(id, key);
-  }
-  return key;
 }
 
 /** Converts a time such as `20261224T173000Z` into milliseconds since 1970; NaN if the text is no time. */
@@ -178,7 +138,7 @@ function timeOf(time: string): number {
 /** The time of the header `Date` in the form that is signed. */
 function basicTime(date = ''): string {
   const time = Date.parse(date);
-  return Number.isNaN(time) ? '' : new Date(time).toISOString().replace(/[-:]|\.\d+/g, '');
+  return Number.isNaN(time) ? '' : signedTime(time);
 }
 
 function skewed(time: string, now: number): S3Error {

@@ -6,18 +6,20 @@ import {
   DeleteObjectCommand,
   GetObjectCommand,
   HeadObjectCommand,
-  type HeadObjectCommandOutput,
   ListObjectsV2Command,
   PutObjectCommand,
   S3Client,
   type S3ServiceException,
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
+import { Agent, type IncomingHttpHeaders } from 'node:http';
+import { Agent as EncryptingAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import { MerganserError } from '../../base/error.js';
 import { compareNames, isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
+import { DirectReads, type ReadConditions, type SentRequest } from './direct-reads.js';
 
 export interface S3Options {
   readonly bucket: string;
@@ -35,7 +37,7 @@ const PARAMETERS = {
   'content-encoding': 'ContentEncoding',
   'content-language': 'ContentLanguage',
   'content-type': 'ContentType',
-  expires: 'ExpiresString',
+  expires: 'Expires',
 } as const;
 /** Callers receive and report all errors, so the SDK need not write to the console. */
 const SILENT_LOGGER = { debug: ignore, info: ignore, warn: ignore, error: ignore };
@@ -60,26 +62,34 @@ interface SentBody {
   readonly ContentMD5: string;
 }
 
+/** What the constructor of `S3Backing` adds to each result of the SDK. */
+interface Exchanged {
+  readonly request: SentRequest;
+  /** Those of the answer. */
+  readonly headers: IncomingHttpHeaders;
+}
+
 export class S3Backing implements BackingStore {
   readonly #client: S3Client;
   readonly #bucket: string;
+  readonly #directReads: DirectReads;
 
   /** Credentials come from the places that all programs of AWS use, such as AWS_ACCESS_KEY_ID. */
   constructor({ bucket, endpoint, region, silenceMs = SILENCE_MS }: S3Options) {
     this.#bucket = bucket;
     // The version of the SDK is pinned, so the end of its support for this Node.js does not concern users.
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
+    // These agents have no limit. With the 50 connections of the SDK, as many slow readers would delay all requests.
+    const connections = {
+      httpAgent: new Agent({ keepAlive: true }),
+      httpsAgent: new EncryptingAgent({ keepAlive: true }),
+      socketTimeout: silenceMs,
+    };
     this.#client = new S3Client({
       logger: SILENT_LOGGER,
       // Otherwise the SDK orders its steps again for each request.
       cacheMiddleware: true,
-      // With the 50 connections of the default, as many slow readers would delay all other requests.
-      requestHandler: {
-        connectionTimeout: silenceMs,
-        socketTimeout: silenceMs,
-        httpAgent: { maxSockets: Number.POSITIVE_INFINITY },
-        httpsAgent: { maxSockets: Number.POSITIVE_INFINITY },
-      },
+      requestHandler: { ...connections, connectionTimeout: silenceMs },
       ...(endpoint !== undefined && { endpoint, forcePathStyle: true }),
       // The SDK needs a region even for another server. For Amazon, it finds the region in its own configuration.
       ...((region ?? endpoint) !== undefined && { region: region ?? 'us-east-1' }),
@@ -87,6 +97,16 @@ export class S3Backing implements BackingStore {
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
     });
+    this.#client.middlewareStack.add(
+      (next) => async (args) => {
+        const result = await next(args);
+        const { headers } = result.response as Pick<Exchanged, 'headers'>;
+        Object.assign(result.output as object, { request: args.request, headers });
+        return result;
+      },
+      { step: 'deserialize', priority: 'high' },
+    );
+    this.#directReads = new DirectReads(this.#client, connections);
   }
 
   /** Errors: BAD_KEY for a path that some servers would resolve to the object of another bucket. */
@@ -103,7 +123,7 @@ export class S3Backing implements BackingStore {
   async info(key: string, signal: AbortSignal): Promise<BackedInfo | undefined> {
     const request = new HeadObjectCommand(this.#target(key));
     const answer = await unlessMissing(() => this.#client.send(request, { abortSignal: signal }));
-    return answer && infoOf(key, answer, lengthOf(answer));
+    return answer && infoOf(key, (answer as unknown as Exchanged).headers, 0);
   }
 
   async read(
@@ -112,22 +132,39 @@ export class S3Backing implements BackingStore {
     etag: string | undefined,
     signal: AbortSignal,
   ): Promise<BackedContent | undefined> {
-    const request = new GetObjectCommand({
-      ...this.#target(key),
-      ...(start > 0 && { Range: `bytes=${start}-` }),
-      ...(etag !== undefined && { IfMatch: `"${etag}"` }),
-    });
-    const answer = await unlessMissing(() => this.#client.send(request, { abortSignal: signal }));
+    const target = this.#target(key);
+    const conditions: ReadConditions = {
+      ...(start > 0 && { range: `bytes=${start}-` }),
+      ...(etag !== undefined && { 'if-match': `"${etag}"` }),
+    };
+    const direct = await this.#directReads.read(key, conditions, signal);
+    if (direct === 'missing') return undefined;
+    const answer = direct
+      ? { headers: direct.headers, body: direct }
+      : await this.#readWithSdk(target, conditions, signal);
     if (answer === undefined) return undefined;
-    const body = answer.Body as Readable;
+    const { headers, body } = answer;
     try {
-      if (start > 0 && answer.ContentRange?.startsWith(`bytes ${start}-`) !== true)
+      if (start > 0 && headers['content-range']?.startsWith(`bytes ${start}-`) !== true)
         throw new Error(`it sent other bytes of ${key} than those from ${start} on`);
-      return { info: infoOf(key, answer, start + lengthOf(answer)), body };
+      return { info: infoOf(key, headers, start), body };
     } catch (error) {
       body.destroy();
       throw error;
     }
+  }
+
+  async #readWithSdk(
+    target: Target,
+    conditions: ReadConditions,
+    signal: AbortSignal,
+  ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable } | undefined> {
+    const command = new GetObjectCommand({ ...target, Range: conditions.range, IfMatch: conditions['if-match'] });
+    const answer = await unlessMissing(() => this.#client.send(command, { abortSignal: signal }));
+    if (answer === undefined) return undefined;
+    const { request, headers } = answer as unknown as Exchanged;
+    this.#directReads.noteRead(target.Key, request);
+    return { headers, body: answer.Body as Readable };
   }
 
   async write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string> {
@@ -233,29 +270,24 @@ export class S3Backing implements BackingStore {
 
 function ignore(): void {}
 
-/** Without a length, the end of an answer could not be told from an interruption. */
-function lengthOf({ ContentLength }: { readonly ContentLength?: number | undefined }): number {
-  if (ContentLength === undefined) throw new Error('its answer lacks the header Content-Length');
-  return ContentLength;
-}
-
-function infoOf(key: string, answer: Omit<HeadObjectCommandOutput, '$metadata'>, size: number): BackedInfo {
+/** Describes an object by the headers of an answer that has its bytes from `start` on. */
+function infoOf(key: string, answer: IncomingHttpHeaders, start: number): BackedInfo {
+  const { 'content-length': length, 'last-modified': modified = '' } = answer;
+  // Without a length, the end of an answer could not be told from an interruption.
+  if (length === undefined) throw new Error('its answer lacks the header Content-Length');
   const headers: Record<string, string> = {};
-  for (const [name, parameter] of Object.entries(PARAMETERS)) {
-    const value = answer[parameter];
-    if (value !== undefined) headers[name] = value;
-  }
-  for (const [name, value] of Object.entries(answer.Metadata ?? {}))
-    headers[METADATA_PREFIX + name.toLowerCase()] = value;
-  const etag = unquoted(answer.ETag);
+  for (const name of Object.keys(answer))
+    if (Object.hasOwn(PARAMETERS, name) || name.startsWith(METADATA_PREFIX)) headers[name] = String(answer[name]);
+  const etag = unquoted(answer.etag);
   // The ETag of an object that S3 encrypts with a key of the user is no MD5.
   const hasUserKey =
-    answer.ServerSideEncryption?.startsWith('aws:kms') === true || answer.SSECustomerAlgorithm !== undefined;
+    String(answer['x-amz-server-side-encryption']).startsWith('aws:kms') ||
+    answer['x-amz-server-side-encryption-customer-algorithm'] !== undefined;
   return {
     key,
-    size,
+    size: start + Number(length),
     etag,
-    modified: answer.LastModified?.getTime() ?? 0,
+    modified: Date.parse(modified) || 0,
     headers,
     ...(MD5.test(etag) && !hasUserKey && { md5: etag }),
   };

@@ -105,6 +105,8 @@ async function sendBytes(
     left -= part.value.length;
     if (left === 0) return void response.end(part.value);
     const hasRoom = response.write(part.value);
+    // Node.js would hold the first bytes back until the next ones are ready, if those are at hand.
+    if (part === first) response.socket?.uncork();
     const windowBytes = Math.min(MAX_WINDOW_BYTES, SHARED_WINDOW_BYTES / downloads);
     if (hasRoom || response.writableLength < windowBytes) continue;
     await once(response, 'drain', { signal });

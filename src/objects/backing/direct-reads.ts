@@ -1,0 +1,159 @@
+/**
+ * Reads objects from S3 without the SDK, whose steps before and after a request delay the first byte by two
+ * milliseconds.
+ *
+ * The SDK still makes all decisions. A read that it has sent shows the address and the region of the bucket, and it
+ * provides the credentials. If a direct read ends with anything but the bytes or `NoSuchKey`, the caller repeats it with
+ * the SDK, which retries, corrects its clock and explains errors. Direct reads then pause until the SDK has succeeded.
+ */
+import { type Agent, type IncomingMessage, request as sendPlain } from 'node:http';
+import { request as sendEncrypted } from 'node:https';
+import type { S3Client } from '@aws-sdk/client-s3';
+import { onAbort } from '../../base/abort.js';
+import { ALGORITHM, encodePathPart, sign, signedTime, UNSIGNED_PAYLOAD } from './signing.js';
+
+/** The region in the header `Authorization`. Buckets of S3 Express name another service, and need the SDK. */
+const REGION = /^AWS4-HMAC-SHA256 Credential=[^,]+\/\d{8}\/([^/]+)\/s3\/aws4_request,/;
+/** A longer answer with the status 404 is left to the SDK. */
+const MAX_ERROR_BYTES = 16 << 10;
+
+/** A request as the SDK has sent it. */
+export interface SentRequest {
+  readonly protocol: string;
+  readonly hostname: string;
+  readonly port?: number;
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+/** The headers that choose the bytes and the version of an object. */
+export interface ReadConditions {
+  readonly range?: string;
+  readonly 'if-match'?: string;
+}
+
+/** Where the objects of the bucket are. */
+interface Route {
+  readonly isEncrypted: boolean;
+  readonly hostname: string;
+  readonly port: number | undefined;
+  /** The header `Host`. */
+  readonly host: string;
+  /** The path before a key, such as `/BUCKET/`. */
+  readonly prefix: string;
+  readonly region: string;
+}
+
+export interface Connections {
+  readonly httpAgent: Agent;
+  readonly httpsAgent: Agent;
+  /** How long a connection may be silent before the request fails, in milliseconds. */
+  readonly socketTimeout: number;
+}
+
+export class DirectReads {
+  readonly #config: S3Client['config'];
+  readonly #connections: Connections;
+  /** Undefined while reads are left to the SDK. */
+  #route: Route | undefined;
+
+  constructor({ config }: S3Client, connections: Connections) {
+    this.#config = config;
+    this.#connections = connections;
+  }
+
+  /** Must be called when the SDK has read an object. */
+  noteRead(key: string, { protocol, hostname, port, path, headers }: SentRequest): void {
+    const { host, authorization = '' } = headers;
+    const region = REGION.exec(authorization)?.[1];
+    const keyPath = pathOf(key);
+    if (region === undefined || host === undefined || !path.endsWith(`/${keyPath}`)) return;
+    const prefix = path.slice(0, -keyPath.length);
+    // The SDK keeps the brackets around an address of IPv6.
+    const bare = hostname.replace(/^\[|]$/g, '');
+    this.#route = { isEncrypted: protocol === 'https:', hostname: bare, port, host, prefix, region };
+  }
+
+  /** Returns the answer with the bytes, 'missing' if there is no such object, and undefined if the SDK must be asked. */
+  async read(
+    key: string,
+    conditions: ReadConditions,
+    signal: AbortSignal,
+  ): Promise<IncomingMessage | 'missing' | undefined> {
+    const route = this.#route;
+    if (route === undefined) return undefined;
+    try {
+      const path = route.prefix + pathOf(key);
+      const answer = await this.#send(route, path, await this.#signedHeaders(route, path, conditions), signal);
+      if (answer.statusCode === 200 || answer.statusCode === 206) return answer;
+      if (await isNoSuchKey(answer)) return 'missing';
+    } catch {
+      // A reader that gives up says nothing about the store.
+      if (signal.aborted) return undefined;
+    }
+    this.#route = undefined;
+    return undefined;
+  }
+
+  async #signedHeaders(
+    { host, region }: Route,
+    path: string,
+    conditions: ReadConditions,
+  ): Promise<Record<string, string>> {
+    const { accessKeyId, secretAccessKey, sessionToken } = await this.#config.credentials();
+    const time = signedTime(Date.now() + this.#config.systemClockOffset);
+    const scope = `${time.slice(0, 8)}/${region}/s3/aws4_request`;
+    const bodyHash = UNSIGNED_PAYLOAD;
+    const headers: Record<string, string> = {
+      ...conditions,
+      host,
+      'x-amz-content-sha256': bodyHash,
+      'x-amz-date': time,
+    };
+    if (sessionToken !== undefined) headers['x-amz-security-token'] = sessionToken;
+    const signature = sign(secretAccessKey, { method: 'GET', path, query: '', headers, bodyHash, time, scope });
+    const names = Object.keys(headers).sort().join(';');
+    headers['authorization'] =
+      `${ALGORITHM} Credential=${accessKeyId}/${scope}, SignedHeaders=${names}, Signature=${signature}`;
+    return headers;
+  }
+
+  /** Silence and the signal also end the body of the answer. */
+  #send(
+    { isEncrypted, hostname, port }: Route,
+    path: string,
+    headers: Record<string, string>,
+    signal: AbortSignal,
+  ): Promise<IncomingMessage> {
+    const { httpAgent, httpsAgent, socketTimeout: timeout } = this.#connections;
+    const options = { hostname, port, path, headers, timeout, agent: isEncrypted ? httpsAgent : httpAgent };
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      let answer: IncomingMessage | undefined;
+      const request = (isEncrypted ? sendEncrypted : sendPlain)(options, (message) =>
+        resolve((answer = message)),
+      ).end();
+      const removeAbortListener = onAbort(signal, () => request.destroy());
+      request.on('error', reject).on('timeout', () => request.destroy());
+      request.on('close', () => {
+        removeAbortListener();
+        // If the server switches to another protocol, the request closes without an error event.
+        if (answer === undefined) reject(new Error('the server has closed the connection without an answer'));
+      });
+    });
+  }
+}
+
+function pathOf(key: string): string {
+  return key.split('/').map(encodePathPart).join('/');
+}
+
+/** Ends an answer without the bytes. Returns whether it says that the bucket exists and lacks the object. */
+async function isNoSuchKey(answer: IncomingMessage): Promise<boolean> {
+  let text = '';
+  for await (const chunk of answer as AsyncIterable<Buffer>) {
+    text += chunk.toString('latin1');
+    if (text.length > MAX_ERROR_BYTES) return false;
+  }
+  return answer.statusCode === 404 && text.includes('<Code>NoSuchKey</Code>');
+}

@@ -1,0 +1,75 @@
+/**
+ * The parts of signature version 4 that two sides share: the node signs its reads from S3 (direct-reads.ts), and
+ * verifies the requests of S3 clients (node/s3/signature.ts).
+ *
+ * Cost: one SHA-256 and one HMAC over some hundred bytes; four more HMACs for the first use of a key on each day.
+ */
+import { createHash, createHmac } from 'node:crypto';
+
+export const ALGORITHM = 'AWS4-HMAC-SHA256';
+export const UNSIGNED_PAYLOAD = 'UNSIGNED-PAYLOAD';
+const MAX_CACHED_KEYS = 1000;
+
+/** A request in the normal form that AWS defines. */
+export interface CanonicalRequest {
+  readonly method: string;
+  /** Each part is encoded with `encodePathPart`. */
+  readonly path: string;
+  readonly query: string;
+  /** The signed headers, by their names in lower case. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** The SHA-256 of the body, or a word for its encoding. */
+  readonly bodyHash: string;
+  /** Such as `20261224T173000Z`. */
+  readonly time: string;
+  /** The day, region, service and purpose for which the key is derived. */
+  readonly scope: string;
+}
+
+/** Returns the signature in hexadecimal digits. */
+export function sign(secretKey: string, request: CanonicalRequest): string {
+  const { method, path, query, headers, bodyHash, time, scope } = request;
+  const names = Object.keys(headers).sort();
+  const lines = [
+    method,
+    path,
+    query,
+    ...names.map((name) => `${name}:${headers[name]}`),
+    '',
+    names.join(';'),
+    bodyHash,
+  ];
+  const hash = createHash('sha256').update(lines.join('\n'), 'latin1').digest('hex');
+  return createHmac('sha256', signingKey(secretKey, scope))
+    .update([ALGORITHM, time, scope, hash].join('\n'))
+    .digest('hex');
+}
+
+/** Encodes the text between two slashes of a path. */
+export function encodePathPart(text: string): string {
+  return encodeURIComponent(text).replace(
+    /[!'()*]/g,
+    (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+}
+
+/** Converts milliseconds since 1970 into the form that is signed, such as `20261224T173000Z`. */
+export function signedTime(ms: number): string {
+  return new Date(ms).toISOString().replace(/[-:]|\.\d+/g, '');
+}
+
+/** The derived keys, by secret key and scope. */
+const signingKeys = new Map<string, Buffer>();
+
+/** Derives the key that signs requests, and the chunks of their bodies, on the day in `scope`. */
+export function signingKey(secretKey: string, scope: string): Buffer {
+  const id = `${secretKey} ${scope}`;
+  let key = signingKeys.get(id);
+  if (key === undefined) {
+    key = Buffer.from(`AWS4${secretKey}`);
+    for (const part of scope.split('/')) key = createHmac('sha256', key).update(part).digest();
+    if (signingKeys.size >= MAX_CACHED_KEYS) signingKeys.clear();
+    signingKeys.set(id, key);
+  }
+  return key;
+}
