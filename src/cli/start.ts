@@ -6,6 +6,7 @@ import { hostForOthers, isLoopback } from '../node/reachability.js';
 import type { StorageStatus } from '../node/status.js';
 import { MEMORY_ONLY } from './status.js';
 import { onShutdown } from './shutdown.js';
+import { collectSmallHeapLessOften } from './collector.js';
 import { inlineMoreCalls } from './compiler.js';
 import { detachFromReader } from './detach-output.js';
 import { processLog } from './process-log.js';
@@ -30,6 +31,7 @@ export async function start(flags: Flags): Promise<void> {
   );
   const node = await server.start();
   inlineMoreCalls();
+  if (Object.keys(node.status().objects.uploads).length > 0) collectSmallHeapLessOften();
   // Not on a terminal, where the operator has just entered the settings.
   if (!process.stdout.isTTY)
     log.info({ audit: 'start', settings: changedSettings(collected) }, 'started with settings');
