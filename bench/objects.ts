@@ -2,7 +2,7 @@
  * Measures objects: in memory, from an S3 server that is 50 ms away, and written to two nodes. The S3 server is MinIO, which must be on the PATH.
  * Comparisons with a bare server of `node:http` use CPU time, which other processes affect little.
  */
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { createCipheriv } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -39,6 +39,25 @@ const BARE = `const body = Buffer.from('a'.repeat(999) + String.fromCharCode(10)
 require('node:http')
   .createServer((_, response) => response.writeHead(200, { 'content-length': body.length }).end(body))
   .listen(0, '127.0.0.1', function () { console.log(this.address().port); });`;
+/**
+ * The least that two processes of Node.js can do for a write: the first passes the body on to the port in its argument,
+ * and computes the MD5 meanwhile. They compare no checksum, and replicate no record.
+ */
+const RELAY = `const http = require('node:http');
+const [, port] = process.argv;
+const kept = [];
+http.createServer((request, response) => {
+  const chunks = [];
+  kept.push(chunks);
+  request.on('data', (chunk) => chunks.push(chunk)).on('end', () => {
+    if (port === undefined) return response.end();
+    const hash = require('node:crypto').createHash('md5');
+    const options = { host: '127.0.0.1', port, method: 'PUT', headers: request.headers };
+    const copy = http.request(options, (answer) => answer.resume().on('end', () => response.end(hash.digest('hex'))));
+    for (const chunk of chunks) copy.write(chunk);
+    copy.end(() => chunks.forEach((chunk) => hash.update(chunk)));
+  });
+}).listen(0, '127.0.0.1', function () { console.log(this.address().port); });`;
 /** Receives the bytes of all downloads, so that the client takes little of the machine. */
 const SINK = Buffer.alloc(1 << 20);
 
@@ -94,15 +113,21 @@ async function store(node: RegionProcess, bytes: Buffer): Promise<string> {
   return node.url + answer.headers.get('location');
 }
 
+/** Runs a script that prints its port. */
+async function startBare(script: string, ...args: string[]): Promise<[ChildProcess, number]> {
+  const child = spawn(process.execPath, ['-e', script, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const [port] = (await once(child.stdout, 'data')) as [Buffer];
+  return [child, Number(port)];
+}
+
 async function smallInMemory(): Promise<Figure> {
   const node = await startRegion('us');
-  const bare = spawn(process.execPath, ['-e', BARE], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const [port] = (await once(bare.stdout, 'data')) as [Buffer];
+  const [bare, port] = await startBare(BARE);
   const { pathname } = new URL(await store(node, SMALL));
   const rates: [number[], number[]] = [[], []];
   for (let round = 0; round < HTTP_ROUNDS; round++) {
     rates[0].push(await measure({ port: node.port, pid: node.pid as number }, pathname));
-    rates[1].push(await measure({ port: Number(port), pid: bare.pid as number }, '/'));
+    rates[1].push(await measure({ port, pid: bare.pid as number }, '/'));
   }
   bare.kill();
   await node.stop();
@@ -144,12 +169,19 @@ async function inFrontOf(endpoint: string, region = 'us', join: string[] = []): 
 async function firstByte({ client }: S3Server, far: string): Promise<Figure> {
   const [node, bucket] = await inFrontOf(far);
   const signer = new S3Client({ endpoint: far, region: 'us-east-1', forcePathStyle: true });
-  const times: [number[], number[]] = [[], []];
+  // Each read has an object of its own, because S3 answers a second read sooner. They are all stored before, so that
+  // this work delays no read.
+  const reads: [string, string][] = [];
   for (let n = 0; n < ROUNDS; n++) {
-    const target = { Bucket: 'box', Key: `cold${n}` };
-    await client.send(new PutObjectCommand({ ...target, Body: randomBytes(MB, n) }));
-    times[0].push(await firstByteMs(`${bucket}/${target.Key}`));
-    times[1].push(await firstByteMs(await getSignedUrl(signer, new GetObjectCommand(target))));
+    for (const Key of [`cold${n}`, `direct${n}`])
+      await client.send(new PutObjectCommand({ Bucket: 'box', Key, Body: randomBytes(MB, n) }));
+    const direct = await getSignedUrl(signer, new GetObjectCommand({ Bucket: 'box', Key: `direct${n}` }));
+    reads.push([`${bucket}/cold${n}`, direct]);
+  }
+  const times: [number[], number[]] = [[], []];
+  for (const [cold, direct] of reads) {
+    times[0].push(await firstByteMs(cold));
+    times[1].push(await firstByteMs(direct));
   }
   await node.stop();
   const [value, theirs] = times.map((all) => median(all.slice(ROUNDS / 2))) as [number, number];
@@ -180,17 +212,25 @@ async function manyReaders({ client }: S3Server, far: string): Promise<Figure[]>
 async function onTwoNodes(far: string): Promise<Figure> {
   const [first] = await inFrontOf(far);
   const [second, bucket] = await inFrontOf(far, 'eu', [`ws://127.0.0.1:${first.port}/peer`]);
-  const times: number[] = [];
+  const [keeper, keeperPort] = await startBare(RELAY);
+  const [relay, relayPort] = await startBare(RELAY, `${keeperPort}`);
+  const times: [number[], number[]] = [[], []];
   for (let n = 0; n < ROUNDS; n++) {
-    times.push(await firstByteMs(`${bucket}/written${n}`, randomBytes(MB, n)));
+    const body = randomBytes(MB, n);
+    times[0].push(await firstByteMs(`${bucket}/written${n}`, body));
     // The upload would take the processor from the next write.
     do await pause(DELAY_MS);
     while ((await statusOf(second)).objects.uploads['box']?.waiting !== 0);
+    times[1].push(await firstByteMs(`http://127.0.0.1:${relayPort}/`, body));
+    await pause(DELAY_MS);
   }
+  relay.kill();
+  keeper.kill();
   if ((await statusOf(first)).objects.bytesInMemory !== ROUNDS * MB) throw new Error('the second node lacks objects');
   await second.stop();
   await first.stop();
-  return { name: 'write of 1 MB to two nodes', value: median(times.slice(ROUNDS / 2)), unit: 'ms', atMost: 5 };
+  const [value, theirs] = times.map((all) => median(all.slice(ROUNDS / 2))) as [number, number];
+  return { name: 'write of 1 MB to two nodes', value, unit: 'ms', rivals: { 'node:http': theirs }, atMost: 5 };
 }
 
 async function run(): Promise<Figure[]> {
