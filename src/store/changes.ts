@@ -8,10 +8,9 @@
  *
  * The feed consists of segments of cell numbers, and a position is the number of a segment. A cell knows the index of
  * its entry; when the cell moves, the old entry becomes 0. While a cell is in the open segment, further changes cost
- * one comparison. `seal` closes the open segment before a scan. Sealed segments are merged when the older one is at
- * most twice as large as the newer one, as in an LSM tree; this removes empty entries and keeps the number of segments
- * logarithmic. A merged segment takes the later position, so a reader in between scans some cells twice, which is
- * harmless.
+ * one comparison. `seal` closes the open segment before a scan. Sealed segments of similar size are merged, as in a
+ * tiered LSM tree; this removes empty entries and keeps the number of segments logarithmic. A merged segment takes the
+ * later position, so a reader in between scans some cells twice, which is harmless.
  *
  * Cost: 4–8 bytes per cell in the feed and 4 in the cell's record. A change writes to the end of an array and to the
  * old entry.
@@ -23,6 +22,12 @@ const OFFSET_BITS = 16;
 /** The capacity of a full segment, and the capacity with which a segment begins. */
 const SEGMENT_ENTRIES = 1 << OFFSET_BITS;
 const FIRST_ENTRIES = 16;
+/**
+ * A merge writes to the record of each cell, which is usually a cache miss. So segments wait until this many can be
+ * merged together, unless two of them have only FEW_ENTRIES.
+ */
+const MERGED_AT_ONCE = 8;
+const FEW_ENTRIES = 128;
 
 interface Segment {
   /** Increases from segment to segment. */
@@ -191,17 +196,31 @@ export class Changes {
     return segment;
   }
 
-  /** Merges the newest sealed segments while the older one is at most twice as large. */
   #compact(): void {
-    const segments = this.#segments;
     // The last segment is the open one.
-    while (segments.length > 2) {
-      const newer = segments[segments.length - 2] as Segment;
-      const older = segments[segments.length - 3] as Segment;
-      if (older.live > 2 * newer.live || older.live + newer.live > SEGMENT_ENTRIES) break;
-      segments.splice(segments.length - 3, 2, this.#merge(older, newer));
-    }
+    for (let count = this.#countToMerge(); count > 1; count = this.#countToMerge())
+      this.#merge(this.#segments.length - 1 - count, count);
     this.#compactOld();
+  }
+
+  /**
+   * How many of the newest sealed segments are to be merged. They are those of a similar size: none is more than twice
+   * as large as all after it. Returns 0 if they should wait for more.
+   */
+  #countToMerge(): number {
+    let count = 0;
+    let live = 0;
+    let largest = 0;
+    for (let i = this.#segments.length - 2; i >= 0; i--) {
+      const older = this.#segments[i] as Segment;
+      if (count > 0 && older.live > 2 * largest) break;
+      if (live + older.live > SEGMENT_ENTRIES) return count;
+      count++;
+      live += older.live;
+      largest = Math.max(largest, older.live);
+      if (count === 2 && live <= FEW_ENTRIES) return count;
+    }
+    return count >= MERGED_AT_ONCE ? count : 0;
   }
 
   /** Merges one pair of neighbouring old segments in which at least half of the entries have become empty. */
@@ -211,27 +230,27 @@ export class Changes {
       const older = this.#segments[i - 1] as Segment;
       const live = older.live + newer.live;
       if (live * 2 > older.used + newer.used || live > SEGMENT_ENTRIES) continue;
-      this.#segments.splice(i - 1, 2, this.#merge(older, newer));
-      return;
+      return this.#merge(i - 1, 2);
     }
   }
 
-  #merge(older: Segment, newer: Segment): Segment {
-    const merged: Segment = {
-      position: newer.position,
-      index: newer.index,
-      entries: new Int32Array(Math.max(older.live + newer.live, FIRST_ENTRIES)),
-      used: 0,
-      live: 0,
-    };
-    for (const segment of [older, newer]) merged.used = collectCells(segment, merged.entries, merged.used);
-    for (let i = 0; i < merged.used; i++)
-      this.#feedEntries.setFeedEntry(merged.entries[i] as number, entryNumber(merged.index, i));
-    merged.live = merged.used;
-    this.#table[older.index] = undefined;
-    this.#freeIndexes.push(older.index);
-    this.#table[merged.index] = merged;
-    return merged;
+  /** Merges `count` segments, from the one at `first` on, into the newest of them. */
+  #merge(first: number, count: number): void {
+    const older = this.#segments.splice(first, count - 1);
+    const newest = this.#segments[first] as Segment;
+    const live = older.reduce((sum, segment) => sum + segment.live, newest.live);
+    const entries = new Int32Array(Math.max(live, FIRST_ENTRIES));
+    let used = 0;
+    for (const segment of older) {
+      used = collectCells(segment, entries, used);
+      this.#table[segment.index] = undefined;
+      this.#freeIndexes.push(segment.index);
+    }
+    collectCells(newest, entries, used);
+    for (let i = 0; i < live; i++) this.#feedEntries.setFeedEntry(entries[i] as number, entryNumber(newest.index, i));
+    newest.entries = entries;
+    newest.used = live;
+    newest.live = live;
   }
 }
 

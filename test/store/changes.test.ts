@@ -84,6 +84,25 @@ describe('the changes feed', () => {
     expect(met.slice(-cells / 2)).toEqual(Array.from({ length: cells / 2 }, (_, i) => 2 * i + 1));
   });
 
+  it('moves each cell only a few times, and keeps few segments, while it grows in small steps', () => {
+    const entries = new Map<number, number>();
+    let moves = 0;
+    const changes = new Changes({
+      feedEntry: (cell) => entries.get(cell) ?? 0,
+      setFeedEntry(cell, entry) {
+        entries.set(cell, entry);
+        moves++;
+      },
+    });
+    const cells = 150_000;
+    for (let cell = 1; cell <= cells; cell++) {
+      changes.touch(cell);
+      if (cell % 300 === 0) changes.seal();
+    }
+    expect(moves / cells).toBeLessThan(4.5);
+    expect(changes.segments).toBeLessThan(30);
+  });
+
   it('stays small over any number of changes', () => {
     const { changes, since } = feed();
     for (let round = 0; round < 2000; round++) {
