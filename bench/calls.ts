@@ -10,9 +10,23 @@ export interface Call {
   readonly from: string;
 }
 
+/** Operations per second; `find` is in microseconds, and `keys` in ids per second. */
+export interface Measured {
+  /** `set` of new documents. */
+  readonly fresh: number;
+  /** `set` of any document, and of one among a thousand. */
+  readonly set: number;
+  readonly setHot: number;
+  /** `get` of one among a thousand documents, and of any. */
+  readonly get: number;
+  readonly getAny: number;
+  readonly find: number;
+  readonly keys: number | undefined;
+}
+
 /** The operations that are compared. `i` selects a document or a value. */
 export interface Calls {
-  set(i: number): void;
+  set(id: string, call: Call): void;
   get(i: number): unknown;
   /** The ten oldest calls of an account. */
   find(i: number): readonly unknown[];

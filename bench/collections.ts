@@ -1,14 +1,15 @@
 /**
  * Measures collections in process: documents by id, writes with two indexes, queries, ids by their beginning, the pauses
  * while an index is built over a million documents, and live queries. A Map with indexes that are kept by hand shows the
- * limit of the machine. With Node.js 22.13 or newer, its SQLite does the same work in memory.
+ * limit of the machine. go-memdb, Redis and the SQLite of Node.js 22.13 do the same work if they are installed.
  */
 import type { Collection } from '../src/store/collections/collection.js';
 import { Engine } from '../src/store/engine.js';
-import { ACCOUNTS, type Call, callAt, type Calls, DOCUMENTS, idOf } from './calls.js';
+import { ACCOUNTS, type Call, callAt, type Calls, DOCUMENTS, idOf, type Measured } from './calls.js';
 import { cpuOf, mainThreadMs } from './cpu.js';
 import type { Benchmark, Figure } from './figure.js';
 import { randomNumbers } from './keys.js';
+import { measureGoMemdb } from './rival-go-memdb.js';
 import { mapCalls } from './rival-map.js';
 import { redisSets } from './rival-redis-calls.js';
 import { sqliteCalls } from './rival-sqlite.js';
@@ -16,6 +17,8 @@ import { sqliteCalls } from './rival-sqlite.js';
 const MANY = 1_000_000;
 const HOT = 1000;
 const LIVE = 10_000;
+/** Documents that are made before their writes are timed. */
+const BATCH = 1000;
 /** Runs of each measurement; the best one counts. */
 const RUNS = 5;
 const INDEXES = ['state', ['account', 'at']];
@@ -29,8 +32,8 @@ function ourCalls(): Calls {
   const calls = store.collection<Call>('calls', { indexes: INDEXES });
   let written = 0;
   return {
-    set(i) {
-      calls.set(idOf(i), callAt(i));
+    set(id, call) {
+      calls.set(id, call);
       // The node updates the indexes in each step.
       if (++written % 100 === 0) store.updateIndexes();
     },
@@ -53,23 +56,28 @@ function micros(count: number, call: (i: number) => void): number {
   return best;
 }
 
-interface Measured {
-  readonly fresh: number;
-  readonly set: number;
-  readonly get: number;
-  readonly getAny: number;
-  readonly find: number;
-  readonly keys: number | undefined;
+/** Writes per second of CPU time. Making the ids and documents does not count. */
+function setRate(calls: Calls, numbers: readonly number[]): number {
+  let all = 0;
+  for (let from = 0; from < numbers.length; from += BATCH) {
+    const batch = numbers.slice(from, from + BATCH).map((i) => ({ id: idOf(i), call: callAt(i) }));
+    all += cpuOf(() => {
+      for (const { id, call } of batch) calls.set(id, call);
+    });
+  }
+  return (1e6 * numbers.length) / all;
 }
 
 function measure(calls: Calls): Measured {
-  const filling = cpuOf(() => {
-    for (let i = 0; i < DOCUMENTS; i++) calls.set(i);
-  });
-  const fresh = (1e6 * DOCUMENTS) / filling;
+  const fresh = setRate(calls, [...Array(DOCUMENTS).keys()]);
   let at = DOCUMENTS;
-  // Each write moves a document to another account and time.
-  const set = 1e6 / micros(50_000, (i) => calls.set(i + (at += DOCUMENTS)));
+  // Each write makes a document the newest of its account, and four in nine change its state.
+  const changeAmong = (documents: number): number => {
+    const changes = (): number[] => Array.from(randomNumbers(50_000, documents), (i) => i + (at += DOCUMENTS));
+    return Math.max(...Array.from({ length: RUNS }, () => setRate(calls, changes())));
+  };
+  const set = changeAmong(DOCUMENTS);
+  const setHot = changeAmong(HOT);
   const get = 1e6 / micros(200_000, (i) => calls.get(i % HOT));
   const getAny = 1e6 / micros(100_000, (i) => calls.get(i));
   const find = micros(20_000, (i) => {
@@ -82,7 +90,7 @@ function measure(calls: Calls): Measured {
       micros(1000, (i) => {
         if (listed(i).length !== 100) throw new Error('ids are missing');
       });
-  return { fresh, set, get, getAny, find, keys };
+  return { fresh, set, setHot, get, getAny, find, keys };
 }
 
 /** The longest step, in milliseconds of CPU time of this thread, while an index is built over many documents. */
@@ -124,15 +132,28 @@ async function run(): Promise<Figure[]> {
   const map = measure(mapCalls());
   const sqlite = await sqliteCalls();
   const theirs = sqlite && measure(sqlite);
+  const memdb = measureGoMemdb();
   const redis = await redisSets();
   const beside = (name: keyof Measured, ofRedis?: number): Pick<Figure, 'rivals'> => {
-    const rivals = Object.entries({ Map: map[name], SQLite: theirs?.[name], Redis: ofRedis });
+    const rivals = Object.entries({
+      Map: map[name],
+      SQLite: theirs?.[name],
+      'go-memdb': memdb?.[name],
+      Redis: ofRedis,
+    });
     return { rivals: Object.fromEntries(rivals.filter((rival): rival is [string, number] => rival[1] !== undefined)) };
   };
   return [
     { name: 'get by id, 1,000 documents', value: ours.get, unit: '/s', ...beside('get'), atLeast: 2e6 },
     { name: 'get by id, 100,000 documents', value: ours.getAny, unit: '/s', ...beside('getAny') },
-    { name: 'set with two indexes', value: ours.set, unit: '/s', ...beside('set', redis?.again), atLeast: 3e5 },
+    { name: 'set with two indexes, among 1,000 documents', value: ours.setHot, unit: '/s', ...beside('setHot') },
+    {
+      name: 'the same among 100,000 documents',
+      value: ours.set,
+      unit: '/s',
+      ...beside('set', redis?.again),
+      atLeast: 3e5,
+    },
     { name: 'the same for new documents', value: ours.fresh, unit: '/s', ...beside('fresh', redis?.fresh) },
     { name: 'find by an index, ten results in order', value: ours.find, unit: 'µs', ...beside('find'), atMost: 10 },
     { name: 'ids by their beginning', value: ours.keys ?? 0, unit: '/s', ...beside('keys'), atLeast: 1e6 },

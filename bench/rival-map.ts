@@ -20,8 +20,7 @@ export function mapCalls(): Calls {
     places.splice(indexOf(places, at), 1);
   };
   return {
-    set(i) {
-      const [id, call] = [idOf(i), Object.freeze(callAt(i))];
+    set(id, call) {
       const before = calls.get(id);
       if (before !== undefined) remove(id, before);
       calls.set(id, call);

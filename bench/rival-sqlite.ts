@@ -27,9 +27,8 @@ export async function sqliteCalls(): Promise<Calls | undefined> {
   const find = db.prepare('SELECT * FROM calls WHERE account = ? ORDER BY at LIMIT 10');
   const keys = db.prepare('SELECT id FROM calls WHERE id >= ? AND id < ? ORDER BY id');
   return {
-    set(i) {
-      const { state, account, at, from } = callAt(i);
-      set.run(idOf(i), state, account, at, from);
+    set(id, { state, account, at, from }) {
+      set.run(id, state, account, at, from);
     },
     get: (i) => get.get(idOf(i)),
     find: (i) => find.all(callAt(i).account),
