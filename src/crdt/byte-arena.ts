@@ -67,6 +67,8 @@ export class ByteArena {
    * new string raises this number by its length.
    */
   excessBytes = 0;
+  /** Depends on all blocks that `prefetch` reads, so that the compiler does not remove the reads. */
+  prefetched = 0;
   readonly #isTemporary: boolean;
   #disk: SpilledBytes | undefined;
   /** By `classIndexOf`; created when they are first used. */
@@ -110,21 +112,25 @@ export class ByteArena {
   }
 
   /**
-   * Replaces a string by a part of `bytes`. Returns the new reference. A string of about the same length stays in its
-   * block.
+   * Replaces the string in a block by a part of `bytes`. Returns the new reference. A string of about the same length
+   * stays in the block.
    */
   replace(reference: number, bytes: Uint8Array, start: number, length: number, owner: number): number {
+    const address = reference >>> 0;
+    const segment = this.#segmentOf(address);
     const fitsBlock =
-      isBlock(reference) &&
-      length <= MAX_BLOCK_BYTES &&
-      this.#segmentOf(reference).sizeClass === this.#classes[classIndexOf(blockWordsFor(length))];
+      length <= MAX_BLOCK_BYTES && segment.sizeClass === this.#classes[classIndexOf(blockWordsFor(length))];
     if (!fitsBlock) {
       this.release(reference);
       return this.store(bytes, start, length, owner);
     }
-    copyBytes(bytes, start, length, this.#segmentOf(reference).bytes, contentStart(reference & OFFSET_MASK));
-    // The new length, with the same address.
-    return length * TWO_32 + (reference >>> 0);
+    copyBytes(bytes, start, length, segment.bytes, contentStart(address & OFFSET_MASK));
+    return length * TWO_32 + address;
+  }
+
+  /** Loads a block into the processor's cache. */
+  prefetch(reference: number): void {
+    this.prefetched ^= this.#segmentOf(reference).words[(reference & OFFSET_MASK) + HEADER_WORDS] as number;
   }
 
   /** Copies a string of any arena into this one. */

@@ -20,7 +20,7 @@ import { REMOVED } from './observed-remove.js';
 import { NOT_PLAIN, plainValueAt, readHeader } from './register-codec.js';
 import { isInteger, mayHaveSums, plus, sumOfIncrements, valueWithSums } from './register-sums.js';
 import { hasValue, headerOf, isLater, readerOf, recentWrite, shownSlot, showsValue } from './register-writes.js';
-import { NO_SLOT, type Slots } from './slots.js';
+import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
 
 /** `valueOnce` leaves longer arrays, objects and bytes encoded. Decoding this much can take half a millisecond. */
 const MAX_DECODED_BYTES = 4096;
@@ -125,13 +125,17 @@ export function showsEncoded(slots: Slots, head: number, expected: Uint8Array, s
   return shows(slots, head, new EncodedValue(expected.slice(start, end)));
 }
 
-const NO_BLOCK = 0;
-
 /**
  * The reference to the bytes of the register's only write; NO_BLOCK if it has not exactly one, or if the bytes are not
  * in a block of the arena. Long values and values on disk are not, and have negative references (byte-arena.ts).
  */
 function onlyWriteInBlock(slots: Slots, head: number): number {
+  const sole = slots.soleBlock(head);
+  return sole === NO_BLOCK ? searchOnlyWrite(slots, head) : sole;
+}
+
+/** `onlyWriteInBlock` for a state of any form. */
+function searchOnlyWrite(slots: Slots, head: number): number {
   let only = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (slots.value(slot) === REMOVED) continue;

@@ -33,7 +33,7 @@ import { value } from './register-reads.js';
 import { REGISTER_CACHE, REGISTER_STATE } from './register-state.js';
 import { isIncremented } from './register-sums.js';
 import { hasValue, headerOf, readerOf, storeWrite, winnerOf } from './register-writes.js';
-import { NO_SLOT, type Slots } from './slots.js';
+import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
 
 export * from './register-reads.js';
 export { increment } from './register-sums.js';
@@ -72,12 +72,8 @@ export function assignEncoded(
   start: number,
   end: number,
 ): number {
-  const isOnlyWriter = head !== NO_SLOT && slots.actor(head) === actor && slots.next(head) === NO_SLOT;
-  const canReuseMemory = isOnlyWriter && hasValue(slots, head) && slots.recent(slots.value(head)) === undefined;
-  if (!canReuseMemory) return overwrite(slots, head, actor, dot, slots.storeBytes(bytes, start, end - start), BYTES);
-  slots.setValue(head, slots.arena.replace(slots.value(head), bytes, start, end - start, slots.owner));
-  slots.setDot(head, dot);
-  return head;
+  if (slots.soleBlock(head) !== NO_BLOCK && slots.rewrite(head, actor, dot, bytes, start, end - start)) return head;
+  return overwrite(slots, head, actor, dot, slots.storeBytes(bytes, start, end - start), BYTES);
 }
 
 /**

@@ -78,6 +78,11 @@ const KIND_BITS = 16;
 const KIND_MASK = 0xffff;
 const TWO_32 = 2 ** 32;
 
+/** In place of a reference to a block of the arena. */
+export const NO_BLOCK: number = 0;
+/** References to blocks begin here, because they contain the length of the block's content (byte-arena.ts). */
+const FIRST_BLOCK = TWO_32;
+
 /** Reused to encode each recent value. */
 const draft = new Writer();
 
@@ -195,6 +200,34 @@ export class Slots {
 
   next(slot: number): number {
     return this.#wordsOf(slot)[wordIndex(slot) + NEXT] as number;
+  }
+
+  /**
+   * The usual state of a register is a single home slot that refers to a block of the arena. Returns this reference;
+   * NO_BLOCK for any other state. Reads the record once, where the methods above look it up for each field.
+   */
+  soleBlock(head: number): number {
+    if (head < HOME) return NO_BLOCK;
+    const segment = (head - HOME) >>> RECORDS_BITS;
+    if ((this.#records.words[segment] as Int32Array)[wordIndex(head) + NEXT] !== NO_SLOT) return NO_BLOCK;
+    const value = (this.#records.values[segment] as Float64Array)[valueIndex(head)] as number;
+    return value >= FIRST_BLOCK ? value : NO_BLOCK;
+  }
+
+  /**
+   * Gives a slot that refers to a block a new dot, and a part of `bytes` as its value. Returns false without changing
+   * anything if the slot belongs to another actor.
+   */
+  rewrite(slot: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
+    const words = this.#wordsOf(slot);
+    const at = wordIndex(slot);
+    if (((words[at + ACTOR] as number) & KIND_MASK) !== actor) return false;
+    const values = this.#valuesOf(slot);
+    const index = valueIndex(slot);
+    values[index] = this.arena.replace(values[index] as number, bytes, start, length, this.owner);
+    words[at + DOT] = dot | 0;
+    words[at + ACTOR] = ((dot / TWO_32) << KIND_BITS) | actor;
+    return true;
   }
 
   /** The slot of an actor and kind (see `actor`) in a chain, or NO_SLOT. */

@@ -30,7 +30,7 @@
  */
 import { assert } from '../base/assert.js';
 import type { Writer } from '../base/bytes.js';
-import { fromUtf8 } from '../base/text.js';
+import { charCodeAt, fromUtf8 } from '../base/text.js';
 import { MAX_CELLS } from '../base/limits.js';
 import {
   ACTOR,
@@ -93,6 +93,7 @@ const LENGTH_SHIFT = 16;
 const TAG_SHIFT = 8;
 /** The bits of META that must match for two cells to have the same name. */
 const NAME_BITS = (0xffff << LENGTH_SHIFT) | CHILD;
+const TAG_BITS = 0xff << TAG_SHIFT;
 /** No type has this tag. */
 const NO_TAG = 0;
 
@@ -206,6 +207,43 @@ export class Cells {
     if (!isCell || this.#tagIfNamed(guess, nameBits) !== tag) return this.find(tag, length, parent);
     this.rival = NO_CELL;
     return guess;
+  }
+
+  /**
+   * The cell of a child with this type, or NO_CELL. Sets `rival`. First tries the cell `guess`, which can be any number:
+   * a right guess saves encoding the name and reading the index.
+   */
+  findChild(guess: number, tag: number, name: string, parent: number): number {
+    const isCell = guess > 0 && guess < this.#end;
+    if (!isCell || !this.#isChildNamed(guess, tag, name, parent))
+      return this.find(tag, this.encode(name, parent), parent);
+    this.rival = NO_CELL;
+    return guess;
+  }
+
+  /** Also returns false if the name is not ASCII, or does not fit into the record. */
+  #isChildNamed(cell: number, tag: number, name: string, parent: number): boolean {
+    const length = PARENT_BYTES + name.length;
+    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(cell);
+    const expected = (length << LENGTH_SHIFT) | (tag << TAG_SHIFT) | CHILD;
+    if (length > INLINE * 4 || ((segment[base + META] as number) & (NAME_BITS | TAG_BITS)) !== expected) return false;
+    let differences = (segment[base + KEY] as number) ^ parent;
+    let word = 0;
+    for (let i = 0; i < name.length; i++, word >>>= 8) {
+      if ((i & 3) === 0) word = segment[base + KEY + 1 + (i >>> 2)] as number;
+      const code = charCodeAt.call(name, i);
+      differences |= (code ^ (word & 0xff)) | (code >>> 7);
+    }
+    return differences === 0;
+  }
+
+  /** Loads the records of `count` cells from `first` on into the processor's cache. Ignores unused numbers. */
+  prefetchRange(first: number, count: number): void {
+    const end = Math.min(first + count, this.#end);
+    let sum = 0;
+    for (let cell = first; cell < end; cell++) sum ^= this.#meta(cell);
+    this.prefetchedKeys = sum;
   }
 
   /** All cells with the encoded name, of any type. */

@@ -36,6 +36,11 @@ export class ChangesReader {
     return this.#cells[this.#index++];
   }
 
+  /** Up to `count` cells that `next` is about to return. */
+  peek(count: number): Int32Array {
+    return this.#cells.subarray(this.#index, this.#index + count);
+  }
+
   /** Upper limit of the number of cells that `next` would return now. */
   get left(): number {
     return this.#cells.length - this.#index + this.#changes.countAfter(this.#position);

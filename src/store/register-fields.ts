@@ -15,6 +15,7 @@ import { Writer } from '../base/bytes.js';
 import { checkField } from '../base/element.js';
 import { toStorable, writeValue } from '../base/value.js';
 import * as registers from '../crdt/register.js';
+import { NO_BLOCK } from '../crdt/slots.js';
 import type { CellWriter } from './cell-writer.js';
 import { CONTESTED, LIVE, NO_CELL } from './cells.js';
 import { overwriteLiveRegister } from './register-overwrite.js';
@@ -25,14 +26,14 @@ const REGISTER = registers.register.tag;
 /** Cells that a write can need besides the cells of the fields: the map, its expiry, and one that must stay free. */
 const OTHER_CELLS = 3;
 
-/** A field that changes. */
-interface Change {
-  readonly name: string;
+/** A field in `prepare` and `write`. These objects are reused, so that a write allocates little. */
+interface PreparedField {
+  name: string;
   /** Its cell; NO_CELL if it must be created. */
-  readonly cell: number;
-  /** The range of `#encoded` with the write: its time, then its value. */
-  readonly start: number;
-  readonly end: number;
+  cell: number;
+  /** The range of `#encoded` with the write: its time, then its value. Empty if the field stays as it is. */
+  start: number;
+  end: number;
 }
 
 export class RegisterFields {
@@ -40,7 +41,9 @@ export class RegisterFields {
   readonly #guard: WriteGuard;
   readonly #writer: CellWriter;
   readonly #encoded = new Writer();
-  #changes: readonly Change[] = [];
+  readonly #fields: PreparedField[] = [];
+  /** The number of `#fields` that are in use. */
+  #count = 0;
 
   constructor(replica: Replica, guard: WriteGuard, writer: CellWriter) {
     this.#replica = replica;
@@ -53,58 +56,82 @@ export class RegisterFields {
    * because some are not registers, or there may be too little room. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT,
    * KEY_TOO_LONG, OUT_OF_MEMORY; the one with which writes are refused.
    * @param mapCell the cell of the map, or NO_CELL if it must be created
+   * @param names those of the fields that are to be set
    */
-  prepare(mapCell: number, fields: Readonly<Record<string, unknown>>): boolean {
+  prepare(mapCell: number, fields: Readonly<Record<string, unknown>>, names: readonly string[]): boolean {
     const replica = this.#replica;
     const { cells, slots } = replica;
-    const names = Object.keys(fields);
     if (replica.overlay !== undefined || cells.room < names.length + OTHER_CELLS) return false;
+
+    cells.prefetchRange(mapCell + 1, names.length);
     // The values are read first, because a getter in `fields` could use the store and change the shared buffers.
     const values = names.map((name) => toStorable(fields[name], name));
     this.#guard.checkWritable();
+    if (!this.#findCells(mapCell, names)) return false;
     const encoded = this.#encoded;
     encoded.restart();
     const time = replica.clock.next();
-    const changes: Change[] = [];
-    let previousCell = mapCell;
     for (let i = 0; i < names.length; i++) {
-      const name = names[i] as string;
-      // Fields that were created together usually have consecutive cell numbers.
-      const cell =
-        mapCell === NO_CELL
-          ? NO_CELL
-          : cells.findNear(previousCell + 1, REGISTER, cells.encode(name, mapCell), mapCell);
-      if (cell === NO_CELL) checkField(name);
-      else previousCell = cell;
-      const hasOtherType = mapCell !== NO_CELL && (cells.rival !== NO_CELL || cells.hasFlag(cell, CONTESTED));
-      if (hasOtherType) return false;
-      const start = encoded.length;
+      const field = this.#fields[i] as PreparedField;
+      field.start = encoded.length;
       encoded.uint(time);
       const valueStart = encoded.length;
       writeValue(encoded, values[i] as never);
       const isUnchanged =
-        cell !== NO_CELL && registers.showsEncoded(slots, cells.head(cell), encoded.buffer, valueStart, encoded.length);
-      if (!isUnchanged) changes.push({ name, cell, start, end: encoded.length });
+        field.cell !== NO_CELL &&
+        registers.showsEncoded(slots, cells.head(field.cell), encoded.buffer, valueStart, encoded.length);
+      field.end = isUnchanged ? field.start : encoded.length;
+      // Each changed field counts as one write that needs memory.
+      if (!isUnchanged) this.#guard.checkMemory();
     }
-    // Each changed field counts as one write that needs memory.
-    for (let i = 0; i < changes.length; i++) this.#guard.checkMemory();
-    this.#changes = changes;
+    return true;
+  }
+
+  /** Fills `#fields` with the names and their cells. Returns false if a field has a cell of another type. */
+  #findCells(mapCell: number, names: readonly string[]): boolean {
+    const { cells, slots } = this.#replica;
+    this.#count = names.length;
+    let previousCell = mapCell;
+    for (let i = 0; i < names.length; i++) {
+      const name = names[i] as string;
+      // Fields that were created together usually have consecutive cell numbers.
+      const cell = mapCell === NO_CELL ? NO_CELL : cells.findChild(previousCell + 1, REGISTER, name, mapCell);
+      if (cell === NO_CELL) checkField(name);
+      else previousCell = cell;
+      const hasOtherType = mapCell !== NO_CELL && (cells.rival !== NO_CELL || cells.hasFlag(cell, CONTESTED));
+      if (hasOtherType) return false;
+      const field = (this.#fields[i] ??= { name, cell, start: 0, end: 0 });
+      field.name = name;
+      field.cell = cell;
+    }
+    // In a loop of its own, the processor waits for all present values at once.
+    for (let i = 0; i < names.length; i++) {
+      const block = slots.soleBlock(cells.head((this.#fields[i] as PreparedField).cell));
+      if (block !== NO_BLOCK) slots.arena.prefetch(block);
+    }
     return true;
   }
 
   /** Writes the fields that `prepare` has found to differ. @param mapCell the cell of the map */
   write(mapCell: number): void {
     const replica = this.#replica;
+    const { buffer } = this.#encoded;
+    replica.slots.compact();
+    for (let i = 0; i < this.#count; i++) {
+      const field = this.#fields[i] as PreparedField;
+      const { cell, start, end } = field;
+      if (start === end) continue;
+      if (replica.cells.hasFlag(cell, LIVE)) overwriteLiveRegister(replica, this.#guard, cell, buffer, start, end);
+      else this.#writeAbsent(mapCell, field);
+    }
+  }
+
+  /** Writes a field that is new or was removed. */
+  #writeAbsent(mapCell: number, { name, cell, start, end }: PreparedField): void {
+    const replica = this.#replica;
     const { cells, self, slots } = replica;
     const { buffer } = this.#encoded;
-    slots.compact();
-    for (const { name, cell, start, end } of this.#changes) {
-      if (cells.hasFlag(cell, LIVE)) {
-        overwriteLiveRegister(replica, this.#guard, cell, buffer, start, end);
-        continue;
-      }
-      const created = cell === NO_CELL ? replica.findOrCreate(REGISTER, cells.encode(name, mapCell), mapCell) : cell;
-      this.#writer.mutate(created, (head, dot) => registers.assignEncoded(slots, head, self, dot, buffer, start, end));
-    }
+    const created = cell === NO_CELL ? replica.findOrCreate(REGISTER, cells.encode(name, mapCell), mapCell) : cell;
+    this.#writer.mutate(created, (head, dot) => registers.assignEncoded(slots, head, self, dot, buffer, start, end));
   }
 }

@@ -30,6 +30,35 @@ describe('cells', () => {
     const guesses = [field, parent, field + 1, field + 2, 0, -1, -100_000, 100_000_000];
     const found = guesses.map((guess) => cells.findNear(guess, REGISTER, cells.encode('state', parent), parent));
     expect(found).toEqual(guesses.map(() => field));
+    expect(guesses.map((guess) => cells.findChild(guess, REGISTER, 'state', parent))).toEqual(found);
+  });
+
+  it('are not mistaken for a similar cell that the caller expects', () => {
+    const cells = new Cells();
+    const parents = [make(cells, 'one'), make(cells, 'other')];
+    // 'Ã©' has the characters that 'é' has as bytes.
+    const names = [
+      '',
+      'a',
+      'a\0',
+      'b',
+      'é',
+      'Ã©',
+      'abcde',
+      'abcdf',
+      'x'.repeat(28),
+      'x'.repeat(29),
+      `${'x'.repeat(28)}y`,
+    ];
+    const all = parents.flatMap((parent) =>
+      names.map((name) => ({ parent, name, cell: make(cells, name, REGISTER, parent) })),
+    );
+    for (const { cell: guess } of all) {
+      expect(all.map(({ name, parent }) => cells.findChild(guess, REGISTER, name, parent))).toEqual(
+        all.map(({ cell }) => cell),
+      );
+      expect(all.filter(({ name, parent }) => cells.findChild(guess, REGISTER + 1, name, parent) !== 0)).toEqual([]);
+    }
   });
 
   it('distinguish names of every length, and return them', () => {

@@ -38,6 +38,9 @@ const RESERVED_WORD = 0x6c6f6300;
 const CELLS_PER_STEP = 1024;
 /** A query completes the indexes itself if at most this many cells are left to visit. */
 const CELLS_PER_QUERY = 32 * CELLS_PER_STEP;
+/** The index entries of so many changed cells are loaded together. For fewer than the minimum it does not pay. */
+const CELLS_PER_PREFETCH = 128;
+const MIN_PREFETCHED_CELLS = 16;
 const FIRST_CELL = 1;
 const NO_VISIT = Number.POSITIVE_INFINITY;
 
@@ -57,6 +60,8 @@ export class Catalog {
   /** The next cell to visit for new collections and indexes; NO_VISIT if none is new. */
   #nextCell = NO_VISIT;
   readonly #changedPolicies = new Set<string>();
+  /** Indexes that have begun to list or remove a long list. */
+  readonly #unfinished = new Set<ValueIndex>();
 
   constructor(access: Access) {
     this.#access = access;
@@ -81,14 +86,14 @@ export class Catalog {
         `the documents of ${name} are being listed for the first time (${share} %); ${WAIT_OR_BUILD}`,
       );
     }
-    this.#visitCells(Number.POSITIVE_INFINITY);
+    this.#completeVisit();
     return collection;
   }
 
   /** Lists the documents of a collection and completes its indexes, however long that takes. */
   build(name: string): void {
     const { indexes, allIndexes } = this.list(name, true);
-    if (indexes.length < allIndexes.length) this.#visitCells(Number.POSITIVE_INFINITY);
+    if (indexes.length < allIndexes.length) this.#completeVisit();
   }
 
   /** Whether the documents of a collection are listed. Otherwise, the next steps list them. */
@@ -165,7 +170,7 @@ export class Catalog {
       this.documents,
       documentPrefix(name),
       (query) => this.search(name, query),
-      () => collection.isComplete && replica.overlay === undefined && !this.isBehind,
+      () => collection.isComplete && replica.overlay === undefined && !this.isBehind && !this.hasLongLists,
     ));
   }
 
@@ -196,13 +201,25 @@ export class Catalog {
     return !this.#collections.isEmpty && this.#changedCells.left > CELLS_PER_QUERY;
   }
 
+  /** Whether a long list is entering or leaving an index. */
+  get hasLongLists(): boolean {
+    return this.#unfinished.size > 0;
+  }
+
+  /** Does a part of the work that the next query would have to do. Returns whether more may be left. */
+  catchUp(): boolean {
+    return this.#continueLists() || this.#examineChanges(CELLS_PER_STEP) || this.hasLongLists;
+  }
+
   /** Does a part of the work that is left. Must be called in each step. */
   run(): void {
     const { replica } = this.#access;
     if (replica.overlay !== undefined || (this.#collections.isEmpty && this.#changedPolicies.size === 0)) return;
     this.#readPolicies();
+    // Long lists must not hold up the changes of other documents.
+    this.#continueLists();
     const hasMoreWork = this.#examineChanges(CELLS_PER_STEP) || this.#visitCells(CELLS_PER_STEP);
-    if (hasMoreWork) replica.changes.requestStep();
+    if (hasMoreWork || this.hasLongLists) replica.changes.requestStep();
   }
 
   #bringUpToDate(): void {
@@ -211,6 +228,23 @@ export class Catalog {
     this.#readPolicies();
     this.#examineChanges(Number.POSITIVE_INFINITY);
     this.#visitLastCells();
+    while (this.#continueLists());
+  }
+
+  /** Completes new collections and indexes, however long that takes. */
+  #completeVisit(): void {
+    this.#visitCells(Number.POSITIVE_INFINITY);
+    while (this.#continueLists());
+  }
+
+  /** Runs one step for a long list. Returns whether there was one. */
+  #continueLists(): boolean {
+    for (const index of this.#unfinished) {
+      index.continueLists();
+      if (!index.isUnfinished) this.#unfinished.delete(index);
+      return true;
+    }
+    return false;
   }
 
   /** Completes new collections and indexes if that takes only a few milliseconds. */
@@ -261,15 +295,34 @@ export class Catalog {
     this.#toExamineAgain.clear();
     let last = NO_CELL;
     const { extraReads } = this.documents;
-    for (let left = maxCells; left > this.documents.extraReads - extraReads; left--) {
+    for (let done = 0; done + this.documents.extraReads - extraReads < maxCells; done++) {
       const cell = this.#changedCells.next();
       if (cell === undefined) return false;
+      if (done % CELLS_PER_PREFETCH === 0) this.#prefetch(this.#changedCells.peek(CELLS_PER_PREFETCH));
       const document = this.#access.replica.keyOf(cell);
       // The fields of a document usually follow each other.
       if (document !== last) this.#examineChanged(document);
       last = document;
     }
     return true;
+  }
+
+  /**
+   * Loads the index entries of the documents with these cells into the processor's cache. The processor then waits for
+   * many of them at once, instead of for each in turn. Only the collection of the first document is considered.
+   */
+  #prefetch(cells: Int32Array): void {
+    if (cells.length < MIN_PREFETCHED_CELLS) return;
+    const documents: number[] = [];
+    let last = NO_CELL;
+    for (let i = 0; i < cells.length; i++) {
+      const document = this.#access.replica.keyOf(cells[i] as number);
+      if (document !== last) documents.push(document);
+      last = document;
+    }
+    this.#memberships.prefetch(documents);
+    for (const index of this.#memberships.collectionOf(documents[0] as number)?.allIndexes ?? [])
+      index.prefetch(documents);
   }
 
   /** Visits cells for new collections and indexes. Returns whether more are left. */
@@ -333,14 +386,20 @@ export class Catalog {
       collection.size++;
       this.#memberships.setListed(document, collection);
     }
-    for (const index of collection.allIndexes) index.put(document, this.documents);
+    for (const index of collection.allIndexes) {
+      index.put(document, this.documents);
+      if (index.isUnfinished) this.#unfinished.add(index);
+    }
   }
 
   #unlist(document: number, collection: ListedCollection): void {
     if (!this.#memberships.isListedIn(document, collection)) return;
     collection.documents.delete(document);
     collection.size--;
-    for (const index of collection.allIndexes) index.remove(document);
+    for (const index of collection.allIndexes) {
+      index.remove(document);
+      if (index.isUnfinished) this.#unfinished.add(index);
+    }
     this.#memberships.setUnlisted(document, collection);
   }
 

@@ -92,6 +92,8 @@ const OPTIONS = { indexes: true, ttl: true, backing: true, schema: true };
 const TAKE_OPTIONS = { set: true, atLeastOnce: true };
 /** A query pauses after reading this many fields of its result. */
 const FIELDS_PER_STEP = 512;
+/** After so many steps, a query updates the rest of the indexes at once, so that constant writes cannot starve it. */
+const MAX_CATCH_UP_STEPS = 4096;
 /** A new id is a hybrid timestamp and a hash of the writer, both in base 36. */
 const ID_SEED = 0x1d;
 const RADIX = 36;
@@ -172,30 +174,31 @@ export class Collection<T extends object = AnyDocument> {
    */
   set(id: string, doc: T, options: ExpiryOptions = NO_OPTIONS): void {
     const key = documentKey(this.#prefix, id);
-    const fields = fieldsOf(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
-    const count = Object.keys(fields).length;
-    if (count === 0) throw new MerganserError('BAD_ARGUMENT', 'a document needs at least one field');
+    const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
+    const names = namesOf(fields);
+    if (names.length === 0) throw new MerganserError('BAD_ARGUMENT', 'a document needs at least one field');
     const access = this.#access;
     const { ttl } = this.#catalog.policyOf(this.name);
     const time = requestedExpiry(access, options === NO_OPTIONS && ttl !== undefined ? { ttl } : options);
     const found = access.readableCell(map.tag, key);
-    if (access.registerFields.prepare(found, fields)) {
+    if (access.registerFields.prepare(found, fields, names)) {
       // The fast path, for documents whose fields are all registers. It cannot fail, and needs no rollback.
       const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
       access.registerFields.write(document);
-      if (access.replica.containers.live(document) > count) this.#removeOtherFields(key, fields);
+      if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
       return this.#replaceExpiry(key, time);
     }
     access.guard.atomically(() => {
-      new MapHandle(access, key).assign(fields);
-      this.#removeOtherFields(key, fields);
+      new MapHandle(access, key).assign(withoutUndefined(fields));
+      this.#removeOtherFields(key, names);
       this.#replaceExpiry(key, time);
     });
   }
 
-  #removeOtherFields(key: string, kept: object): void {
+  #removeOtherFields(key: string, names: readonly string[]): void {
+    const kept = new Set(names);
     const handle = new MapHandle(this.#access, key);
-    for (const field of handle.fields()) if (!Object.hasOwn(kept, field)) handle.delete(field);
+    for (const field of handle.fields()) if (!kept.has(field)) handle.delete(field);
   }
 
   /** @param time undefined if the document must not expire */
@@ -310,7 +313,12 @@ export class Collection<T extends object = AnyDocument> {
    */
   *#whenComplete<R>(search: () => Steps<R>): Steps<R> {
     const catalog = this.#catalog;
-    while (this.#access.replica.overlay !== undefined || catalog.isBehind || !catalog.isListed(this.name)) yield LATER;
+    for (let steps = 0; ; steps++) {
+      while (this.#access.replica.overlay !== undefined || catalog.isBehind || !catalog.isListed(this.name))
+        yield LATER;
+      if (steps === MAX_CATCH_UP_STEPS || !catalog.catchUp()) break;
+      yield;
+    }
     // An index can become complete during a search that has begun without it.
     const wasBuilding = catalog.isBuilding;
     try {
@@ -466,18 +474,25 @@ function checkValues(fields: Readonly<Record<string, unknown>>): void {
   for (const [field, value] of Object.entries(fields)) toStorable(value, field);
 }
 
-/** The fields that have a value. Errors: BAD_ARGUMENT. */
-function fieldsOf(doc: object): Readonly<Record<string, unknown>> {
-  if (!isPlainObject(doc)) throw wrongArgument('a document must be a plain object', doc);
-  checkFieldCount(Object.keys(doc).length);
-  return withoutUndefined(doc);
+/** Errors: BAD_ARGUMENT. */
+function checkDocument(doc: object): Readonly<Record<string, unknown>> {
+  if (isPlainObject(doc)) return doc;
+  throw wrongArgument('a document must be a plain object', doc);
 }
 
-/** Like `fieldsOf`. Refuses paths as in queries, which would become fields that no query finds. */
+/** The names of the fields that have a value. Errors: BAD_ARGUMENT. */
+function namesOf(fields: Readonly<Record<string, unknown>>): string[] {
+  const names = Object.keys(fields);
+  checkFieldCount(names.length);
+  return Object.values(fields).includes(undefined) ? names.filter((name) => fields[name] !== undefined) : names;
+}
+
+/** The fields that have a value. Refuses paths as in queries, which would become fields that no query finds. */
 function changedFieldsOf(changes: object): Readonly<Record<string, unknown>> {
-  const fields = fieldsOf(changes);
-  const path = Object.keys(changes).find(isPath);
-  if (path === undefined) return fields;
+  const names = Object.keys(checkDocument(changes));
+  checkFieldCount(names.length);
+  const path = names.find(isPath);
+  if (path === undefined) return withoutUndefined(changes);
   throw new MerganserError(
     'BAD_ARGUMENT',
     `only whole fields can be changed, and ${describeValue(path)} is a path within one; pass the whole object or array. If a field really has this name, change the document with set, or as a map`,

@@ -196,9 +196,9 @@ export class Documents {
    */
   #cellOf(document: number, field: Field): number | undefined {
     const { cells } = this.#access.replica;
-    const length = cells.encode(field.path[0], document);
+
     // Documents of one collection usually have a field at the same distance from their own cell.
-    const cell = cells.findNear(document + field.distance, REGISTER, length, document);
+    const cell = cells.findChild(document + field.distance, REGISTER, field.path[0], document);
     if (cell !== NO_CELL) field.distance = cell - document;
     return cells.rival === NO_CELL && !cells.hasFlag(cell, CONTESTED) ? cell : undefined;
   }

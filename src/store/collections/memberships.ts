@@ -27,6 +27,11 @@ export class Memberships {
     return membership > 0 ? this.#collections.numbered(membership >>> 1) : undefined;
   }
 
+  /** Loads the memberships of these keys into the processor's cache. */
+  prefetch(keys: readonly number[]): void {
+    this.#table.prefetch(keys);
+  }
+
   isListedIn(key: number, collection: ListedCollection): boolean {
     return this.#table.get(key) === 2 * collection.number + 1;
   }

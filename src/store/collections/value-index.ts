@@ -21,6 +21,7 @@
  * Cost: 4 bytes per document, another 0.2 to 4 at its last value, or about 20 if that is a number, and about 90 per
  * distinct value, all outside the JavaScript heap. Moving a document among a million takes about a microsecond.
  */
+import type { Steps } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
 import type { Value } from '../../base/value.js';
 import { type OrderTree, OrderTrees } from '../indexes/order-tree.js';
@@ -39,6 +40,8 @@ const AFTER_ALL_BYTES = 0xff;
  */
 const FIRST_BATCH = 16;
 const BATCH = 1024;
+/** Elements of a list that enter or leave an index in one step, of about a millisecond. */
+const ELEMENTS_PER_STEP = 512;
 
 /** Values of one kind between two limits. */
 export interface Range {
@@ -56,6 +59,8 @@ interface FirstValue {
 
 /** The fields of documents. */
 export interface Fields {
+  /** Counts the work on large values, so that the caller pauses in time. */
+  extraReads: number;
   valueOf(document: number, field: Field): Value | undefined;
   /** The same value. A short string can stay encoded, and is valid until the next call. */
   indexedValueOf(document: number, field: Field): IndexedValue;
@@ -66,8 +71,7 @@ export type Visit = (document: number) => boolean;
 
 export class ValueIndex {
   readonly fields: readonly Field[];
-  /** Number of listed documents. */
-  size = 0;
+
   readonly #tree = new ValuePlaces();
   readonly #documents = new DocumentsByPlace();
   /** Documents whose last field is a number, in the order of these numbers, by the place above them. */
@@ -75,11 +79,20 @@ export class ValueIndex {
   /** Document → its *position*: a place, `inNumbersOf` a place, or NOT_LISTED. */
   readonly #positions = new CellTable();
   /** Replaces `#positions` if a field is a list: document → its places, one for each element. */
-  readonly #listPlaces: Map<number, readonly number[]> | undefined;
+  readonly #listPlaces: Map<number, number[]> | undefined;
+  /** Document → the steps that list the rest of its long list. */
+  readonly #unfinished = new Map<number, Steps<void>>();
+  /** Number of documents in `#positions`. */
+  #positioned = 0;
 
   constructor(fields: readonly Field[]) {
     this.fields = fields;
     if (fields.some(({ isList }) => isList)) this.#listPlaces = new Map();
+  }
+
+  /** Number of listed documents. */
+  get size(): number {
+    return this.#listPlaces?.size ?? this.#positioned;
   }
 
   /** Whether a document can be missing or listed several times, because a field is an array. */
@@ -91,16 +104,17 @@ export class ValueIndex {
   put(document: number, source: Fields): void {
     if (this.#listPlaces !== undefined) return this.#putLists(document, source);
     const last = this.fields.length - 1;
+    const before = this.#positions.get(document);
+    // Often the document stays at its place, or only its number changes.
+    const guess = placeOf(before);
     let above = this.#tree.root;
     for (let i = 0; i < last; i++)
-      above = this.#tree.findOrCreate(above, source.indexedValueOf(document, this.fields[i] as Field));
+      above = this.#tree.findOrCreate(above, source.indexedValueOf(document, this.fields[i] as Field), guess);
     const value = source.indexedValueOf(document, this.fields[last] as Field);
     const isNumber = typeof value === 'number';
-    const position = isNumber ? inNumbersOf(above) : this.#tree.findOrCreate(above, value);
-    const before = this.#positions.get(document);
+    const position = isNumber ? inNumbersOf(above) : this.#tree.findOrCreate(above, value, guess);
     if (position === before) {
-      if (isNumber && this.#numbers.treeOf(above)?.scoreOf(document) !== value)
-        this.#numbers.update(above, document, value);
+      if (isNumber) this.#numbers.update(above, document, value);
       return;
     }
     this.#positions.set(document, position);
@@ -109,16 +123,22 @@ export class ValueIndex {
     if (isNumber) this.#numbers.update(above, document, value);
     else this.#documents.add(position, document);
     // The old place is left last. That removes empty places, which the new place may share with it.
-    if (before === NOT_LISTED) this.size++;
+    if (before === NOT_LISTED) this.#positioned++;
     else this.#leave(before, document);
   }
 
+  /** Loads the entries of these documents into the processor's cache. */
+  prefetch(documents: readonly number[]): void {
+    this.#positions.prefetch(documents);
+    this.#numbers.prefetch(documents);
+  }
+
   remove(document: number): void {
-    if (this.#listPlaces !== undefined) return this.#setPlaces(document, []);
+    if (this.#listPlaces !== undefined) return this.#begin(document, this.#listInSteps(document, [], []));
     const position = this.#positions.get(document);
     if (position === NOT_LISTED) return;
     this.#positions.set(document, NOT_LISTED);
-    this.size--;
+    this.#positioned--;
     this.#removeNumber(position, document);
     this.#leave(position, document);
   }
@@ -182,27 +202,68 @@ export class ValueIndex {
    * `put` for an index with a list field: lists the document once for each element, and nowhere if the list is empty.
    */
   #putLists(document: number, source: Fields): void {
-    const values = this.fields.map((field) => {
-      const value = source.valueOf(document, field);
-      if (!field.isList) return [value];
-      return Array.isArray(value) ? (value as readonly Value[]) : [];
-    });
-    let places = values.every(({ length }) => length > 0) ? [this.#tree.root] : [];
-    for (const each of values)
-      places = places.flatMap((place) => each.map((value) => this.#tree.findOrCreate(place, value)));
-    this.#setPlaces(document, [...new Set(places)]);
+    const values = this.fields.map((field) => source.valueOf(document, field));
+    const list = values[this.fields.findIndex(({ isList }) => isList)];
+    const elements = Array.isArray(list) ? (list as readonly Value[]) : [];
+    source.extraReads += Math.min(elements.length, ELEMENTS_PER_STEP);
+    this.#begin(document, this.#listInSteps(document, values, elements));
   }
 
-  #setPlaces(document: number, places: readonly number[]): void {
-    const all = this.#listPlaces as Map<number, readonly number[]>;
-    const before = all.get(document) ?? [];
-    const [old, present] = [new Set(before), new Set(places)];
-    for (const place of places) if (!old.has(place)) this.#documents.add(place, document);
-    for (const place of before) if (!present.has(place)) this.#leave(place, document);
-    if (before.length > 0) this.size--;
-    if (places.length > 0) this.size++;
+  /** Runs the first step of a change of a list. It replaces an earlier change of the document that has not ended. */
+  #begin(document: number, steps: Steps<void>): void {
+    if (steps.next().done === true) this.#unfinished.delete(document);
+    else this.#unfinished.set(document, steps);
+  }
+
+  /** Whether long lists are only partly listed. The index must not be read until `continueLists` has completed them. */
+  get isUnfinished(): boolean {
+    return this.#unfinished.size > 0;
+  }
+
+  /** Runs one more step for a long list. */
+  continueLists(): void {
+    for (const [document, steps] of this.#unfinished) return this.#begin(document, steps);
+  }
+
+  /**
+   * Lists a document under these elements, and no others. At each pause, `#listPlaces` has the places at which it is
+   * listed, so the steps can be abandoned.
+   * @param values of all fields; each element replaces that of the list field
+   */
+  *#listInSteps(document: number, values: readonly (Value | undefined)[], elements: readonly Value[]): Steps<void> {
+    const all = this.#listPlaces as Map<number, number[]>;
+    const places = all.get(document) ?? [];
+    all.set(document, places);
+    const outdated = new Set<number>();
+    const present = new Set<number>();
+    let work = 0;
+    for (const place of places) {
+      outdated.add(place);
+      if (++work % ELEMENTS_PER_STEP === 0) yield;
+    }
+    for (const element of elements) {
+      let place = this.#tree.root;
+      for (const [i, { isList }] of this.fields.entries())
+        place = this.#tree.findOrCreate(place, isList ? element : values[i]);
+      if (!outdated.delete(place) && !present.has(place)) {
+        this.#documents.add(place, document);
+        places.push(place);
+      }
+      present.add(place);
+      if (++work % ELEMENTS_PER_STEP === 0) yield;
+    }
+    for (let i = places.length - 1; outdated.size > 0; i--) {
+      const place = places[i] as number;
+      if (outdated.delete(place)) {
+        this.#leave(place, document);
+        places[i] = places.at(-1) as number;
+        places.pop();
+      }
+      if (++work % ELEMENTS_PER_STEP === 0) yield;
+    }
     if (places.length === 0) all.delete(document);
-    else all.set(document, places);
+    // The copy has no room to grow, and so takes less memory.
+    else all.set(document, places.slice());
   }
 
   #removeNumber(position: number, document: number): void {

@@ -47,14 +47,14 @@ export class ValuePlaces {
     return place;
   }
 
-  /** The place of a value below another place. */
-  findOrCreate(above: number, value: IndexedValue): number {
+  /** The place of a value below another place. @param guess a place that may be the result */
+  findOrCreate(above: number, value: IndexedValue, guess: number = NO_PLACE): number {
     const isEncoded = value instanceof EncodedPrimitive;
     const kind = isEncoded ? STRING : kindOf(value);
     const length = isEncoded
       ? this.#cells.encodePart(value.bytes, value.start, value.end, above)
       : this.#encode(kind, value, above);
-    const found = this.#cells.find(FIRST_TAG + kind, length, above);
+    const found = this.#cells.findNear(guess, FIRST_TAG + kind, length, above);
     if (found !== NO_PLACE) return found;
     const place = this.#cells.create(FIRST_TAG + kind, length, above, NO_FLAGS);
     this.#order.update(treeNumber(above, kind), place, this.#scoreOf(place, kind, value));

@@ -5,7 +5,7 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER, expiryTimeOf } from '../../base/expiry-time.js';
-import { checkEmbeddedOptions } from '../../base/known-options.js';
+import { NO_OPTIONS, checkEmbeddedOptions } from '../../base/known-options.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import * as expiry from '../../crdt/expiry.js';
 import * as registers from '../../crdt/register.js';
@@ -21,6 +21,7 @@ const OPTIONS: Readonly<Record<keyof ExpiryOptions, true>> = { ttl: true, expire
  * The time at which a key expires after a write with these options; undefined if they set none. Errors: BAD_ARGUMENT.
  */
 export function requestedExpiry(access: Access, options: ExpiryOptions): number | undefined {
+  if (options === NO_OPTIONS) return undefined;
   const { ttl, expireAt } = checkEmbeddedOptions(options, OPTIONS);
   if (ttl === undefined && expireAt === undefined) return undefined;
   return expiryTimeOf({ ttl, expireAt }, access.replica.expiryIndex.nowForWrite());

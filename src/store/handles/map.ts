@@ -226,8 +226,9 @@ export class MapHandle extends ContainerHandle {
     const { registerFields } = this.access;
     const mapCell = this.readableCell();
     // The fast way, for maps that have only registers. `prepare` returns false for others.
-    if (isPlainObject(fields) && !EncodedValue.is(fields) && registerFields.prepare(mapCell, fields)) {
-      if (Object.keys(fields).length === 0) return;
+    const names = isPlainObject(fields) && !EncodedValue.is(fields) ? Object.keys(fields) : undefined;
+    if (names !== undefined && registerFields.prepare(mapCell, fields, names)) {
+      if (names.length === 0) return;
       return registerFields.write(mapCell === NO_CELL ? this.writableCell() : mapCell);
     }
     const changes = Array.from(entriesOf(fields), ([field, value]) => finish(this.#assignment(field, value)));

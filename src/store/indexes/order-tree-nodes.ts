@@ -45,7 +45,13 @@ const CAPACITY = 3;
 /** Number of these fields. */
 const HEADER = 4;
 
+/** The Int32 words of the entries in a full-size leaf, and of a cache line. */
+const LEAF_WORDS = (LEAF_CAPACITY * MEMBER_BYTES) / 4;
+const WORDS_PER_LINE = 16;
+
 export class OrderTreeNodes {
+  /** Depends on all words that `prefetch` reads, so that the compiler does not remove the reads. */
+  prefetched = 0;
   /** Two views of the same memory. */
   #words: Int32Array[] = [];
   #numbers: Float64Array[] = [];
@@ -85,6 +91,28 @@ export class OrderTreeNodes {
   /** The leaf that contains the cell, or NO_NODE. */
   leafOf(cell: number): number {
     return this.#leaves.get(cell);
+  }
+
+  /** Loads the leaves of these cells into the processor's cache, and the beginnings of their parents. */
+  prefetch(cells: readonly number[]): void {
+    this.#leaves.prefetch(cells);
+    let all = 0;
+    for (let i = 0; i < cells.length; i++) {
+      const leaf = this.leafOf(cells[i] as number);
+      const words = this.words(leaf);
+      const start = itemsAt(leaf);
+      const end = Math.min(start + LEAF_WORDS, words.length);
+      for (let at = start; at < end; at += WORDS_PER_LINE) all ^= words[at] as number;
+    }
+    for (let i = 0; i < cells.length; i++) {
+      const parent = this.parent(this.leafOf(cells[i] as number));
+      const words = this.words(parent);
+      all ^=
+        (words[itemsAt(parent)] as number) ^
+        (words[2 * scoresAt(parent, INNER_CAPACITY)] as number) ^
+        (words[countsAt(parent)] as number);
+    }
+    this.prefetched = all;
   }
 
   setLeaf(cell: number, leaf: number): void {

@@ -49,9 +49,9 @@ export class OrderTree {
   size = 0;
   /**
    * Reader → its bookmark. Any value can identify a reader. If that is a member's cell, the bookmark ends with the
-   * member.
+   * member. Most trees never have one.
    */
-  readonly #bookmarks = new Map<unknown, Bookmark>();
+  #bookmarks: Map<unknown, Bookmark> | undefined;
   #root = NO_NODE;
   /** Number of levels above the leaves. */
   #height = 0;
@@ -66,7 +66,7 @@ export class OrderTree {
 
   /** Sets a member's score; undefined removes the member. */
   setScore(cell: number, score: number | undefined): void {
-    if (this.#bookmarks.size === 0) return this.#placeMember(cell, score);
+    if (this.#bookmarks === undefined || this.#bookmarks.size === 0) return this.#placeMember(cell, score);
     const before = this.rank(cell);
     this.#placeMember(cell, score);
     const after = this.rank(cell);
@@ -80,6 +80,7 @@ export class OrderTree {
 
   /** The bookmark of a reader, which is created if necessary. */
   bookmark(reader: unknown, version = 0): Bookmark {
+    this.#bookmarks ??= new Map();
     let bookmark = this.#bookmarks.get(reader);
     if (bookmark?.version !== version) {
       bookmark = { rank: 0, version };
@@ -89,7 +90,7 @@ export class OrderTree {
   }
 
   removeBookmark(reader: unknown): void {
-    this.#bookmarks.delete(reader);
+    this.#bookmarks?.delete(reader);
   }
 
   /** Inserts, moves or removes a member, without regard to bookmarks. */
@@ -290,6 +291,8 @@ export class OrderTree {
     // All entries have the new score, so only names decide.
     if (size > SCORES_PER_LINE && scores[first] === score && scores[first + size - 1] === score)
       return this.#countPrecedingNames(node, size, cell);
+    // Scores such as times usually grow.
+    if (size > 0 && (scores[first + size - 1] as number) < score) return size;
     let i = 0;
     for (; i + SCORES_PER_LINE <= size; i += SCORES_PER_LINE) {
       const other = scores[first + i + SCORES_PER_LINE - 1] as number;
@@ -466,6 +469,11 @@ export class OrderTrees {
     }
     order.setScore(cell, score);
     if (order.size === 0) this.#byParent.delete(parent);
+  }
+
+  /** Loads the leaves of these cells into the processor's cache. */
+  prefetch(cells: readonly number[]): void {
+    if (this.#byParent.size > 0) this.#nodes.prefetch(cells);
   }
 
   /** Whether a cell is a member of any index. */

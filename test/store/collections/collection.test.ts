@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { finish, listInSteps } from '../../../src/base/steps.js';
 import type { AnyDocument, Collection, Entry } from '../../../src/store/collections/collection.js';
+import { DocumentsByPlace } from '../../../src/store/collections/documents-by-place.js';
 import type { Query } from '../../../src/store/collections/query.js';
 import type { StandardSchema } from '../../../src/store/collections/schema.js';
 import type { Engine } from '../../../src/store/engine.js';
@@ -28,6 +29,50 @@ function calls(db: Engine = store()): Collection<Call> {
 function ids(entries: readonly Entry<unknown>[]): string[] {
   return entries.map(({ id }) => id);
 }
+
+describe('a long list', () => {
+  const skills = (from: number): string[] => Array.from({ length: 10_000 }, (_, i) => `skill ${from + i}`);
+  const call = { state: 'up', account: 'acme', at: 1 };
+
+  function callsWithSkills(): { db: Engine; collection: Collection<Call>; found: (skill: number) => string[] } {
+    const db = store();
+    const collection = calls(db);
+    collection.set('long', { ...call, skills: skills(0) });
+    return { db, collection, found: (skill) => ids(collection.find({ 'skills[]': `skill ${skill}` })) };
+  }
+
+  it('enters and leaves an index in short steps, in the background and for a query of a client', () => {
+    const { db, collection, found } = callsWithSkills();
+    const changes = [vi.spyOn(DocumentsByPlace.prototype, 'add'), vi.spyOn(DocumentsByPlace.prototype, 'delete')];
+    const changesOfSteps: number[] = [];
+    const endStep = (): number =>
+      changesOfSteps.push(changes.reduce((sum, spy) => sum + spy.mock.calls.splice(0).length, 0));
+    do {
+      db.updateIndexes();
+      endStep();
+    } while (db.hasIndexWork);
+    expect(found(9999)).toEqual(['long']);
+    collection.delete('long');
+    const counting = collection.countInSteps({ 'skills[]': 'skill 0' });
+    let step = counting.next();
+    for (; step.done !== true; step = counting.next()) endStep();
+    endStep();
+    expect(step.value).toBe(0);
+    expect(changesOfSteps.reduce((sum, n) => sum + n)).toBeGreaterThan(20_000);
+    expect(Math.max(...changesOfSteps)).toBeLessThan(1100);
+  });
+
+  it.each([1, 5, 25, 45, 55])('can be replaced %i steps after its last change', (steps) => {
+    const { db, collection, found } = callsWithSkills();
+    collection.count();
+    collection.set('long', { ...call, skills: skills(8000) });
+    for (let i = 0; i < steps; i++) db.updateIndexes();
+    collection.set('long', { ...call, skills: ['skill 1', 'skill 1', 'skill 9000', 'skill 17000'] });
+    expect([0, 1, 7999, 9000, 9001, 17_000, 17_999].filter((skill) => found(skill).length > 0)).toEqual([
+      1, 9000, 17_000,
+    ]);
+  });
+});
 
 describe('a document', () => {
   it.each([{ 'meta.team': 'y' }, { 'meta.team': undefined }, { 'skills[]': 'french' }])(
