@@ -74,6 +74,28 @@ export function* collectInSteps<T>(items: Iterable<T>): Steps<T[]> {
   return all;
 }
 
+/** Bytes that are copied in one step. New memory takes up to a millisecond for each megabyte. */
+const COPIED_PER_STEP = 1 << 18;
+
+/** Copies byte arrays into a new one, with pauses. They must not change meanwhile. */
+export function* joinInSteps(pieces: readonly Uint8Array[]): Steps<Uint8Array> {
+  let length = 0;
+  for (const piece of pieces) length += piece.length;
+  const joined = new Uint8Array(length);
+  let [at, pausedAt, count] = [0, 0, 0];
+  for (const piece of pieces)
+    for (let from = 0; from < piece.length; from += COPIED_PER_STEP) {
+      if (at - pausedAt >= COPIED_PER_STEP || ++count % (16 * ITEMS_PER_STEP) === 0) {
+        pausedAt = at;
+        yield;
+      }
+      const part = piece.length > COPIED_PER_STEP ? piece.subarray(from, from + COPIED_PER_STEP) : piece;
+      joined.set(part, at);
+      at += part.length;
+    }
+  return joined;
+}
+
 /** Sorts an array in place. Source: bottom-up merge sort, with sorted runs left as they are. */
 export function* sortInSteps<T>(items: T[], compare: (a: T, b: T) => number): Steps<T[]> {
   for (let from = 0; from < items.length; from += ITEMS_PER_STEP) {

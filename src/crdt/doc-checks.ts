@@ -10,16 +10,17 @@ import * as Y from 'yjs';
 import { isBytes } from '../base/byte-array.js';
 import { MerganserError } from '../base/error.js';
 import type { Steps } from '../base/steps.js';
+import { notAStateVector } from './doc-encoder.js';
 import { isGap, skipOperation } from './doc-operations.js';
-import { type DecodedUpdate, decodeInSteps, notAStateVector, type Reserve } from './doc-update.js';
+import { decodeAtOnce, type DecodedUpdate, decodeInSteps, type Reserve, type UpdateChecks } from './doc-update.js';
+
+/** Empty deletions are refused: Yjs accepts them, but throws when it passes them on. */
+const CHECKS: UpdateChecks = { operation: checkOperation, deletion: checkRange };
 
 /** Decodes an update that every replica can merge and apply. Errors: BAD_VALUE. */
 export function decodeUpdate(bytes: Uint8Array): DecodedUpdate {
   try {
-    const decoded = Y.decodeUpdate(bytes);
-    decoded.structs.forEach(checkOperation);
-    checkDeletions(decoded);
-    return decoded;
+    return decodeAtOnce(bytes, CHECKS);
   } catch (error) {
     throw notAnUpdate(error);
   }
@@ -28,9 +29,7 @@ export function decodeUpdate(bytes: Uint8Array): DecodedUpdate {
 /** Like `decodeUpdate`, with pauses. Errors: also those of `reserve`. */
 export function* decodeUpdateInSteps(bytes: Uint8Array, reserve?: Reserve): Steps<DecodedUpdate> {
   try {
-    const decoded = yield* decodeInSteps(bytes, checkOperation, reserve);
-    checkDeletions(decoded);
-    return decoded;
+    return yield* decodeInSteps(bytes, CHECKS, reserve);
   } catch (error) {
     throw notAnUpdate(error);
   }
@@ -92,11 +91,6 @@ function notAnUpdate(error: unknown): MerganserError {
 function checkOperation(struct: DecodedUpdate['structs'][number]): void {
   checkRange(struct.id.clock, struct.length);
   if (struct instanceof Y.Item) checkOrder(struct);
-}
-
-/** Refuses empty deletions: Yjs accepts them, but throws when it passes them on. */
-function checkDeletions({ ds }: DecodedUpdate): void {
-  for (const ranges of ds.clients.values()) for (const { clock, len } of ranges) checkRange(clock, len);
 }
 
 /** Errors: BAD_ARGUMENT if the bytes are not the state vector of a Yjs client. */

@@ -98,20 +98,30 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
   deletions.write(w);
 }
 
-/** Consecutive operations of one Yjs client (editor), which numbers them by its clock. */
-interface Range {
-  readonly start: number;
-  end: number;
-}
-
-/** Collects ranges of operations by client. */
+/** Collects ranges of operations by Yjs client (editor), which numbers its operations by its clock. */
 class ClockRanges {
-  readonly #byClient = new Map<number, Range[]>();
+  /** The first clock of each range, and the one after its last. */
+  readonly #byClient = new Map<number, { readonly starts: number[]; readonly ends: number[] }>();
+  /** The client of the last range, with its ranges. */
+  #client = -1;
+  #starts: number[] = [];
+  #ends: number[] = [];
 
+  /** Adds a range, or extends the last one if the new one begins within it or at its end. */
   readonly add = (client: number, start: number, end: number): void => {
-    const ranges = this.#byClient.get(client);
-    if (ranges === undefined) this.#byClient.set(client, [{ start, end }]);
-    else append(ranges, start, end);
+    if (client !== this.#client) {
+      const ranges = this.#byClient.get(client) ?? { starts: [], ends: [] };
+      this.#byClient.set(client, ranges);
+      [this.#client, this.#starts, this.#ends] = [client, ranges.starts, ranges.ends];
+    }
+    const [starts, ends] = [this.#starts, this.#ends];
+    const last = starts.length - 1;
+    if (last >= 0 && start >= (starts[last] as number) && start <= (ends[last] as number))
+      ends[last] = Math.max(ends[last] as number, end);
+    else {
+      starts.push(start);
+      ends.push(end);
+    }
   };
 
   /** Encodes the ranges in order. Example: the operations 0 to 4, 5 to 7, and 9 give [0, 8) and [9, 10). */
@@ -119,20 +129,20 @@ class ClockRanges {
     w.uint(this.#byClient.size);
     for (const client of Float64Array.from(this.#byClient.keys()).sort()) {
       w.uint(client);
-      const joined: Range[] = [];
-      for (const { start, end } of (this.#byClient.get(client) as Range[]).sort((a, b) => a.start - b.start))
-        append(joined, start, end);
-      for (const { start, end } of joined) {
-        w.uint(start);
-        w.uint(end - start);
+      const ranges = this.#byClient.get(client)!;
+      // Starts and ends can be sorted separately: a gap follows the nth end if the next start lies beyond it.
+      const [starts, ends] = [ascending(ranges.starts), ascending(ranges.ends)];
+      for (let first = 0, last = 0; last < ends.length; last++) {
+        if (last + 1 < ends.length && (starts[last + 1] as number) <= (ends[last] as number)) continue;
+        w.uint(starts[first] as number);
+        w.uint((ends[last] as number) - (starts[first] as number));
+        first = last + 1;
       }
     }
   }
 }
 
-/** Adds a range, or extends the last one if the new one begins within it or at its end. */
-function append(ranges: Range[], start: number, end: number): void {
-  const last = ranges.at(-1);
-  if (last !== undefined && start >= last.start && start <= last.end) last.end = Math.max(last.end, end);
-  else ranges.push({ start, end });
+function ascending(numbers: readonly number[]): ArrayLike<number> {
+  const isSorted = numbers.every((number, i) => i === 0 || (numbers[i - 1] as number) <= number);
+  return isSorted ? numbers : new Float64Array(numbers).sort();
 }

@@ -39,7 +39,7 @@ const Kind = {
 } as const;
 
 /** The parent is a top-level type of the document, and not another operation. */
-const PARENT_IS_NAMED = 1;
+export const PARENT_IS_NAMED: number = 1;
 /** The codes of the nested types that have a name: elements and hooks of XML. */
 const NAMED_TYPES: readonly number[] = [3, 5];
 const LAST_TYPE = 6;
@@ -76,6 +76,49 @@ export function skipOperation(reader: decoding.Decoder, position: Position, onJs
   position.clock += lengthOfContent(reader, hasOnlyLength ? Kind.deleted : kind, end);
   reader.pos = end;
   return OPERATION_BYTES + bytes;
+}
+
+export function flagsOf(kind: number, hasLeftOrigin: boolean, hasRightOrigin: boolean, hasName: boolean): number {
+  return (
+    kind | (hasLeftOrigin ? HAS_LEFT_ORIGIN : 0) | (hasRightOrigin ? HAS_RIGHT_ORIGIN : 0) | (hasName ? HAS_NAME : 0)
+  );
+}
+
+/** A text or an array of plain values, which can be cut into several operations. */
+export interface Sequence {
+  /** The encoded flags and place of the operation. */
+  readonly head: Uint8Array;
+  readonly isText: boolean;
+  /** The number of bytes of the text, or of values, that are not skipped yet. */
+  left: number;
+}
+
+/** If the next operation is a text or an array of plain values, advances to its content. Throws if it is invalid. */
+export function openSequence(reader: decoding.Decoder, position: Position): Sequence | undefined {
+  const start = reader.pos;
+  const kind = (reader.arr[start] ?? 0) & KIND_MASK;
+  if (kind !== Kind.text && kind !== Kind.plainValues) return undefined;
+  skipPlace(reader, decoding.readUint8(reader), position);
+  const head = reader.arr.subarray(start, reader.pos);
+  const left = decoding.readVarUint(reader);
+  if (left > reader.arr.length - reader.pos) throw new Error('unexpected end');
+  return { head, isText: kind === Kind.text, left };
+}
+
+/** Skips whole characters or values of a sequence, until the reader has reached `end`. */
+export function skipPiece(reader: decoding.Decoder, sequence: Sequence, end: number): number {
+  const { arr, pos: start } = reader;
+  if (sequence.isText) {
+    const textEnd = start + sequence.left;
+    reader.pos = Math.min(end, textEnd);
+    // A character has up to three continuation bytes (10xxxxxx).
+    while (reader.pos < Math.min(end + 3, textEnd) && (arr[reader.pos] as number) >> 6 === 2) reader.pos++;
+    sequence.left = textEnd - reader.pos;
+    return OPERATION_BYTES + reader.pos - start;
+  }
+  let bytes = OPERATION_BYTES;
+  for (; sequence.left > 0 && reader.pos < end; sequence.left--) bytes += ITEM_BYTES + skipValue(reader);
+  return bytes;
 }
 
 /** Whether the next operation only stands for others that the update lacks. */
@@ -177,7 +220,7 @@ function skipJson(reader: decoding.Decoder, onJson: OnJson | undefined): number 
   return bytes;
 }
 
-export function skipNumbers(reader: decoding.Decoder, count: number): number {
+function skipNumbers(reader: decoding.Decoder, count: number): number {
   for (let left = count; left > 0; left--) decoding.readVarUint(reader);
   return 0;
 }

@@ -3,7 +3,8 @@ import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { finish } from '../../src/base/steps.js';
 import { decodeUpdate, decodeUpdateInSteps, scanUpdate } from '../../src/crdt/doc-checks.js';
-import { type DecodedUpdate, decodeInSteps, encodeInSteps } from '../../src/crdt/doc-update.js';
+import { encodeInSteps } from '../../src/crdt/doc-encoder.js';
+import { type DecodedUpdate, decodeInSteps } from '../../src/crdt/doc-update.js';
 
 /** Returns a document with every kind of content, by two clients, with deletions. */
 function aDocument(): Y.Doc {
@@ -39,7 +40,7 @@ function contentOf({ structs, ds }: DecodedUpdate): unknown {
   return [operations, [...ds.clients]];
 }
 
-function accept(): void {}
+const accept = { operation(): void {}, deletion(): void {} };
 
 it('a scan of an update accepts the same bytes as decoding, and finds the same ranges', () => {
   const doc = new Y.Doc({ guid: 'a' });

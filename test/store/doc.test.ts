@@ -43,6 +43,43 @@ describe('a document', () => {
     expect(store.dot - dots).toBeLessThanOrEqual(1);
   });
 
+  it('inserts at the right index after an update has moved the text', () => {
+    const { doc } = docOf('a');
+    const insert = (at: number, text: string): void => doc.transact((page) => page.getText('t').insert(at, text));
+    insert(0, 'world');
+    insert(0, 'hello ');
+    insert(8, '-');
+    const client = new Y.Doc();
+    Y.applyUpdate(client, doc.update());
+    client.getText('t').insert(0, '12345');
+    doc.apply(Y.encodeStateAsUpdate(client));
+    insert(8, '|');
+    expect(doc.toJSON()).toEqual({ t: '12345hel|lo wo-rld' });
+  });
+
+  it('contains what another handle has stored during a pause of an update', () => {
+    const { doc, access } = docOf('a');
+    const client = new Y.Doc();
+    for (let i = 0; i < 1000; i++) client.getText('t').insert(0, 'x');
+    const other = new Doc(access, 'page');
+    let written = 0;
+    for (const _ of doc.applyInSteps(Y.encodeStateAsUpdate(client)))
+      other.transact((page) => page.getArray('a').push([written++]));
+    expect(doc.toJSON()).toEqual(other.toJSON());
+  });
+
+  it('reports an operation that has waited for the update of a client', () => {
+    const { doc, access } = docOf('a');
+    const [client, follower] = [new Y.Doc(), new Y.Doc()];
+    const updates: Uint8Array[] = [];
+    client.on('update', (update: Uint8Array) => updates.push(update));
+    for (const letter of 'ab') client.getText('t').insert(0, letter);
+    doc.observe((update) => Y.applyUpdate(follower, update!));
+    new Doc(access, 'page').apply(updates[1]!);
+    doc.apply(updates[0]!);
+    expect(follower.getText('t').toJSON()).toBe('ba');
+  });
+
   it('refuses invalid updates without any effect', () => {
     const { doc, store } = docOf('a');
     expect(() => doc.apply(Uint8Array.of(7, 1, 2, 3))).toThrow(expect.objectContaining({ code: 'BAD_VALUE' }));

@@ -1,5 +1,5 @@
 /**
- * Keeps the memory for an unfinished WebSocket message proportional to its length.
+ * Keeps the memory for an unfinished WebSocket message proportional to its length, and the work at its end short.
  *
  * The sender chooses the fragments of a message, and the pieces in which each of them arrives. The library ws keeps a
  * buffer for each, which takes up to 200 bytes of the heap, even for one byte of content. Its own limits are fixed
@@ -16,10 +16,47 @@ const AVERAGE_BYTES = 256;
 interface Receiver {
   /** The complete fragments, and their length. */
   _fragments: Buffer[];
-  readonly _messageLength: number;
+  _messageLength: number;
   /** The pieces of the next fragment, and their length. */
   readonly _buffers: readonly Buffer[];
   readonly _bufferedBytes: number;
+  /** Removes bytes from these pieces. */
+  consume(length: number): Buffer;
+  /** The four bytes with which that fragment is masked; undefined until its header is read. */
+  readonly _mask: Buffer | undefined;
+  _payloadLength: number;
+  /** The kind of that fragment, and that of the message if it has several. */
+  _opcode: number;
+  _fragmented: number;
+}
+
+/** Kinds of messages (RFC 6455). */
+const TEXT = 1;
+const BINARY = 2;
+/** This many bytes of an unfinished fragment are unmasked at once. */
+const UNMASKED_BYTES = 1 << 18;
+
+/**
+ * Lets a server's WebSocket unmask a long message while it arrives, and deliver it as a list of fragments, even if it
+ * is a text. The library would copy, unmask and check all of it after the last byte, for 3 ms per megabyte.
+ * @param tcp its TCP connection
+ */
+export function receiveInFragments(socket: WebSocket & { readonly _receiver?: Receiver }, tcp: Socket): void {
+  const receiver = socket._receiver;
+  if (receiver === undefined) return;
+  socket.binaryType = 'fragments';
+  tcp.on('data', () => {
+    if (receiver._opcode === TEXT) receiver._opcode = BINARY;
+    if (receiver._fragmented === TEXT) receiver._fragmented = BINARY;
+    const { _mask: mask, _bufferedBytes: buffered } = receiver;
+    if (mask === undefined || buffered < UNMASKED_BYTES || buffered >= receiver._payloadLength) return;
+    // The mask continues with its first byte after a multiple of four.
+    const part = receiver.consume(buffered - (buffered % 4));
+    for (let i = 0; i < part.length; i++) part[i] = (part[i] as number) ^ (mask[i & 3] as number);
+    receiver._fragments.push(part);
+    receiver._messageLength += part.length;
+    receiver._payloadLength -= part.length;
+  });
 }
 
 /** Terminates a WebSocket whose message arrives in too many short pieces. @param tcp its TCP connection */

@@ -22,7 +22,7 @@ import type { Hosts } from './hosts.js';
 import type { Origins } from './origins.js';
 import type { RefusalLog } from './refusal-log.js';
 import { refuse } from './server.js';
-import { limitPieces } from './websocket-pieces.js';
+import { limitPieces, receiveInFragments } from './websocket-pieces.js';
 
 export interface WebSocketHandlers {
   readonly access: AccessControl;
@@ -102,9 +102,10 @@ export class WebSocketEndpoints {
     if (path === '/client')
       accept(this.#clients, request, head, (client) => handlers.client(client, refusal, request.socket));
     else if (key !== undefined)
-      accept(this.#editors, request, head, (editor) =>
-        handlers.doc(editor, refusal, request.socket, key, editorToken(request)),
-      );
+      accept(this.#editors, request, head, (editor) => {
+        receiveInFragments(editor, request.socket);
+        handlers.doc(editor, refusal, request.socket, key, editorToken(request));
+      });
     else if (path === '/peer') {
       const { code, message } = refusal ?? { code: 'ORIGIN_REFUSED', message: 'web pages cannot connect as peers' };
       refuse(socket, 403, code, message);

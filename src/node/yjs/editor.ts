@@ -35,12 +35,15 @@ export class Editor {
     return this.#isFull;
   }
 
-  /** Returns false if the message was dropped because the editor reads slowly. `onWritable` will then be called. */
-  send(message: Uint8Array): boolean {
+  /**
+   * Returns false if the message was dropped because the editor reads slowly. `onWritable` will then be called.
+   * @param parts of the message; several are sent as fragments, without a copy
+   */
+  send(...parts: readonly Uint8Array[]): boolean {
     const { socket } = this;
     if (this.#isFull) return false;
     if (socket.readyState !== socket.OPEN) return true;
-    socket.send(message, this.#noteSent);
+    for (const [i, part] of parts.entries()) socket.send(part, { fin: i === parts.length - 1 }, this.#noteSent);
     this.#isFull = socket.bufferedAmount > FULL_BYTES;
     return true;
   }

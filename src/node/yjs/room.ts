@@ -18,13 +18,14 @@
  * reconnecting provider leaves no gap. An editor that closes its connection disappears at once.
  */
 import * as decoding from 'lib0/decoding';
-import * as encoding from 'lib0/encoding';
 import type { WebSocket } from 'ws';
-import * as Y from 'yjs';
+import { joinBytes } from '../../base/byte-array.js';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
-import type { Steps } from '../../base/steps.js';
+import { joinInSteps, type Steps } from '../../base/steps.js';
+import { encodeNumbers } from '../../crdt/doc-encoder.js';
 import type { Doc } from '../../store/handles/doc.js';
 import type { Engine } from '../../store/engine.js';
+import type { NewUpdate } from '../../store/yjs/yjs-document.js';
 import type { TurnQueue } from '../clients/turn-queue.js';
 import type { Timers } from '../timers.js';
 import { closeToFreeMemory, type TcpConnection } from '../memory/connection-memory.js';
@@ -48,6 +49,9 @@ const DELETED = 4410;
 const TRY_AGAIN = 1013;
 /** The connection ended without a close frame. */
 const BROKEN = 1006;
+
+/** Longer content is sent as a fragment of its own, and so is not copied. */
+const MAX_COPIED_BYTES = 1 << 18;
 
 /** An awareness update without clients. */
 const NO_STATES = Uint8Array.of(0);
@@ -107,7 +111,7 @@ export class Room {
     let unobserve = (): void => undefined;
     this.#enqueue(function* observed(this: Room) {
       yield* opening;
-      unobserve = this.#doc.observe((update) => this.#sendChange(update));
+      unobserve = this.#doc.observeShared((update) => this.#sendChange(update));
     });
     this.#awareness = new RoomAwareness({
       store,
@@ -159,7 +163,7 @@ export class Room {
       }),
     );
     this.#editors.add(editor);
-    socket.on('message', (data) => this.#receive(editor, data as Buffer));
+    socket.on('message', (data) => this.#receive(editor, Array.isArray(data) ? data : [data as Buffer]));
     // Messages received before the close are handled first.
     socket.on('close', (code) => {
       if (this.#isReleased) return this.#options.guard(() => this.#handleClose(editor, code));
@@ -169,7 +173,7 @@ export class Room {
       });
     });
     this.#enqueue(function* welcome(this: Room) {
-      editor.send(syncMessage(STEP_1, yield* this.#doc.stateVectorInSteps()));
+      editor.send(...syncMessage(STEP_1, yield* this.#doc.stateVectorInSteps()));
     });
     return () =>
       editor.unprocessedBytes +
@@ -256,18 +260,21 @@ export class Room {
     this.#options.onEmpty();
   }
 
-  #receive(editor: Editor, message: Uint8Array): void {
+  /** @param fragments of one message */
+  #receive(editor: Editor, fragments: Uint8Array[]): void {
     let isDone = false;
-    editor.unprocessedBytes += message.length;
+    const length = fragments.reduce((sum, fragment) => sum + fragment.length, 0);
+    editor.unprocessedBytes += length;
     this.#enqueue(function* receive(this: Room) {
       try {
+        const message = fragments.length === 1 ? (fragments[0] as Uint8Array) : yield* joinInSteps(fragments.splice(0));
         yield* this.#process(editor, decoding.createDecoder(message));
       } catch (error) {
         const code = error instanceof MerganserError ? error.code : 'MALFORMED_MESSAGE';
         editor.socket.close(PERMANENT_ERRORS.has(code) ? REFUSED : TRY_AGAIN, code);
       }
       isDone = true;
-      editor.unprocessedBytes -= message.length;
+      editor.unprocessedBytes -= length;
       if (editor.socket.isPaused) editor.socket.resume();
     });
     // A short task is done when `#enqueue` returns. Otherwise nothing more is read from the editor until it is.
@@ -295,19 +302,15 @@ export class Room {
       return;
     }
     if (step !== STEP_1) throw new MerganserError('MALFORMED_MESSAGE', `unknown sync step ${step}`);
-    this.#stateRequests.set(editor, bytes.slice());
+    this.#stateRequests.set(editor, yield* joinInSteps([bytes]));
     if (!editor.isFull) yield* this.#answerStateRequest(editor);
   }
 
   /** Sends an editor everything that it missed while it read slowly. */
   *#catchUp(editor: Editor): Steps<void> {
     if (this.#stateRequests.has(editor)) yield* this.#answerStateRequest(editor);
-    else if (this.#missed.has(editor)) {
-      // The editor has everything except the operations from the first missed one of each client on.
-      const stateOfEditor = Y.decodeStateVector(yield* this.#doc.stateVectorInSteps());
-      for (const [client, clock] of this.#missed.get(editor) ?? []) stateOfEditor.set(client, clock);
-      this.#sendDoc(editor, UPDATE, yield* this.#doc.updateInSteps(Y.encodeStateVector(stateOfEditor)));
-    }
+    else if (this.#missed.has(editor))
+      this.#sendDoc(editor, UPDATE, yield* this.#doc.updateInSteps(this.#missed.get(editor)));
     if (editor.isGreeted) sendStates(editor, this.#awareness.encodeAll());
   }
 
@@ -318,7 +321,7 @@ export class Room {
 
   /** Sends everything that an editor lacks. If its socket has filled meanwhile, the next `#catchUp` tries again. */
   #sendDoc(editor: Editor, step: number, update: Uint8Array): void {
-    if (!editor.send(syncMessage(step, update))) return;
+    if (!editor.send(...syncMessage(step, update))) return;
     this.#missed.delete(editor);
     this.#stateRequests.delete(editor);
   }
@@ -334,44 +337,39 @@ export class Room {
   }
 
   /** Sends a change of the doc to all editors. `undefined` means that the doc was deleted. */
-  #sendChange(update: Uint8Array | undefined): void {
+  #sendChange(update: NewUpdate | undefined): void {
     if (update === undefined) return this.close(DELETED, 'NOT_FOUND');
-    const message = syncMessage(UPDATE, update);
-    for (const editor of this.#editors) if (!editor.send(message)) this.#noteMissed(editor, update);
+    const message = syncMessage(UPDATE, update.bytes);
+    for (const editor of this.#editors) if (!editor.send(...message)) this.#noteMissed(editor, update);
   }
 
   /** Remembers the first operation of each Yjs client in an update that was not sent. */
-  #noteMissed(editor: Editor, update: Uint8Array): void {
+  #noteMissed(editor: Editor, update: NewUpdate): void {
     const missed = this.#missed.get(editor) ?? new Map<number, number>();
     this.#missed.set(editor, missed);
-    for (const [client, clock] of Y.parseUpdateMeta(update).from)
-      missed.set(client, Math.min(clock, missed.get(client) ?? clock));
+    for (const [client, clock] of update.starts()) missed.set(client, Math.min(clock, missed.get(client) ?? clock));
   }
 
   #broadcastStates(states: Uint8Array, except: object | undefined): void {
     const message = statesMessage(states);
-    for (const editor of this.#editors) if (editor !== except && editor.isGreeted) editor.send(message);
+    for (const editor of this.#editors) if (editor !== except && editor.isGreeted) editor.send(...message);
   }
 }
 
 function sendStates(editor: Editor, states: Uint8Array): void {
-  editor.send(statesMessage(states));
+  editor.send(...statesMessage(states));
 }
 
-function syncMessage(step: number, bytes: Uint8Array): Uint8Array {
-  return messageOf(SYNC, (encoder) => {
-    encoding.writeVarUint(encoder, step);
-    encoding.writeVarUint8Array(encoder, bytes);
-  });
+function syncMessage(step: number, bytes: Uint8Array): Uint8Array[] {
+  return messageOf([SYNC, step], bytes);
 }
 
-function statesMessage(states: Uint8Array): Uint8Array {
-  return messageOf(AWARENESS, (encoder) => encoding.writeVarUint8Array(encoder, states));
+function statesMessage(states: Uint8Array): Uint8Array[] {
+  return messageOf([AWARENESS], states);
 }
 
-function messageOf(kind: number, write: (encoder: encoding.Encoder) => void): Uint8Array {
-  const encoder = encoding.createEncoder();
-  encoding.writeVarUint(encoder, kind);
-  write(encoder);
-  return encoding.toUint8Array(encoder);
+/** Returns the parts of a message. */
+function messageOf(kind: readonly number[], content: Uint8Array): Uint8Array[] {
+  const parts = [encodeNumbers(...kind, content.length), content];
+  return content.length > MAX_COPIED_BYTES ? parts : [joinBytes(parts)];
 }

@@ -10,15 +10,16 @@ import { isBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOC_BYTES } from '../../base/limits.js';
 import * as type from '../../crdt/doc.js';
-import { checkStateVector, decodeUpdate, decodeUpdateInSteps } from '../../crdt/doc-checks.js';
-import { encodeInSteps, type Reserve } from '../../crdt/doc-update.js';
+import { checkStateVector, decodeUpdateInSteps } from '../../crdt/doc-checks.js';
+import { encodeInSteps, encodeSince, encodeStateVector } from '../../crdt/doc-encoder.js';
+import type { Reserve } from '../../crdt/doc-update.js';
 import type { Access } from '../access.js';
-import { finish, LATER, type Steps } from '../../base/steps.js';
+import { finish, joinInSteps, LATER, type Steps } from '../../base/steps.js';
 import { NO_CELL } from '../cells.js';
 import { type SortedUpdate, sortUpdate } from '../yjs/doc-integration.js';
 import { docToJson, docToJsonInSteps } from '../yjs/doc-json.js';
-import { LiveDoc } from '../yjs/live-doc.js';
-import type { DocumentFunction } from '../yjs/yjs-document.js';
+import { LiveDoc, type LocalChange } from '../yjs/live-doc.js';
+import type { DocumentFunction, NewUpdate } from '../yjs/yjs-document.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 
@@ -52,12 +53,13 @@ export class Doc extends Handle {
   /** Applies an update of a Yjs client. Errors: BAD_VALUE, VALUE_TOO_LARGE, TOO_MANY_CONFLICTS, TYPE_CONFLICT. */
   apply(update: Uint8Array, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.apply(update));
-    const bytes = copyOf(update);
-    finish(this.#apply(bytes, finish(sortUpdate(decodeUpdate(bytes)))));
+    const bytes = finish(copyOf(update));
+    finish(this.#apply(bytes, finish(sortUpdate(finish(decodeUpdateInSteps(bytes))))));
   }
 
+  /** @param update must not change until the last step */
   *applyInSteps(update: Uint8Array): Steps<void> {
-    const bytes = copyOf(update);
+    const bytes = yield* copyOf(update);
     // The memory of the document is known only when it is built.
     yield* this.#catchUp();
     yield* this.access.replica.docMemory.run(this.#live.usedBytes, (reserve) => this.#decodeAndApply(bytes, reserve));
@@ -87,12 +89,17 @@ export class Doc extends Handle {
     refuseOptions(options);
     checkFunction('the argument of read', reader);
     finish(this.#applyNewUpdates());
-    return reader(this.#live.doc);
+    return reader(this.#live.expose());
   }
 
   /** The whole document as plain data, by the names of its roots. A text becomes a string. */
   toJSON(): Record<string, unknown> {
-    return this.read(docToJson);
+    return docToJson(this.#current());
+  }
+
+  #current(): Y.Doc {
+    finish(this.#applyNewUpdates());
+    return this.#live.doc;
   }
 
   /** Applies new updates of the cell and notifies observers. */
@@ -113,20 +120,22 @@ export class Doc extends Handle {
     refuseOptions(options);
     // An empty vector means that the client has no operations.
     const isEmpty = isBytes(stateVector) && stateVector.length === 0;
-    if (stateVector === undefined || isEmpty) return this.read((doc: Y.Doc) => Y.encodeStateAsUpdate(doc));
+    if (stateVector === undefined || isEmpty) return Y.encodeStateAsUpdate(this.#current());
     checkStateVector(stateVector);
-    return this.read((doc: Y.Doc) => Y.encodeStateAsUpdate(doc, stateVector));
+    return Y.encodeStateAsUpdate(this.#current(), stateVector);
   }
 
   /** The state vector of the document, in the encoding of Yjs. */
   *stateVectorInSteps(): Steps<Uint8Array> {
     yield* this.#catchUp();
-    return Y.encodeStateVector(this.#live.doc);
+    return yield* encodeStateVector(this.#live.doc);
   }
 
-  *updateInSteps(stateVector?: Uint8Array): Steps<Uint8Array> {
+  /** @param since a state vector, or the first missing operation of each Yjs client that has any */
+  *updateInSteps(since?: Uint8Array | ReadonlyMap<number, number>): Steps<Uint8Array> {
     yield* this.#catchUp();
-    return yield* encodeInSteps(this.#live.doc, stateVector);
+    const { doc } = this.#live;
+    return yield* since instanceof Map ? encodeSince(doc, since) : encodeInSteps(doc, since as Uint8Array | undefined);
   }
 
   /**
@@ -137,6 +146,11 @@ export class Doc extends Handle {
   observe(observer: (update: Uint8Array | undefined) => void, options?: NoOptions): () => void {
     refuseOptions(options);
     checkFunction('an observer', observer);
+    return this.observeShared((update) => observer(update?.bytes.slice()));
+  }
+
+  /** Like `observe`, without a copy of each update. */
+  observeShared(observer: (update: NewUpdate | undefined) => void): () => void {
     const { onUpdate, onReset } = this.#live;
     const reset = (): void => observer(undefined);
     onUpdate.add(observer);
@@ -171,33 +185,33 @@ export class Doc extends Handle {
   *#apply(bytes: Uint8Array, decoded: SortedUpdate): Steps<void> {
     yield* this.#applyNewUpdates();
     const newPart = yield* this.#live.apply(bytes, decoded);
-    // The stored update needs its own copy, because Yjs keeps references into `bytes`.
-    if (newPart !== undefined) this.#write(newPart === bytes ? bytes.slice() : newPart);
+    if (newPart !== undefined) this.#write(newPart);
   }
 
   /** Stores an update. The cell is created only now, because a change can fail or have no effect. */
-  #write(update: Uint8Array): void {
+  #write({ doc, stored: bytes, reported }: LocalChange): void {
     const { replica } = this.access;
     const { slots, self } = replica;
     try {
-      checkSize(update, type.size(slots, this.head));
+      checkSize(bytes, type.size(slots, this.head));
       this.access.mutate(this.writableCell(), (head, dot) => {
-        this.#live.noteStored(self, { from: dot, dot, bytes: update });
-        return type.append(slots, head, self, dot, update);
+        const previousDot = type.logs(slots, head).get(self)?.at(-1)?.dot ?? 0;
+        this.#live.noteStored(doc, self, previousDot, { from: dot, dot, bytes });
+        return type.append(slots, head, self, dot, bytes);
       });
     } catch (error) {
       // The Yjs document already contains the update that could not be stored.
       this.#live.rebuild();
       throw error;
     }
-    this.#live.notifyObservers(update);
+    this.#live.notifyObservers(reported);
   }
 }
 
-/** Copies an update, because Yjs keeps references into the buffer and the caller may reuse it. Errors: as `apply`. */
-function copyOf(update: Uint8Array): Uint8Array {
+/** Copies an update, because the caller may reuse its buffer. Errors: as `apply`. */
+function copyOf(update: Uint8Array): Steps<Uint8Array> {
   checkSize(update);
-  return new Uint8Array(update);
+  return joinInSteps([update]);
 }
 
 /** Checks that the document has room for the update. */

@@ -21,51 +21,61 @@
  */
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
-import { forEachInSteps, sortInSteps, type Steps } from '../../base/steps.js';
+import { collectInSteps, forEachInSteps, sortInSteps, type Steps } from '../../base/steps.js';
+import { type Range, rootOf } from '../../crdt/doc-encoder.js';
 import type { DecodedUpdate } from '../../crdt/doc-update.js';
 import { valueBytes } from './doc-value-bytes.js';
-
-/** A Yjs type of any class: the last item of each field, and the first item of its sequence. */
-type Parent = Pick<Y.AbstractType<unknown>, '_map' | '_start'>;
+import { deleteContent, detachContent, type TypeContent } from './doc-deletion.js';
+import { DocTransactions } from './doc-transactions.js';
 
 type Struct = Y.Item | Y.GC;
 
-/** Receives an exception of Yjs; the operation is then skipped. It may throw to stop the work. */
+/** Receives an exception of Yjs; the operation is then skipped. It may throw to stop the work for good. */
 type OnError = (error: unknown) => void;
 
-/** Operations of one Yjs client, from `clock` to `end` (exclusive). */
-interface Range {
-  readonly clock: number;
-  readonly end: number;
-}
-
-const OPERATIONS_PER_STEP = 200;
-/** This many comparisons count as one operation. */
-const COMPARISONS_PER_OPERATION = 50;
+/** A comparison costs this part of an insertion. */
+const COMPARISON_COST = 1 / 10;
+const COMPARISONS_PER_PAUSE = 512;
 
 /** The operations and deletions of an update by client, the next one last. */
 export interface SortedUpdate {
   readonly structs: ReadonlyMap<number, Struct[]>;
   readonly deletions: ReadonlyMap<number, Range[]>;
+  /** Client → the clock of its first operation. */
+  readonly starts: ReadonlyMap<number, number>;
+  /** The number of its operations, and of its deleted ranges. */
+  readonly structCount: number;
+  readonly rangeCount: number;
   /** Approximate memory of its plain values. */
   readonly valueBytes: number;
 }
 
-/** Prepares an update for `DocIntegration.add`, which then takes no time for each operation. */
+/** Prepares an update for `DocIntegration.add`. */
 export function* sortUpdate(update: DecodedUpdate): Steps<SortedUpdate> {
-  const sorted = { structs: new Map<number, Struct[]>(), deletions: new Map<number, Range[]>(), valueBytes: 0 };
+  const sorted = {
+    structs: new Map<number, Struct[]>(),
+    deletions: new Map<number, Range[]>(),
+    starts: new Map<number, number>(),
+    structCount: 0,
+    rangeCount: 0,
+    valueBytes: yield* valueBytes([update.structs]),
+  };
   yield* forEachInSteps(update.structs, (struct) => {
     if (struct instanceof Y.Skip) return;
-    sorted.valueBytes += valueBytes([struct]);
+    sorted.structCount++;
     const structs = sorted.structs.get(struct.id.client);
     if (structs === undefined) sorted.structs.set(struct.id.client, [struct]);
     else structs.push(struct);
   });
   // An update lists everything in ascending order, unless it is unusual. So the sort finds little to do.
-  for (const structs of sorted.structs.values()) yield* sortInSteps(structs.reverse(), compareStructs);
+  for (const [client, structs] of sorted.structs) {
+    yield* sortInSteps(structs.reverse(), compareStructs);
+    sorted.starts.set(client, (structs.at(-1) as Struct).id.clock);
+  }
   for (const [client, deleted] of update.ds.clients) {
     const ranges: Range[] = [];
     yield* forEachInSteps(deleted, ({ clock, len }) => ranges.push({ clock, end: clock + len }));
+    sorted.rangeCount += ranges.length;
     sorted.deletions.set(client, yield* sortInSteps(ranges.reverse(), compareRanges));
   }
   return sorted;
@@ -79,163 +89,190 @@ function compareRanges(a: Range, b: Range): number {
   return b.clock - a.clock;
 }
 
-function addSorted<T>(all: Map<number, T[]>, added: ReadonlyMap<number, T[]>, compare: (a: T, b: T) => number): void {
-  for (const [client, items] of added) all.set(client, all.get(client)?.concat(items).sort(compare) ?? items);
+function* addSorted<T>(
+  all: Map<number, T[]>,
+  added: ReadonlyMap<number, T[]>,
+  compare: (a: T, b: T) => number,
+): Steps<void> {
+  for (const [client, items] of added) {
+    const earlier = all.get(client);
+    if (earlier === undefined) all.set(client, items);
+    else {
+      yield* forEachInSteps(items, (item) => earlier.push(item));
+      yield* sortInSteps(earlier, compare);
+    }
+    yield;
+  }
 }
 
 export class DocIntegration {
   readonly #doc: Y.Doc;
+  readonly transactions: DocTransactions;
+  /** Updates that are not yet in `#structs` and `#deletions`. */
+  readonly #arrived: SortedUpdate[] = [];
   /** Yjs client → operations that are not integrated yet, the next one last. */
   readonly #structs = new Map<number, Struct[]>();
   /** Yjs client → ranges to delete, in descending order of their clocks, so the next one is last. */
   readonly #deletions = new Map<number, Range[]>();
+  /**
+   * The work in progress. It yields after each operation, and several of them form a step. All calls of `run` continue
+   * the same work, so one of them can complete what another has begun.
+   */
+  #work: Steps<void> | undefined;
+  #onError!: OnError;
+  /** Number of operations and ranges that are not integrated yet. */
+  remaining = 0;
   /** Number of comparisons with concurrent insertions, and their limit. */
   comparisons = 0;
   limit: number = Number.POSITIVE_INFINITY;
 
   constructor(doc: Y.Doc) {
     this.#doc = doc;
+    this.transactions = new DocTransactions(doc);
   }
 
   /** Whether any operations are not integrated yet. */
   get isWaiting(): boolean {
-    return this.#structs.size > 0 || this.#deletions.size > 0;
-  }
-
-  /** Number of operations that are not integrated yet. */
-  get remaining(): number {
-    let count = 0;
-    for (const structs of this.#structs.values()) count += structs.length;
-    for (const ranges of this.#deletions.values()) count += ranges.length;
-    return count;
+    return this.remaining > 0;
   }
 
   /** Adds an update, which `run` integrates. */
-  add({ structs, deletions }: SortedUpdate): void {
-    addSorted(this.#structs, structs, compareStructs);
-    addSorted(this.#deletions, deletions, compareRanges);
+  add(update: SortedUpdate): void {
+    this.#arrived.push(update);
+    this.remaining += update.structCount + update.rangeCount;
   }
 
   /** Integrates everything that is possible. Each step is one transaction of the document. */
   *run(onError: OnError): Steps<void> {
-    while (this.#transact((transaction) => this.#insertSome(transaction, onError), onError)) yield;
-    while (this.#transact((transaction) => this.#deleteSome(transaction, onError), onError)) yield;
-  }
-
-  /**
-   * Runs `work` in a transaction, and returns its result. The transaction is marked as local, because after a remote
-   * one Yjs would search the whole text for redundant formats.
-   */
-  #transact(work: (transaction: Y.Transaction) => boolean, onError: OnError): boolean {
-    const isLocal = true;
-    let more = false;
-    try {
-      Y.transact(
-        this.#doc,
-        (transaction) => {
-          more = work(transaction);
-        },
-        this,
-        isLocal,
-      );
-    } catch (error) {
-      // After an exception, this list would keep Yjs from completing any later transaction.
-      this.#doc._transactionCleanups = [];
-      onError(error);
+    const proceed = (): boolean => {
+      this.#work ??= this.#integrateAll();
+      if (this.#work.next().done === true) this.#work = undefined;
+      return this.#work !== undefined;
+    };
+    for (;;) {
+      this.#onError = onError;
+      try {
+        this.transactions.run(proceed);
+      } catch (error) {
+        onError(error);
+      }
+      if (this.#work === undefined) return;
+      yield;
     }
-    return more;
+  }
+
+  *#integrateAll(): Steps<void> {
+    for (let update = this.#arrived.shift(); update !== undefined; update = this.#arrived.shift()) {
+      yield* addSorted(this.#structs, update.structs, compareStructs);
+      yield* addSorted(this.#deletions, update.deletions, compareRanges);
+      yield* this.#insertAll();
+      for (const [client, ranges] of this.#deletions) {
+        yield* this.#deleteAll(client, ranges);
+        yield;
+      }
+    }
   }
 
   /**
-   * Integrates the insertions of one step. Returns whether there may be more to integrate. Clients with high numbers
-   * come first, which places most insertions with the fewest comparisons.
+   * Integrates the insertions. Clients with high numbers come first, which places most insertions with the fewest
+   * comparisons.
    *
    * An operation may depend on one of another client, which may depend on a third one. The search follows these
    * dependencies to the first operation that can be integrated. If it finds a missing operation or a cycle, all clients
    * on the path are blocked.
    */
-  #insertSome(transaction: Y.Transaction, onError: OnError): boolean {
-    const clients = [...this.#structs.keys()].sort((a, b) => a - b);
-    const blocked = new Set<number>();
-    /** The chain of dependencies: each client waits for the client after it. */
+  *#insertAll(): Steps<void> {
+    const clients = yield* sortInSteps(yield* collectInSteps(this.#structs.keys()), (a, b) => a - b);
+    /** The clients that are blocked or on the path. */
+    const waiting = new Set<number>();
+    /** The chain of dependencies: each client waits for the client after it, and the last one for `client`. */
     const path: number[] = [];
-    for (let budget = OPERATIONS_PER_STEP; budget > 0;) {
-      const client = path.at(-1) ?? clients.at(-1);
-      if (client === undefined) return false;
+    for (let client = clients.at(-1); client !== undefined; client ??= clients.at(-1)) {
       const structs = this.#structs.get(client);
-      if (structs === undefined || blocked.has(client)) {
-        (path.length > 0 ? path : clients).pop();
-        continue;
-      }
-      const previousComparisons = this.comparisons;
-      const required = this.#insertNext(transaction, structs, onError);
-      if (required === undefined) {
-        budget -= 1 + (this.comparisons - previousComparisons) / COMPARISONS_PER_OPERATION;
-        if (structs.length === 0) this.#structs.delete(client);
-        path.pop();
-        continue;
-      }
-      const isMissing = required === client || !this.#structs.has(required);
-      if (isMissing || blocked.has(required) || path.includes(required)) {
-        for (const dependent of [client, ...path.splice(0)]) blocked.add(dependent);
+      if (structs === undefined || waiting.has(client)) {
+        if (client === clients.at(-1)) clients.pop();
+        client = undefined;
       } else {
-        if (path.length === 0) path.push(client);
-        path.push(required);
+        const required: number | undefined = yield* this.#insertNext(structs);
+        if (required === undefined) {
+          if (structs.length === 0) this.#structs.delete(client);
+          client = path.pop();
+          if (client !== undefined) waiting.delete(client);
+        } else {
+          waiting.add(client);
+          const isBlocked: boolean = waiting.has(required) || !this.#structs.has(required);
+          if (isBlocked) path.length = 0;
+          else path.push(client);
+          client = isBlocked ? undefined : required;
+        }
       }
+      yield;
     }
-    return true;
   }
 
   /** Integrates the next operation. Returns the client whose next operation must come first, if there is one. */
-  #insertNext(transaction: Y.Transaction, structs: Struct[], onError: OnError): number | undefined {
+  *#insertNext(structs: Struct[]): Steps<number | undefined> {
     const struct = structs.at(-1) as Struct;
     /** How many units of the operation are integrated already; negative if earlier operations are missing. */
     const integrated = Y.getState(this.#doc.store, struct.id.client) - struct.id.clock;
     if (integrated < 0) return struct.id.client;
     try {
-      if (integrated < struct.length) {
-        const missing = struct instanceof Y.Item ? this.#prepare(transaction, struct, integrated) : null;
+      if (integrated < struct.length && struct instanceof Y.Item) {
+        const missing = this.#findNeighbours(struct, integrated);
         if (missing !== null) return missing;
-        struct.integrate(transaction, struct instanceof Y.Item ? 0 : integrated);
-      }
+        yield* this.#insertItem(struct);
+      } else if (integrated < struct.length) this.transactions.insert(struct, integrated);
     } catch (error) {
-      onError(error);
+      this.#onError(error);
     }
     structs.pop();
+    this.remaining--;
     return undefined;
   }
 
   /**
-   * Finds the position of an item. Returns the client of a missing item that it refers to, or null.
+   * Finds the origins and the parent of an item. Returns the client of a missing item that it refers to, or null.
    * @param integrated number of its units that are integrated already, and are cut off
    */
-  #prepare(transaction: Y.Transaction, item: Y.Item, integrated: number): number | null {
+  #findNeighbours(item: Y.Item, integrated: number): number | null {
     const { store } = this.#doc;
+    const transaction = this.transactions.current;
     // After decoding, the parent may be the name of a root instead of the type.
-    if (typeof item.parent === 'string') item.parent = this.#doc.get(item.parent);
+    if (typeof item.parent === 'string') item.parent = rootOf(this.#doc, item.parent);
     const missing = item.getMissing(transaction, store);
-    if (missing !== null) return missing;
-    if (integrated > 0) {
-      item.id.clock += integrated;
-      const integratedPart = Y.getItemCleanEnd(transaction, store, Y.createID(item.id.client, item.id.clock - 1));
-      item.left = integratedPart;
-      item.origin = integratedPart.lastId;
-      item.content = item.content.splice(integrated);
-      item.length -= integrated;
-    }
-    // An item inserted into a deleted type has no parent.
-    const parent = item.parent as unknown as Parent | null | undefined;
-    if (parent !== null && parent !== undefined) this.#place(item, parent);
+    if (missing !== null || integrated === 0) return missing;
+    item.id.clock += integrated;
+    const integratedPart = Y.getItemCleanEnd(transaction, store, Y.createID(item.id.client, item.id.clock - 1));
+    item.left = integratedPart;
+    item.origin = integratedPart.lastId;
+    item.content = item.content.splice(integrated);
+    item.length -= integrated;
     return null;
   }
 
+  *#insertItem(item: Y.Item): Steps<void> {
+    const { transactions, comparisons } = this;
+    const isPlaced = !hasConcurrentInsertions(item) || this.#place(item).next().done === true;
+    if (!isPlaced) {
+      // The end of a step merges items. So a long search begins again, in steps that have nothing to merge.
+      this.comparisons = comparisons;
+      transactions.charge(Number.POSITIVE_INFINITY);
+      yield;
+      this.#findNeighbours(item, 0);
+      transactions.keepSplits();
+      if (hasConcurrentInsertions(item)) yield* this.#place(item);
+    }
+    const { left, parent, parentSub } = item;
+    const replacesValue = parent !== null && parentSub !== null && left?.right === null && !left.deleted;
+    const replacedContent = replacesValue ? detachContent(left) : undefined;
+    transactions.insert(item, 0);
+    if (replacedContent !== undefined) yield* deleteContent(replacedContent, transactions);
+  }
+
   /** Places an item among the concurrent insertions at the same position, so that Yjs has nothing left to compare. */
-  #place(item: Y.Item, parent: Parent): void {
+  *#place(item: Y.Item): Steps<void> {
     const { left, right, origin, rightOrigin } = item;
-    const areNeighbours = left === null ? right !== null && right.left === null : left.right === right;
-    // No concurrent insertion lies between the item's two neighbours.
-    if (areNeighbours) return;
-    const first = left === null ? this.#firstSibling(item, parent) : left.right;
+    const first = left === null ? yield* this.#firstSibling(item) : left.right;
     /** Concurrent insertion → its index among them. */
     const indexes = new Map<Y.Item, number>();
     /** The last insertion that precedes the item, and the number of insertions up to it. */
@@ -243,6 +280,7 @@ export class DocIntegration {
     let preceding = 0;
     for (let other = first, index = 0; other !== null && other !== right; other = other.right, index++) {
       this.#countComparison();
+      if ((index + 1) % COMPARISONS_PER_PAUSE === 0) yield;
       indexes.set(other, index);
       let precedes = false;
       if (Y.compareIDs(origin, other.origin)) {
@@ -265,63 +303,72 @@ export class DocIntegration {
 
   /** Errors: TOO_MANY_CONFLICTS. */
   #countComparison(): void {
+    this.transactions.charge(COMPARISON_COST);
     if (++this.comparisons <= this.limit) return;
     const message = `the update requires more than ${this.limit} comparisons with concurrent insertions`;
     throw new MerganserError('TOO_MANY_CONFLICTS', message);
   }
 
   /** The first item of the sequence to which an item belongs, or the first of the concurrent values of its field. */
-  #firstSibling({ parentSub: field }: Y.Item, parent: Parent): Y.Item | null {
-    if (field === null) return parent._start;
-    let first = parent._map.get(field) ?? null;
-    for (; first !== null && first.left !== null; first = first.left) this.#countComparison();
+  *#firstSibling({ parent, parentSub: field }: Y.Item): Steps<Y.Item | null> {
+    const { _start, _map } = parent as unknown as TypeContent;
+    if (field === null) return _start;
+    let first = _map.get(field) ?? null;
+    for (let count = 1; first !== null && first.left !== null; first = first.left, count++) {
+      this.#countComparison();
+      if (count % COMPARISONS_PER_PAUSE === 0) yield;
+    }
     return first;
   }
 
-  /** Applies the deletions of one step. Returns whether there may be more to delete. */
-  #deleteSome(transaction: Y.Transaction, onError: OnError): boolean {
-    let budget = OPERATIONS_PER_STEP;
-    for (const [client, ranges] of this.#deletions) {
-      const state = Y.getState(this.#doc.store, client);
-      /** The remainders of ranges that extend to operations which have not arrived yet. */
-      const later: Range[] = [];
-      for (; budget > 0 && (ranges.at(-1)?.clock ?? state) < state; budget--) {
-        const { clock, end } = ranges.pop() as Range;
-        const known = Math.min(end, state);
-        let next = known;
-        try {
-          next = deleteNext(transaction, client, clock, known);
-        } catch (error) {
-          onError(error);
+  /** Applies the deletions of a client's operations, as far as these have arrived. */
+  *#deleteAll(client: number, ranges: Range[]): Steps<void> {
+    const state = Y.getState(this.#doc.store, client);
+    /** The end of the ranges that extend to operations which have not arrived yet. */
+    let laterEnd = state;
+    /** The ranges can overlap. */
+    let next = 0;
+    while ((ranges.at(-1)?.clock ?? state) < state) {
+      const { clock, end } = ranges.pop() as Range;
+      this.remaining--;
+      laterEnd = Math.max(laterEnd, end);
+      const known = Math.min(end, state);
+      try {
+        for (next = Math.max(next, clock); next < known;) {
+          next = yield* this.#deleteNext(client, next, known);
+          yield;
         }
-        if (next < known) ranges.push({ clock: next, end });
-        else if (end > state) later.push({ clock: state, end });
+      } catch (error) {
+        this.#onError(error);
       }
-      ranges.splice(countMissing(ranges, state), 0, ...later);
-      if (ranges.length === 0) this.#deletions.delete(client);
-      if (budget === 0) return true;
+      yield;
     }
-    return false;
+    if (laterEnd > state) {
+      ranges.push({ clock: state, end: laterEnd });
+      this.remaining++;
+    }
+    if (ranges.length === 0) this.#deletions.delete(client);
+  }
+
+  /** Deletes the item at the start of a range. Returns the start of the next one. */
+  *#deleteNext(client: number, clock: number, end: number): Steps<number> {
+    const transaction = this.transactions.current;
+    const found = Y.getItem(this.#doc.store, Y.createID(client, clock));
+    if (found.deleted) return found.id.clock + found.length;
+    const item = Y.getItemCleanStart(transaction, Y.createID(client, clock));
+    // Splits the item if the range ends within it.
+    if (clock + item.length > end) Y.getItemCleanStart(transaction, Y.createID(client, end));
+    const next = clock + item.length;
+    const content = detachContent(item);
+    item.delete(transaction);
+    this.transactions.chargeDeletion(item);
+    if (content !== undefined) yield* deleteContent(content, this.transactions);
+    return next;
   }
 }
 
-/** The number of ranges that begin with a missing operation. They come first. */
-function countMissing(ranges: readonly Range[], state: number): number {
-  let [low, high] = [0, ranges.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((ranges[middle] as Range).clock >= state) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
-/** Deletes the item at the start of a range. Returns the start of the next one. */
-function deleteNext(transaction: Y.Transaction, client: number, clock: number, end: number): number {
-  const item = Y.getItemCleanStart(transaction, Y.createID(client, clock));
-  if (item.deleted) return item.id.clock + item.length;
-  // Splits the item if the range ends within it.
-  if (clock + item.length > end) Y.getItemCleanStart(transaction, Y.createID(client, end));
-  item.delete(transaction);
-  return clock + item.length;
+/** Whether other items lie between the two neighbours of an item. An item inserted into a deleted type has no parent. */
+function hasConcurrentInsertions({ left, right, parent }: Y.Item): boolean {
+  if (parent === null || (parent as unknown) === undefined) return false;
+  return left === null ? right === null || right.left !== null : left.right !== right;
 }

@@ -11,26 +11,46 @@
  */
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
-import { MAX_DOC_DEPTH } from '../../base/limits.js';
+import { MAX_DOC_BYTES, MAX_DOC_DEPTH } from '../../base/limits.js';
 import { finish, forEachInSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { namesOf, objectInSteps } from '../../base/wide-objects.js';
 
 /** A Yjs type of any class: fields or attributes, and a sequence. */
 type AnyType = Pick<Y.AbstractType<unknown>, '_map' | '_start'>;
 type Formats = Map<string, unknown>;
-/** A run of characters with their formats, or an embedded object. */
-type Piece = { readonly text: string; readonly formats: Formats } | { readonly embedded: unknown };
 
 /**
  * All roots by name. Empty roots of unknown type are omitted. Errors: VALUE_TOO_LARGE if the document is nested too
- * deeply.
+ * deeply, or if its formats take too much markup.
  */
 export function docToJson(doc: Y.Doc): Record<string, unknown> {
   return finish(docToJsonInSteps(doc));
 }
 
+/**
+ * The length of the tags for formats in the present step. Each run of characters repeats its formats, so a small
+ * document can need any amount of markup. All conversions share this counter, so each resets it before a step.
+ */
+let formatLength = 0;
+const FORMAT_LENGTH_PER_STEP = 2048;
+
 /** Each piece of the document is shown as of the moment at which it is read. */
 export function* docToJsonInSteps(doc: Y.Doc): Steps<Record<string, unknown>> {
+  const steps = rootsToJson(doc);
+  for (let total = 0; total <= MAX_DOC_BYTES;) {
+    formatLength = 0;
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    total += formatLength;
+    yield;
+  }
+  throw new MerganserError(
+    'VALUE_TOO_LARGE',
+    `the formats of the document take more than ${MAX_DOC_BYTES} characters of markup; read it as an update`,
+  );
+}
+
+function* rootsToJson(doc: Y.Doc): Steps<Record<string, unknown>> {
   const [names, values]: [string[], unknown[]] = [[], []];
   for (const [name, root] of doc.share) {
     const value = yield* rootToJson(root);
@@ -133,28 +153,49 @@ function* textToJson(type: AnyType, depth: number): Steps<unknown> {
 /** Converts to markup like Yjs, but escapes special characters. */
 function* markup(value: unknown, depth: number): Steps<string> {
   checkDepth(depth);
-  if (value instanceof Y.Text)
-    return (yield* convertEach(piecesOf(value), (piece) => pieceMarkup(piece, depth))).join('');
+  if (value instanceof Y.Text) return yield* textMarkup(value, depth);
   if (!(value instanceof Y.XmlFragment)) return escapeMarkup(yield* toJson(value, depth));
   const children = (yield* convertEach(value.toArray(), (child) => markup(child, depth + 1))).join('');
   if (!(value instanceof Y.XmlElement)) return children;
-  return element(value.nodeName.toLowerCase(), yield* mapToJson(value, depth), children);
+  const name = value.nodeName.toLowerCase();
+  return `${openingTag(name, yield* mapToJson(value, depth))}${children}</${name}>`;
 }
 
-function* pieceMarkup(piece: Piece, depth: number): Steps<string> {
-  if ('embedded' in piece) return yield* markup(piece.embedded, depth + 1);
-  return [...piece.formats]
-    .toSorted(([a], [b]) => (a < b ? 1 : -1))
-    .reduce((inner, [name, attributes]) => element(name, attributes, inner), escapeMarkup(piece.text));
+function* textMarkup(text: AnyType, depth: number): Steps<string> {
+  const formats: Formats = new Map();
+  function* contentMarkup(content: Y.Item['content']): Steps<string> {
+    if (content instanceof Y.ContentString) return yield* formatted(content.str, formats);
+    if (!(content instanceof Y.ContentFormat))
+      return (yield* convertEach(content.getContent(), (embedded) => markup(embedded, depth + 1))).join('');
+    if (content.value === null) formats.delete(content.key);
+    else formats.set(content.key, content.value);
+    // Each format is one more level of tags.
+    checkDepth(formats.size);
+    return '';
+  }
+  return (yield* convertEach(contentsOf(text), contentMarkup)).join('');
 }
 
-function element(name: string, attributes: unknown, inner: string): string {
+/** The markup of a run of characters. */
+function* formatted(text: string, formats: Formats): Steps<string> {
+  const [opening, closing]: [string[], string[]] = [[], []];
+  for (const [name, attributes] of [...formats].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    const tags = [openingTag(name, attributes), `</${name}>`] as const;
+    opening.push(tags[0]);
+    closing.push(tags[1]);
+    formatLength += tags[0].length + tags[1].length;
+    if (formatLength >= FORMAT_LENGTH_PER_STEP) yield;
+  }
+  return [...opening, escapeMarkup(text), ...closing.reverse()].join('');
+}
+
+function openingTag(name: string, attributes: unknown): string {
   const pairs = typeof attributes === 'object' && attributes !== null ? Object.entries(attributes) : [];
   const written = pairs
     .filter(([, value]) => value !== null)
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, value]) => ` ${key}="${escapeMarkup(value)}"`);
-  return `<${name}${written.join('')}>${inner}</${name}>`;
+  return `<${name}${written.join('')}>`;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
@@ -186,20 +227,6 @@ function contentsOf(type: AnyType): Y.Item['content'][] {
   return contents;
 }
 
-function piecesOf(type: AnyType): Piece[] {
-  const pieces: Piece[] = [];
-  let formats: Formats = new Map();
-  for (const content of contentsOf(type)) {
-    if (content instanceof Y.ContentString) pieces.push({ text: content.str, formats });
-    else if (content instanceof Y.ContentFormat) {
-      formats = new Map(formats);
-      if (content.value === null) formats.delete(content.key);
-      else formats.set(content.key, content.value);
-    } else pieces.push(...content.getContent().map((embedded) => ({ embedded })));
-  }
-  return pieces;
-}
-
 /** Whether the content can occur only in a Text. */
 function isOfText(content: Y.Item['content']): boolean {
   return content instanceof Y.ContentString || content instanceof Y.ContentFormat || content instanceof Y.ContentEmbed;
@@ -208,6 +235,9 @@ function isOfText(content: Y.Item['content']): boolean {
 /** Whether markup represents the type without loss. */
 function isPlainXml(type: AnyType): boolean {
   if (type instanceof Y.XmlText)
-    return finish(fieldsOf(type)).length === 0 && !piecesOf(type).some((piece) => 'embedded' in piece);
+    return (
+      finish(fieldsOf(type)).length === 0 &&
+      contentsOf(type).every((content) => content instanceof Y.ContentString || content instanceof Y.ContentFormat)
+    );
   return type instanceof Y.XmlElement;
 }

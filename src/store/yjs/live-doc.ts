@@ -13,12 +13,14 @@
  */
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
-import type { Steps } from '../../base/steps.js';
+import { forEachInSteps, type Steps } from '../../base/steps.js';
 import { decodeUpdateInSteps } from '../../crdt/doc-checks.js';
+import { type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
 import type { UpdateRange } from '../../crdt/doc-state.js';
 import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration.js';
 import { valueBytes } from './doc-value-bytes.js';
+import type { NewUpdate } from './yjs-document.js';
 
 /** The state of the cell. */
 export interface DocSource {
@@ -28,15 +30,19 @@ export interface DocSource {
   readonly logs: ReadonlyMap<number, readonly UpdateRange[]>;
 }
 
-interface IntegrationOptions {
-  /** Whether to return the updates that Yjs reports for the changes. */
-  readonly returnsUpdates: boolean;
-  /** Receives the error of an operation, which is then skipped. It may throw to stop the work. */
-  readonly onError: (error: unknown) => void;
+/** A change that a document contains already, and the cell does not yet. */
+export interface LocalChange {
+  readonly doc: Y.Doc;
+  /** The updates for the cell, and for the observers. */
+  readonly stored: Uint8Array;
+  readonly reported: NewUpdate;
 }
 
 /** Limit of comparisons with concurrent insertions for one update: some hundred milliseconds. */
 const MAX_COMPARISONS = 500_000;
+
+/** An update is stored as it is if it repeats at most this many deleted ranges. */
+const MAX_REPEATED_RANGES = 16;
 
 export class LiveDoc {
   readonly #nextClient: () => number;
@@ -52,12 +58,12 @@ export class LiveDoc {
   #reported = new Map<number, number>();
   /** The last update made through this document. */
   #lastStored: { readonly actor: number; readonly range: UpdateRange } | undefined;
-  /** Whether updates are being integrated in steps. Until that ends, the document differs from the cell. */
-  isBusy = false;
+  /** The number of calls that are changing the document in steps. */
+  #busyCount = 0;
   /** Whether an integration was interrupted. */
   #isPartial = false;
   /** Observers of new updates. */
-  readonly onUpdate: Set<(update: Uint8Array) => void> = new Set();
+  readonly onUpdate: Set<(update: NewUpdate) => void> = new Set();
   /** Observers of resets: the document was deleted, or a transaction was rolled back. */
   readonly onReset: Set<() => void> = new Set();
 
@@ -72,18 +78,39 @@ export class LiveDoc {
     return this.#doc;
   }
 
+  /** Whether updates are being integrated in steps. Until that ends, the document differs from the cell. */
+  get isBusy(): boolean {
+    return this.#busyCount > 0;
+  }
+
+  /** The document, for the application, which may observe its types. */
+  expose(): Y.Doc {
+    this.#integration.transactions.isExposed = true;
+    return this.#doc;
+  }
+
   /** Estimated memory of the operations, including those that wait for missing ones, and of their plain values. */
   get usedBytes(): number {
+    return this.#structureBytes() + this.#measuredBytes + this.#addedBytes;
+  }
+
+  #structureBytes(): number {
     let count = this.#integration.remaining;
     for (const structs of this.#doc.store.clients.values()) count += structs.length;
-    const structure = DOCUMENT_BYTES + count * OPERATION_BYTES;
-    // Added values may have replaced others. Measuring all takes long, so it waits until they could make a difference.
-    const isWorthMeasuring = this.#addedBytes > structure + this.#measuredBytes;
-    if (isWorthMeasuring && !this.isBusy && !this.#integration.isWaiting) {
-      this.#measuredBytes = this.#addedBytes = 0;
-      for (const structs of this.#doc.store.clients.values()) this.#measuredBytes += valueBytes(structs);
-    }
-    return structure + this.#measuredBytes + this.#addedBytes;
+    return DOCUMENT_BYTES + count * OPERATION_BYTES;
+  }
+
+  /** Added values may have replaced others. Measuring all takes long, so it waits until they could make a difference. */
+  *#measureValues(): Steps<void> {
+    const doc = this.#doc;
+    const added = this.#addedBytes;
+    const grown = added - this.#measuredBytes;
+    if (grown <= doc.store.clients.size * OPERATION_BYTES || this.#integration.isWaiting) return;
+    if (grown <= this.#structureBytes()) return;
+    const measured = yield* this.#whileBusy(valueBytes(doc.store.clients.values()));
+    if (this.#doc !== doc || this.#addedBytes < added) return;
+    this.#measuredBytes = measured;
+    this.#addedBytes -= added;
   }
 
   /** Applies all updates since the last call. */
@@ -95,13 +122,13 @@ export class LiveDoc {
     }
     this.#generation = generation;
     // Completes an integration that was interrupted.
-    if (this.#isPartial) yield* this.#integrate({ returnsUpdates: false, onError: skipOperation });
+    if (this.#isPartial) yield* this.#integrate(skipOperation);
     for (const [actor, log] of logs) {
       const appliedDot = this.#applied.get(actor) ?? 0;
       const firstNew = log.findLastIndex((range) => range.dot <= appliedDot) + 1;
       for (const { dot, bytes } of log.slice(firstNew)) {
         const docBeforePause = this.#doc;
-        const decoded = yield* this.#decode(bytes);
+        const decoded = yield* this.#whileBusy(this.#decode(bytes));
         // A synchronous call has rebuilt the document meanwhile, from everything that the cell contains.
         if (this.#doc !== docBeforePause) return;
         const wasAppliedMeanwhile = dot <= (this.#applied.get(actor) ?? 0);
@@ -109,11 +136,12 @@ export class LiveDoc {
         this.#applied.set(actor, dot);
         const isUnreported = dot > (this.#reported.get(actor) ?? 0);
         this.#add(decoded);
-        const returnsUpdates = isUnreported && this.onUpdate.size > 0;
-        const updates = yield* this.#integrate({ returnsUpdates, onError: skipOperation });
+        const changes = yield* this.#integrate(skipOperation);
         if (!isUnreported) continue;
+        const isObserved = this.onUpdate.size > 0 && !isEmpty(changes);
+        const report = isObserved ? yield* this.#whileBusy(encodeChanges(docBeforePause, changes)) : undefined;
         this.#reported.set(actor, dot);
-        for (const update of updates) this.notifyObservers(update);
+        if (report !== undefined) this.notifyObservers({ bytes: report, starts: () => changes.starts });
       }
     }
   }
@@ -124,11 +152,15 @@ export class LiveDoc {
   }
 
   *#decode(bytes: Uint8Array): Steps<SortedUpdate> {
-    this.isBusy = true;
+    return yield* sortUpdate(yield* decodeUpdateInSteps(bytes));
+  }
+
+  *#whileBusy<T>(work: Steps<T>): Steps<T> {
+    this.#busyCount++;
     try {
-      return yield* sortUpdate(yield* decodeUpdateInSteps(bytes));
+      return yield* work;
     } finally {
-      this.isBusy = false;
+      this.#busyCount--;
     }
   }
 
@@ -137,16 +169,21 @@ export class LiveDoc {
    * `change` throws, the document is rebuilt, because Yjs keeps partial changes. Errors: those of `change`;
    * TRANSACTION_ASYNC.
    */
-  change<T>(change: (doc: Y.Doc) => T): { readonly result: T; readonly update: Uint8Array | undefined } {
+  change<T>(change: (doc: Y.Doc) => T): { readonly result: T; readonly update: LocalChange | undefined } {
     const updates: Uint8Array[] = [];
     const note = (update: Uint8Array): void => void updates.push(update);
-    const doc = this.#doc;
+    const doc = this.expose();
     doc.on('update', note);
     try {
       const result = doc.transact(() => change(doc));
       if (typeof result === 'object' && result !== null && 'then' in result)
         throw new MerganserError('TRANSACTION_ASYNC', 'the function that changes a document returned a promise');
-      return { result, update: updates.length > 1 ? Y.mergeUpdates(updates) : updates[0] };
+      const bytes = updates.length > 1 ? Y.mergeUpdates(updates) : updates[0];
+      if (bytes === undefined) return { result, update: undefined };
+      return {
+        result,
+        update: { doc, stored: bytes, reported: { bytes, starts: () => Y.parseUpdateMeta(bytes).from } },
+      };
     } catch (error) {
       this.rebuild();
       throw error;
@@ -156,49 +193,61 @@ export class LiveDoc {
   }
 
   /**
-   * Applies an update of a Yjs client. Returns the part of it that is new; undefined if nothing is. If the work fails
-   * or is interrupted, the document is rebuilt. Errors: BAD_VALUE, TOO_MANY_CONFLICTS.
+   * Applies an update of a Yjs client. Returns undefined if nothing of it is new. If the work fails or is interrupted,
+   * the document is rebuilt. Errors: BAD_VALUE, TOO_MANY_CONFLICTS.
    */
-  *apply(update: Uint8Array, decoded: SortedUpdate): Steps<Uint8Array | undefined> {
-    const stateVector = Y.encodeStateVector(this.#doc);
+  apply(update: Uint8Array, decoded: SortedUpdate): Steps<LocalChange | undefined> {
+    return this.#whileBusy(this.#apply(update, decoded));
+  }
+
+  *#apply(update: Uint8Array, decoded: SortedUpdate): Steps<LocalChange | undefined> {
+    const doc = this.#doc;
     const integration = this.#integration;
-    const { store } = this.#doc;
-    const isAllNew = [...decoded.structs].every(
-      ([client, structs]) => structs.at(-1)!.id.clock >= Y.getState(store, client),
-    );
+    const wasWaiting = integration.isWaiting;
     let isDone = false;
     try {
       integration.comparisons = 0;
       integration.limit = MAX_COMPARISONS;
       this.#add(decoded);
-      const updates = yield* this.#integrate({ returnsUpdates: true, onError: refuseUpdate });
+      const changes = yield* this.#integrate(refuseUpdate);
+      // The changes lack the operations that still wait for others, so then the whole update must be stored.
+      const { isWaiting } = integration;
+      const isStoredWhole = isWaiting || !(yield* isPartlyKnown(decoded, changes));
+      // The changes can include operations of earlier updates that have waited for this one.
+      const needsChanges = !isStoredWhole || (wasWaiting && this.onUpdate.size > 0);
+      const bytes = needsChanges && !isEmpty(changes) ? yield* encodeChanges(doc, changes) : update;
       isDone = true;
-      // Yjs reports no update for operations that still wait for others, so the whole update must be stored.
-      if (integration.isWaiting) return update;
-      if (isAllNew && updates.length > 0) return update;
-      // The update was partly known. Only the difference to the earlier state is new.
-      return updates.length > 1 ? Y.diffUpdate(update, stateVector) : updates[0];
+      if (!isWaiting && isEmpty(changes)) return undefined;
+      return { doc, stored: isStoredWhole ? update : bytes, reported: { bytes, starts: () => changes.starts } };
     } finally {
       integration.limit = Number.POSITIVE_INFINITY;
       if (!isDone) this.rebuild();
     }
   }
 
-  /** Records that an update of this document was stored in the cell. */
-  noteStored(actor: number, range: UpdateRange): void {
+  /**
+   * Records that an update was stored in the cell.
+   * @param doc the document that the update has changed
+   * @param previousDot that of the actor's update before it; 0 if there is none
+   */
+  noteStored(doc: Y.Doc, actor: number, previousDot: number, range: UpdateRange): void {
+    // A call has rebuilt the document during a pause of the update, which the next access then applies again.
+    if (doc !== this.#doc) return;
+    this.#lastStored = { actor, range };
+    // Another handle of this node has stored an update meanwhile. The next access applies both.
+    if (previousDot !== (this.#applied.get(actor) ?? 0)) return;
     this.#applied.set(actor, range.dot);
     this.#reported.set(actor, range.dot);
-    this.#lastStored = { actor, range };
   }
 
-  /** Passes a copy of the update to each observer, which may change it. */
-  notifyObservers(update: Uint8Array): void {
-    for (const observer of this.onUpdate) observer(update.slice());
+  notifyObservers(update: NewUpdate): void {
+    for (const observer of this.onUpdate) observer(update);
   }
 
   /** Discards the document. The next access rebuilds it from the cell. */
   rebuild(): void {
-    this.#doc.destroy();
+    // Only the application can need the event, for which Yjs runs a transaction for each subdocument.
+    if (this.#integration.transactions.isExposed) this.#doc.destroy();
     this.#doc = this.#newDocument();
     this.#integration = new DocIntegration(this.#doc);
     this.#isPartial = false;
@@ -207,24 +256,26 @@ export class LiveDoc {
     this.#lastStored = undefined;
   }
 
-  /** Integrates everything that is possible into the document. */
-  *#integrate({ returnsUpdates, onError }: IntegrationOptions): Steps<Uint8Array[]> {
-    const updates: Uint8Array[] = [];
-    const note = (update: Uint8Array): void => void updates.push(update);
+  /**
+   * Integrates everything that is possible into the document.
+   * @param onError receives the error of an operation, which is then skipped; it may throw to stop the work
+   */
+  *#integrate(onError: (error: unknown) => void): Steps<DocChanges> {
+    const changes: DocChanges = { starts: new Map(), deletions: new Map() };
     const doc = this.#doc;
-    const ownClock = Y.getState(doc.store, doc.clientID);
-    if (returnsUpdates) doc.on('update', note);
-    this.isBusy = this.#isPartial = true;
+    const { recorders } = this.#integration.transactions;
+    recorders.add(changes);
+    this.#isPartial = true;
     try {
-      yield* this.#integration.run(onError);
+      yield* this.#whileBusy(this.#integration.run(onError));
       this.#isPartial = false;
     } finally {
-      this.isBusy = false;
-      doc.off('update', note);
+      recorders.delete(changes);
     }
     // The updates had operations under this document's client number, so another client uses it too.
-    if (Y.getState(doc.store, doc.clientID) !== ownClock) doc.clientID = this.#nextClient();
-    return updates;
+    if (changes.starts.has(doc.clientID)) doc.clientID = this.#nextClient();
+    yield* this.#measureValues();
+    return changes;
   }
 
   #newDocument(): Y.Doc {
@@ -240,10 +291,27 @@ export class LiveDoc {
     for (const [actor, dot] of this.#applied) if ((logs.get(actor)?.at(-1)?.dot ?? 0) < dot) return true;
     if (this.#lastStored === undefined) return false;
     const { actor, range } = this.#lastStored;
+    if ((logs.get(actor)?.at(-1)?.dot ?? 0) < range.dot) return true;
     const logged = logs.get(actor)?.findLast(({ dot }) => dot === range.dot);
     // The bytes can be compared only if the entry is still this single update, and not merged with earlier ones.
     return logged?.from === range.dot && logged.bytes !== range.bytes;
   }
+}
+
+/** Whether an update contains more than the changes that it has caused. An editor that reconnects repeats all deletions. */
+function* isPartlyKnown(update: SortedUpdate, { starts, deletions }: DocChanges): Steps<boolean> {
+  let hasKnownOperations = false;
+  let repeatedRanges = update.rangeCount;
+  yield* forEachInSteps(
+    update.starts,
+    ([client, clock]) => (hasKnownOperations ||= clock < (starts.get(client) ?? Infinity)),
+  );
+  yield* forEachInSteps(deletions.values(), (ranges) => (repeatedRanges -= ranges.length));
+  return hasKnownOperations || repeatedRanges > MAX_REPEATED_RANGES;
+}
+
+function isEmpty({ starts, deletions }: DocChanges): boolean {
+  return starts.size === 0 && deletions.size === 0;
 }
 
 /** Operations that Yjs can decode but not integrate are skipped, identically on all replicas. */

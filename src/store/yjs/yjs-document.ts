@@ -50,3 +50,10 @@ export interface YjsDocument {
  * refuse.
  */
 export type DocumentFunction<T> = { run(doc: YjsDocument): T }['run'];
+
+/** An update that has changed the document. Observers share it, and must not modify it. */
+export interface NewUpdate {
+  readonly bytes: Uint8Array;
+  /** Yjs client → the clock of its first operation that the document has gained. */
+  readonly starts: () => ReadonlyMap<number, number>;
+}

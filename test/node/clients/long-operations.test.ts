@@ -2,7 +2,6 @@
  * Tests that every method of every type leaves room for other clients, however large the key is. The work that delays a
  * second client is counted in executed blocks of code, so the speed of the machine does not matter.
  */
-import { type Profiler, Session } from 'node:inspector';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import type { WebSocket } from 'ws';
 import * as Y from 'yjs';
@@ -17,6 +16,7 @@ import { BatchWriter } from '../../../src/protocol/request.js';
 import { TransactionWriter } from '../../../src/protocol/transaction.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { SUBJECTS } from '../../../property-tests/store/methods.js';
+import { executed, startCountingBlocks } from '../../executed-blocks.js';
 import { aNode, urlOf } from '../nodes.js';
 import { httpTo } from '../http/data/http.js';
 import { operation, RawClient } from '../raw-client.js';
@@ -172,24 +172,7 @@ function transact(
   batch.write(operation(Op.store.transaction, 0, { value: writer.finish() }));
 }
 
-const session = new Session();
-
-/** Returns the number of blocks that were executed since the last call. */
-function executed(): number {
-  let sum = 0;
-  session.post('Profiler.takePreciseCoverage', (_, { result }: Profiler.TakePreciseCoverageReturnType) => {
-    for (const { url, functions } of result)
-      if (/\/src\/|yjs|lib0/.test(url))
-        for (const { ranges } of functions) for (const { count } of ranges) sum += count;
-  });
-  return sum;
-}
-
-beforeAll(() => {
-  session.connect();
-  session.post('Profiler.enable');
-  session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
-});
+beforeAll(startCountingBlocks);
 
 /** Connects a client that does not decode its answers. */
 async function aSocket(url: string, id: string): Promise<WebSocket> {

@@ -77,6 +77,22 @@ describe('a large document', () => {
     expect(closes).toEqual([]);
   });
 
+  it('is unmasked while it arrives', async () => {
+    const node = await aNode();
+    const ann = anEditor(urlOf(node), 'book');
+    const { contexts } = vi.spyOn(Connection.prototype, 'send').mock;
+    onTestFinished(() => void vi.restoreAllMocks());
+    await vi.waitFor(() => expect(contexts[0]).toBeDefined());
+    const lengths: number[] = [];
+    (contexts[0] as Connection).socket.prependListener('message', (data: Buffer | Buffer[]) =>
+      lengths.push(...[data].flat().map(({ length }) => length)),
+    );
+    const text = 'abcdefg'.repeat(400_000);
+    ann.doc.getText('body').insert(0, text);
+    await vi.waitFor(() => expect(node.store.doc('book').toJSON().body === text).toBe(true));
+    expect(Math.max(...lengths)).toBeLessThan(500_000);
+  });
+
   it('reaches a slow editor as one update, without closing the connection', async () => {
     const node = await aNode();
     const [ann, slow] = [anEditor(urlOf(node), 'book'), anEditor(urlOf(node), 'book')];
@@ -109,9 +125,9 @@ describe('a large document', () => {
       while ((contexts[0] as Connection).send(filler));
     };
     const updates = vi.spyOn(Doc.prototype, 'updateInSteps');
-    function* fillFirst(this: Doc, stateVector?: Uint8Array): ReturnType<Doc['updateInSteps']> {
+    function* fillFirst(this: Doc, ...since: Parameters<Doc['updateInSteps']>): ReturnType<Doc['updateInSteps']> {
       fill();
-      return yield* this.updateInSteps(stateVector);
+      return yield* this.updateInSteps(...since);
     }
 
     // The answer to the editor's first request.

@@ -1,0 +1,273 @@
+/**
+ * Encodes a Yjs document, or its latest changes, as an update. The work is divided into steps, also within a long text
+ * or array, and only the encoding of the whole document takes time for editors that have changed nothing.
+ *
+ * The terms and the format are those of doc-update.ts. Yjs may merge operations between two steps, so a position is a
+ * clock and not an index.
+ */
+import * as decoding from 'lib0/decoding';
+import * as encoding from 'lib0/encoding';
+import * as Y from 'yjs';
+import { wrongArgument } from '../base/argument.js';
+import type { MerganserError } from '../base/error.js';
+import { forEachInSteps, joinInSteps, sortInSteps, type Steps } from '../base/steps.js';
+import { utf8 } from '../base/text.js';
+import { flagsOf, PARENT_IS_NAMED } from './doc-operations.js';
+
+/** Numbers, values and operations, or bytes, that are written in one step. */
+const WRITES_PER_STEP = 256;
+const BYTES_PER_STEP = 16_384;
+
+type Struct = Y.Item | Y.GC;
+
+/** Operations of one client, from `clock` to `end` (exclusive). */
+export interface Range {
+  readonly clock: number;
+  end: number;
+}
+
+/** A client, and its state: the clock of its next operation. */
+type State = readonly [client: number, clock: number];
+
+/** What has changed in a document. */
+export interface DocChanges {
+  /** Client → the clock of its first new operation. */
+  readonly starts: Map<number, number>;
+  /** Client → its newly deleted operations. */
+  readonly deletions: Map<number, Range[]>;
+}
+
+/** Adds a range, or extends the last one. */
+export function addRange(byClient: Map<number, Range[]>, client: number, clock: number, end: number): void {
+  const ranges = byClient.get(client);
+  const last = ranges?.at(-1);
+  if (last?.end === clock) last.end = end;
+  else if (ranges === undefined) byClient.set(client, [{ clock, end }]);
+  else ranges.push({ clock, end });
+}
+
+/** The names of top-level types. Yjs would search all of them for each operation. */
+const ROOT_NAMES = new WeakMap<object, string>();
+
+/** Like `doc.get(name)`, and remembers the name for the encoder. */
+export function rootOf(doc: Y.Doc, name: string): Y.Item['parent'] {
+  const root = doc.get(name);
+  ROOT_NAMES.set(root, name);
+  return root;
+}
+
+/**
+ * Encodes a document, as `Y.encodeStateAsUpdate` does. Operations that are added between two steps may be missing.
+ * Errors: BAD_ARGUMENT for an invalid state vector.
+ */
+export function* encodeInSteps(doc: Y.Doc, stateVector?: Uint8Array): Steps<Uint8Array> {
+  const knownClocks = stateVector === undefined ? new Map<number, number>() : yield* clocksIn(stateVector, doc);
+  const states = yield* statesOf(doc, doc.store.clients.keys());
+  const writer = new UpdateWriter();
+  yield* writer.operations(doc, states, knownClocks);
+  yield* writer.deletions(yield* deletionsOf(doc, states));
+  return yield* writer.finish();
+}
+
+/** Encodes the operations of some clients from their clocks in `starts` on, and all deletions. */
+export function* encodeSince(doc: Y.Doc, starts: Map<number, number>): Steps<Uint8Array> {
+  const deletions = yield* deletionsOf(doc, yield* statesOf(doc, doc.store.clients.keys()));
+  return yield* encodeChanges(doc, { starts, deletions });
+}
+
+export function* encodeChanges(doc: Y.Doc, { starts, deletions }: DocChanges): Steps<Uint8Array> {
+  const writer = new UpdateWriter();
+  yield* writer.operations(doc, yield* statesOf(doc, starts.keys()), starts);
+  yield* writer.deletions(deletions);
+  return yield* writer.finish();
+}
+
+/** Like `Y.encodeStateVector`. */
+export function* encodeStateVector(doc: Y.Doc): Steps<Uint8Array> {
+  const states = yield* statesOf(doc, doc.store.clients.keys());
+  const encoder = encoding.createEncoder();
+  writeNumbers(encoder, states.length);
+  yield* forEachInSteps(states, (state) => writeNumbers(encoder, ...state));
+  return encoding.toUint8Array(encoder);
+}
+
+/** The states of clients at one moment. High numbers come first, with which Yjs integrates an update fastest. */
+function* statesOf({ store }: Y.Doc, clients: Iterable<number>): Steps<State[]> {
+  const states: State[] = [];
+  for (const client of clients) states.push([client, Y.getState(store, client)]);
+  return states.length > 1 ? yield* sortInSteps(states, (a, b) => b[0] - a[0]) : states;
+}
+
+/**
+ * Decodes a state vector. It can name millions of clients, so only those of the document are kept. Errors:
+ * BAD_ARGUMENT.
+ */
+function* clocksIn(stateVector: Uint8Array, doc: Y.Doc): Steps<Map<number, number>> {
+  const clocks = new Map<number, number>();
+  try {
+    const reader = decoding.createDecoder(stateVector);
+    for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
+      const client = decoding.readVarUint(reader);
+      const clock = decoding.readVarUint(reader);
+      if (doc.store.clients.has(client)) clocks.set(client, clock);
+      if (clients % WRITES_PER_STEP === 0) yield;
+    }
+  } catch {
+    throw notAStateVector(stateVector);
+  }
+  return clocks;
+}
+
+export function notAStateVector(given: unknown): MerganserError {
+  return wrongArgument('stateVector must be that of a Yjs client', given);
+}
+
+function* deletionsOf(doc: Y.Doc, states: readonly State[]): Steps<Map<number, Range[]>> {
+  const deletions = new Map<number, Range[]>();
+  let visited = 0;
+  for (const [client, end] of states)
+    for (const { struct, clock } of operationsOf(doc, client, 0, end)) {
+      if (struct.deleted) addRange(deletions, client, clock, struct.id.clock + struct.length);
+      if (++visited % WRITES_PER_STEP === 0) yield;
+    }
+  return deletions;
+}
+
+/** The operations of a client from `clock` to `end`, each with the clock of its first unit that is not listed yet. */
+function* operationsOf(
+  { store }: Y.Doc,
+  client: number,
+  from: number,
+  end: number,
+): Generator<{ struct: Struct; clock: number }> {
+  const structs = store.clients.get(client) as Struct[];
+  for (let [clock, i] = [from, 0]; clock < end; i++) {
+    if (structs[i]?.id.clock !== clock) i = Y.findIndexSS(structs, clock);
+    const struct = structs[i] as Struct;
+    const next = struct.id.clock + struct.length;
+    yield { struct, clock };
+    clock = next;
+  }
+}
+
+/** Writes the operations and then the deletions of an update. */
+class UpdateWriter {
+  /** The bytes that precede those of `#encoder`. */
+  readonly #chunks: Uint8Array[] = [];
+  #encoder = new Y.UpdateEncoderV1();
+  #writes = 0;
+
+  /** Writes the operations of clients from their clocks in `starts`, or from their first ones, up to their states. */
+  *operations(doc: Y.Doc, states: readonly State[], starts: ReadonlyMap<number, number>): Steps<void> {
+    const clientsAt = this.#leaveGap();
+    let clients = 0;
+    for (const [client, end] of states) {
+      const start = starts.get(client) ?? 0;
+      if (this.#isStepFull()) yield* this.#pause();
+      if (start >= end) continue;
+      const headAt = this.#leaveGap();
+      let count = 0;
+      for (const { struct, clock } of operationsOf(doc, client, start, end)) {
+        if (struct instanceof Y.Item) yield* this.#item(struct, clock - struct.id.clock);
+        else struct.write(this.#encoder, clock - struct.id.clock);
+        count++;
+        if (this.#isStepFull()) yield* this.#pause();
+      }
+      this.#chunks[headAt] = encodeNumbers(count, client, start);
+      clients++;
+    }
+    this.#chunks[clientsAt] = encodeNumbers(clients);
+  }
+
+  *deletions(byClient: ReadonlyMap<number, readonly Range[]>): Steps<void> {
+    writeNumbers(this.#encoder.restEncoder, byClient.size);
+    for (const [client, ranges] of byClient) {
+      writeNumbers(this.#encoder.restEncoder, client, ranges.length);
+      for (const { clock, end } of ranges) {
+        writeNumbers(this.#encoder.restEncoder, clock, end - clock);
+        if (this.#isStepFull()) yield* this.#pause();
+      }
+    }
+  }
+
+  finish(): Steps<Uint8Array> {
+    this.#flush();
+    return joinInSteps(this.#chunks);
+  }
+
+  /** Writes an item without its first units. Yjs replaces the text or array of an item, and never changes it. */
+  *#item(item: Y.Item, skipped: number): Steps<void> {
+    const { content } = item;
+    this.#place(item, skipped > 0 ? Y.createID(item.id.client, item.id.clock + skipped - 1) : item.origin);
+    if (content instanceof Y.ContentString && item.length > BYTES_PER_STEP) yield* this.#text(content.str, skipped);
+    else if (content instanceof Y.ContentAny) {
+      const values = content.arr;
+      this.#encoder.writeLen(values.length - skipped);
+      for (let i = skipped; i < values.length; i++) {
+        this.#encoder.writeAny(values[i]);
+        if (this.#isStepFull()) yield* this.#pause();
+      }
+    } else content.write(this.#encoder, skipped);
+  }
+
+  /** Writes the flags of an item, and its origins or, if it has none, its parent. */
+  #place({ rightOrigin, parent, parentSub, content }: Y.Item, origin: Y.ID | null): void {
+    const encoder = this.#encoder;
+    encoder.writeInfo(flagsOf(content.getRef(), origin !== null, rightOrigin !== null, parentSub !== null));
+    if (origin !== null) encoder.writeLeftID(origin);
+    if (rightOrigin !== null) encoder.writeRightID(rightOrigin);
+    if (origin !== null || rightOrigin !== null) return;
+    const type = parent as Y.AbstractType<unknown>;
+    encoder.writeLen(type._item === null ? PARENT_IS_NAMED : 0);
+    if (type._item === null) encoder.writeString(ROOT_NAMES.get(type) ?? Y.findRootTypeKey(type));
+    else encoder.writeLeftID(type._item.id);
+    if (parentSub !== null) encoder.writeString(parentSub);
+  }
+
+  *#text(text: string, from: number): Steps<void> {
+    const lengthAt = this.#leaveGap();
+    let length = 0;
+    for (let start = from; start < text.length;) {
+      let end = start + BYTES_PER_STEP;
+      // The two halves of a surrogate pair stay together.
+      if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end++;
+      const bytes = utf8(text.slice(start, end));
+      this.#chunks.push(bytes);
+      length += bytes.length;
+      start = end;
+      yield;
+    }
+    this.#chunks[lengthAt] = encodeNumbers(length);
+  }
+
+  /** Counts a write. */
+  #isStepFull(): boolean {
+    return ++this.#writes >= WRITES_PER_STEP || encoding.length(this.#encoder.restEncoder) >= BYTES_PER_STEP;
+  }
+
+  *#pause(): Steps<void> {
+    this.#flush();
+    this.#writes = 0;
+    yield;
+  }
+
+  /** Leaves room for numbers that are known only later. Returns the index of their chunk. */
+  #leaveGap(): number {
+    this.#flush();
+    return this.#chunks.length++;
+  }
+
+  #flush(): void {
+    if (!encoding.hasContent(this.#encoder.restEncoder)) return;
+    this.#chunks.push(this.#encoder.toUint8Array());
+    this.#encoder = new Y.UpdateEncoderV1();
+  }
+}
+
+function writeNumbers(encoder: encoding.Encoder, ...numbers: readonly number[]): void {
+  for (const number of numbers) encoding.writeVarUint(encoder, number);
+}
+
+export function encodeNumbers(...numbers: readonly number[]): Uint8Array {
+  return encoding.encode((encoder) => writeNumbers(encoder, ...numbers));
+}
