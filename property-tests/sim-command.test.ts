@@ -17,7 +17,7 @@ describe('npm run sim', () => {
   });
 
   it('exits with 1 on a failure, and prints the command that reproduces it', () => {
-    const first = sim('--seeds', '50', '--break', 'collect-at-once', '--previous', '.');
+    const first = sim('--seeds', '50', '--break', 'ignore-base', '--previous', '.');
     const failure = /^seed \d+ failed: .*$/m.exec(first.stderr)?.[0];
     expect([first.status, failure]).toEqual([1, expect.any(String)]);
     const command = /^to run it again: npm run --silent sim -- (.*)$/m.exec(first.stderr)?.[1] as string;

@@ -94,10 +94,10 @@ describe('an update that is handled in steps', () => {
 
   it('can contain any number of deletions', () => {
     const doc = aDocument();
-    const text = doc.getText('long');
-    text.insert(0, 'ab'.repeat(10_000));
+    const map = doc.getMap('long');
     doc.transact(() => {
-      for (let i = 0; i < 10_000; i++) text.delete(i, 1);
+      for (let i = 0; i < 20_000; i++) map.set(`${i}`, i);
+      for (let i = 0; i < 20_000; i += 2) map.delete(`${i}`);
     });
     const update = Y.encodeStateAsUpdate(doc);
     expect(contentOf(finish(decodeInSteps(update, accept)))).toEqual(contentOf(Y.decodeUpdate(update)));
