@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
+import { TextDecoder } from 'node:util';
 import { countMemory } from '../../objects/held-memory.js';
 import type { ObjectStore, StoredHeaders } from '../../objects/object-store.js';
 import type { Permissions } from '../access/permissions.js';
@@ -55,7 +56,7 @@ export async function sendXml(response: ServerResponse, root: string, content: X
 /** Reads a body that is an XML document. The caller must have checked a permission. Errors: MalformedXML. */
 export async function readXml({ body, signal }: Exchange, root: string): Promise<Xml> {
   const reader = new XmlReader();
-  const decoder = new TextDecoder();
+  const decoder = new TextDecoder('utf-8', { fatal: true });
   let bytes = 0;
   const stopCounting = countMemory(signal, () => XML_MEMORY_PER_BYTE * bytes);
   try {
@@ -63,7 +64,7 @@ export async function readXml({ body, signal }: Exchange, root: string): Promise
       bytes += part.length;
       if (bytes > MAX_DOCUMENT_BYTES) throw new S3Error('MalformedXML', 'the document is too long');
       for (let at = 0; at < part.length; at += XML_BYTES_PER_TURN) {
-        reader.write(decoder.decode(part.subarray(at, at + XML_BYTES_PER_TURN), { stream: true }));
+        reader.write(decodePart(decoder, part.subarray(at, at + XML_BYTES_PER_TURN)));
         // The parts of a body that has arrived follow each other without a turn of the event loop.
         await setImmediate();
       }
@@ -74,6 +75,15 @@ export async function readXml({ body, signal }: Exchange, root: string): Promise
   const content = reader.end(root);
   if (content === undefined) throw new S3Error('MalformedXML', `the body is no XML document with the element ${root}`);
   return content;
+}
+
+/** Errors: MalformedXML, because a key with a replaced byte would be that of another object. */
+function decodePart(decoder: TextDecoder, bytes: Uint8Array): string {
+  try {
+    return decoder.decode(bytes, { stream: true });
+  } catch {
+    throw new S3Error('MalformedXML', 'the document is not in UTF-8');
+  }
 }
 
 /** The headers that are stored with an object. */

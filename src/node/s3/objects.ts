@@ -13,6 +13,7 @@ import {
 import { MAX_BODY_BYTES } from '../http/objects/object-body.js';
 import { permissionKey } from '../http/objects/permission-key.js';
 import { type Exchange, readXml, returnedHeaders, sendXml, storedHeaders } from './exchange.js';
+import { decodeUri, headerValue } from './query.js';
 import { fromNodeError, S3Error } from './s3-error.js';
 import { asMerganserError } from '../../base/error.js';
 import { textOf, type Xml } from './xml.js';
@@ -50,12 +51,6 @@ async function answerWithObject(exchange: Exchange): Promise<void> {
   if (request.headers['x-amz-checksum-mode'] !== undefined && request.headers.range === undefined)
     Object.assign(headers, checksumsOf(reader.info));
   await sendObject(response, reader, safeHeaders(headers));
-}
-
-/** The text of a parameter as the value of a header, in UTF-8. Errors: InvalidArgument. */
-function headerValue(name: string, text: string): string {
-  if (/\p{Cc}/u.test(text)) throw new S3Error('InvalidArgument', `${name} contains a control character`);
-  return Buffer.from(text).toString('latin1');
 }
 
 /** Returns the properties that the client names, without the object. */
@@ -221,13 +216,4 @@ export function noSuchKey(key: string): S3Error {
 
 function checksumsOf({ headers }: ObjectInfo): Record<string, string> {
   return Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith(CHECKSUM_PREFIX)));
-}
-
-/** Errors: InvalidURI. */
-export function decodeUri(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    throw new S3Error('InvalidURI', 'the address is not percent-encoded UTF-8');
-  }
 }

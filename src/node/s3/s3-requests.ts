@@ -29,7 +29,8 @@ import { withChecksums } from './checksums.js';
 import { ChunkSignatures, readChunks } from './chunked-body.js';
 import type { Exchange, Operation } from './exchange.js';
 import { listObjects, listObjectsV2, listVersions, OWNER } from './listings.js';
-import { copyObject, decodeUri, deleteObject, deleteObjects, getAttributes, getObject, putObject } from './objects.js';
+import { copyObject, deleteObject, deleteObjects, getAttributes, getObject, putObject } from './objects.js';
+import { decodeUri, headersIn, queryIn } from './query.js';
 import { fromNodeError, S3Error, sendS3Error } from './s3-error.js';
 import { checkSignedHeaders, isPresigned, isSignedWith, type Query, type Signature, signatureOf } from './signature.js';
 import { abortUpload, completeUpload, copyPart, createUpload, listParts, listUploads, uploadPart } from './uploads.js';
@@ -87,13 +88,15 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
 
 /** Parameters that select an operation, also one that is not supported and must be refused. */
 const SELECTORS: ReadonlySet<string> = new Set(
-  `accelerate acl analytics attributes cors delete encryption intelligent-tiering inventory legal-hold
-  lifecycle list-type location logging metrics notification object-lock ownershipControls policy
-  policyStatus publicAccessBlock replication requestPayment restore retention select tagging torrent
+  `abac accelerate acl analytics annotation attributes cors defaultStorageClass delete encryption intelligent-tiering
+  inventory legal-hold lifecycle list-type location logging metadataConfiguration metadataTable metrics notification
+  object-lock ownershipControls policy policyStatus publicAccessBlock replication requestPayment restore retention
+  select session tagging torrent
   uploadId uploads versioning versions website`.split(/\s+/),
 );
 /** Headers that ask for something that objects do not have. */
-const UNSUPPORTED = /^x-amz-(?:if-match|server-side-encryption|object-lock|tagging$|website-redirect|write-offset)/;
+const UNSUPPORTED =
+  /^x-amz-(?:if-match|(?:copy-source-)?server-side-encryption|object-lock|tagging$|website-redirect|write-offset)/i;
 const MAX_KEY_BYTES = 1024;
 
 /** What the listener has found out about a request. */
@@ -137,6 +140,8 @@ export class S3Requests {
     const { access, refusal } = this.#gateway;
     const { permissions, secretKey, signature } = this.#identify(request, query);
     if (refusal !== undefined) throw refusal;
+    Object.assign(request.headers, headersIn(query));
+    checkOwner(request);
     const operation = operationFor(request, query, target);
     // Closes the connection if the token is revoked or expires before the answer.
     const unfollow = access.followRequest(request, 'HTTP request', () => request.socket.destroy());
@@ -202,6 +207,23 @@ export class S3Requests {
   }
 }
 
+/** Errors: AccessDenied if the client expects that a bucket has another owner. */
+function checkOwner({ headers }: IncomingMessage): void {
+  for (const name of ['x-amz-expected-bucket-owner', 'x-amz-source-expected-bucket-owner'])
+    if ((headers[name] ?? OWNER.ID) !== OWNER.ID)
+      throw new S3Error('AccessDenied', `all buckets have the owner ${OWNER.ID}; name it in ${name}, or omit that`);
+}
+
+/**
+ * The parameter that selects the operation. S3 gains operations, which it selects by parameters without a value. In a
+ * write, each of these counts: otherwise `DELETE /photos/a?annotation` would delete the object.
+ */
+function selectorIn(query: Query, isRead: boolean): string | undefined {
+  return Object.keys(query).find(
+    (name) => SELECTORS.has(name) || (!isRead && query[name] === '' && !/^x-/i.test(name)),
+  );
+}
+
 /** Errors: KeyTooLongError, NotImplemented. */
 function operationFor(
   { method, headers }: IncomingMessage,
@@ -209,7 +231,7 @@ function operationFor(
   { bucket, key }: Pick<Exchange, 'bucket' | 'key'>,
 ): Operation {
   const subject = bucket === '' ? 'all' : key === '' ? 'bucket' : 'object';
-  const selector = Object.keys(query).find((name) => SELECTORS.has(name));
+  const selector = selectorIn(query, method === 'GET' || method === 'HEAD');
   const isCopy = method === 'PUT' && headers['x-amz-copy-source'] !== undefined;
   const name = [method, subject, selector, isCopy && 'copy'].filter(Boolean).join(' ');
   // A presigned URL has its headers in the query, so both are searched.
@@ -254,12 +276,6 @@ function sizeOf(request: IncomingMessage): number | undefined {
   if (text !== undefined && /^\d+$/.test(String(text))) return Number(text);
   if (isChunked(request)) throw new S3Error('MissingContentLength', 'x-amz-decoded-content-length is missing');
   return undefined;
-}
-
-function queryIn(text: string): Query {
-  const query = Object.create(null) as Record<string, string>;
-  for (const [name, value] of new URLSearchParams(text)) query[name] = value;
-  return query;
 }
 
 /** Divides a text at the first separator. */

@@ -75,7 +75,9 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
   let etag: string;
   try {
     await checkUpload(exchange);
-    const numbers = checkParts(named as readonly Xml[], await store.uploads.parts(bucket, uploadId));
+    const arrived = await store.uploads.parts(bucket, uploadId);
+    const numbers = checkParts(named as readonly Xml[], arrived);
+    checkSize(exchange, arrived, new Set(numbers));
     etag = (await store.uploads.complete(bucket, uploadId, numbers, await writeConditions(exchange))).etag;
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
@@ -92,6 +94,14 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
     Key: key,
     ETag: `"${etag}"`,
   });
+}
+
+/** Errors: InvalidRequest if the client expects another size than that of the parts with these numbers. */
+function checkSize({ request }: Exchange, arrived: readonly Part[], numbers: ReadonlySet<number>): void {
+  const expected = request.headers['x-amz-mp-object-size'];
+  const size = arrived.reduce((sum, part) => sum + (numbers.has(part.number) ? part.size : 0), 0);
+  if (expected !== undefined && Number(expected) !== size)
+    throw new S3Error('InvalidRequest', `the parts have ${size} bytes, which differs from x-amz-mp-object-size`);
 }
 
 /** The ETag of the object that consists of these parts. Their ETags come from the client, and may be malformed. */

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
+import * as sdk from '@aws-sdk/client-s3';
 import {
   CopyObjectCommand,
   CreateBucketCommand,
@@ -26,6 +27,7 @@ import {
   ListPartsCommand,
 } from '@aws-sdk/client-s3';
 import { Upload } from '@aws-sdk/lib-storage';
+import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { XmlReader } from '../../../src/node/s3/xml.js';
 import { Objects as StoredObjects } from '../../../src/objects/objects.js';
@@ -280,4 +282,63 @@ it('refuses options that it cannot obey, and keeps the object', async () => {
   const locked = new CreateBucketCommand({ Bucket: 'locked', ObjectLockEnabledForBucket: true });
   await expect(s3.send(locked)).rejects.toMatchObject({ name: 'NotImplemented' });
   expect(await textOf(s3, 'a')).toBe('a');
+});
+
+it('takes no other operation of the SDK for one that deletes or replaces', async () => {
+  const s3 = await aBucket();
+  await put(s3, 'a');
+  await s3.send(new CreateBucketCommand({ Bucket: 'empty' }));
+  const others = /^(?!(?:DeleteBucket|DeleteObject|PutObject)Command)(?:Delete|Put|Rename|Update)\w+Command$/;
+  const accepted: string[] = [];
+  for (const name of Object.keys(sdk).filter((one) => others.test(one))) {
+    const Command = Reflect.get(sdk, name) as typeof DeleteObjectCommand;
+    const input = { Bucket: /Object/.test(name) ? Bucket : 'empty', Key: 'a', RenameSource: 'b', AnnotationName: 'n' };
+    await s3.send(new Command(input)).then(
+      () => accepted.push(name),
+      () => undefined,
+    );
+  }
+  expect(accepted).toEqual([]);
+  expect(await textOf(s3, 'a')).toBe('a');
+});
+
+it('refuses a request that expects another owner or size', async () => {
+  const s3 = await aBucket();
+  await s3.send(new PutObjectCommand({ Bucket, Key: 'a', Body: 'a', ExpectedBucketOwner: 'merganser' }));
+  const denied = { name: 'AccessDenied' };
+  const deletion = new DeleteObjectCommand({ Bucket, Key: 'a', ExpectedBucketOwner: '111122223333' });
+  await expect(s3.send(deletion)).rejects.toMatchObject(denied);
+  const copy = { Bucket, Key: 'b', CopySource: `${Bucket}/a`, ExpectedSourceBucketOwner: '111122223333' };
+  await expect(s3.send(new CopyObjectCommand(copy))).rejects.toMatchObject(denied);
+  const { UploadId } = await s3.send(new CreateMultipartUploadCommand({ Bucket, Key: 'c' }));
+  const upload = { Bucket, Key: 'c', UploadId };
+  const { ETag } = await s3.send(new UploadPartCommand({ ...upload, PartNumber: 1, Body: 'abc' }));
+  const MultipartUpload = { Parts: [{ PartNumber: 1, ETag }] };
+  const complete = (MpuObjectSize: number): Promise<unknown> =>
+    s3.send(new CompleteMultipartUploadCommand({ ...upload, MultipartUpload, MpuObjectSize }));
+  await expect(complete(4)).rejects.toMatchObject({ name: 'InvalidRequest' });
+  await complete(3);
+});
+
+it('obeys the headers in the query of a presigned URL', async () => {
+  const s3 = await aBucket();
+  await put(s3, 'a');
+  const send = async (command: object, body = ''): Promise<number> =>
+    (await fetch(await getSignedUrl(s3, command as PutObjectCommand), { method: 'PUT', body })).status;
+  expect(await send(new PutObjectCommand({ Bucket, Key: 'b', Metadata: { by: 'ann' } }), 'b')).toBe(200);
+  expect((await s3.send(new HeadObjectCommand({ Bucket, Key: 'b' }))).Metadata).toEqual({ by: 'ann' });
+  expect(await send(new CopyObjectCommand({ Bucket, Key: 'b', CopySource: `${Bucket}/a` }))).toBe(200);
+  const ChecksumSHA256 = Buffer.alloc(32).toString('base64');
+  expect(await send(new PutObjectCommand({ Bucket, Key: 'b', ChecksumSHA256 }), 'damaged')).toBe(400);
+  expect(await send(new PutObjectCommand({ Bucket, Key: 'b', Metadata: { by: 'a\nb' } }))).toBe(400);
+  expect(await textOf(s3, 'b')).toBe('a');
+});
+
+it('refuses names that are not UTF-8, which would concern other objects', async () => {
+  const s3 = await aBucket();
+  await put(s3, '\ufffd');
+  const url = await getSignedUrl(s3, new sdk.HeadBucketCommand({ Bucket }));
+  expect(await (await fetch(`${url}&prefix=%FF`)).text()).toContain('InvalidURI');
+  const body = Buffer.from('<Delete><Object><Key>\xff</Key></Object></Delete>', 'latin1');
+  expect(await (await fetch(`${url}&delete`, { method: 'POST', body })).text()).toContain('MalformedXML');
 });
