@@ -4,16 +4,20 @@
  *
  * The file of the socket stays when a process is killed, and then refuses connections. The next process renames
  * this stale file before it removes it. Only one of two processes can succeed in that, so only one takes over the lock.
+ * If it is killed between both steps, the next owner of the lock removes the renamed file.
  */
 import { randomBytes } from 'node:crypto';
-import { rename, rm } from 'node:fs/promises';
+import { readdir, rename, rm } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
-import { join, relative, resolve } from 'node:path';
+import { dirname, join, relative, resolve } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 
 export const LOCK_NAME = 'lock';
-/** Longest path of a socket; systems allow 103 or 107 bytes. */
-const MAX_PATH_BYTES = 100;
+/** A stale lock is renamed to a name like `lock.3fa9`. */
+const RENAMED = /^lock\.[\da-f]+$/;
+const SUFFIX_BYTES = '.3fa9'.length;
+/** Longest path of the lock. With the suffix, it must be within the limit of the system for the path of a socket. */
+const MAX_PATH_BYTES = (process.platform === 'linux' ? 107 : 103) - SUFFIX_BYTES;
 const ATTEMPTS = 5;
 
 export class FolderLock {
@@ -28,9 +32,13 @@ export class FolderLock {
     const path = socketPath(folder);
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const server = await listenOn(path);
-      if (server !== undefined) return new FolderLock(server);
+      if (server !== undefined) {
+        // Such files do no harm, so a failure to remove them must not prevent the start.
+        await removeRenamed(folder, path).catch(() => undefined);
+        return new FolderLock(server);
+      }
       if (await isAnswering(path)) break;
-      if (process.platform !== 'win32') await removeStale(folder);
+      if (process.platform !== 'win32') await removeStale(path);
     }
     const message = `another process uses ${resolve(folder)}; each node needs a data folder of its own`;
     throw new MerganserError('BAD_DATA_FOLDER', message);
@@ -45,8 +53,8 @@ export class FolderLock {
 }
 
 /** The path to listen on: a named pipe on Windows, and a relative path if the absolute one is too long. */
-function socketPath(folder: string, name: string = LOCK_NAME): string {
-  const path = resolve(folder, name);
+function socketPath(folder: string): string {
+  const path = resolve(folder, LOCK_NAME);
   if (process.platform === 'win32') return `\\\\.\\pipe\\merganser-${path.toLowerCase().replaceAll(/[^\da-z]/g, '-')}`;
   if (Buffer.byteLength(path) <= MAX_PATH_BYTES) return path;
   const short = relative(process.cwd(), path);
@@ -78,16 +86,23 @@ function isAnswering(path: string): Promise<boolean> {
 }
 
 /** Removes the lock of a process that was killed. Errors: those of the file system. */
-async function removeStale(folder: string): Promise<void> {
-  const newName = `${LOCK_NAME}.${randomBytes(4).toString('hex')}`;
-  const newPath = join(folder, newName);
+async function removeStale(path: string): Promise<void> {
+  const newPath = `${path}.${randomBytes(2).toString('hex')}`;
   try {
-    await rename(join(folder, LOCK_NAME), newPath);
+    await rename(path, newPath);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return; // Another process was faster.
     throw error;
   }
   // If another process has taken the lock since it was found stale, the file gets its name back.
-  if (await isAnswering(socketPath(folder, newName))) await rename(newPath, join(folder, LOCK_NAME));
+  if (await isAnswering(newPath)) await rename(newPath, path);
   else await rm(newPath, { force: true });
+}
+
+/** Removes the files of processes that were killed within `removeStale`. Errors: those of the file system. */
+async function removeRenamed(folder: string, lockPath: string): Promise<void> {
+  for (const entry of await readdir(folder, { withFileTypes: true })) {
+    const path = join(dirname(lockPath), entry.name);
+    if (entry.isSocket() && RENAMED.test(entry.name) && !(await isAnswering(path))) await rm(path, { force: true });
+  }
 }

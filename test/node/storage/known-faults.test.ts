@@ -167,6 +167,17 @@ it('several files can be created at the same time after the folder was deleted',
   await folder.close();
 });
 
+it('takes over the lock of a killed process at once, also with a long path, and leaves no files of locks', async () => {
+  const long = join(path, 'd'.repeat(97 - '//lock'.length - path.length));
+  await mkdir(long);
+  const listenAndDie = `for (const name of ['lock', 'lock.3fa9']) net.createServer().listen(name);
+    setImmediate(() => process.kill(process.pid, 'SIGKILL'));`;
+  await promisify(execFile)(process.execPath, ['-e', listenAndDie], { cwd: long }).catch(() => undefined);
+  expect(await readdir(long)).toEqual(['lock', 'lock.3fa9']);
+  await (await Folder.open(long)).close();
+  expect(await readdir(long)).toEqual([]);
+});
+
 describe('a folder whose lock disappears while the node runs', () => {
   it('is locked again', async () => {
     const folder = await Folder.open(path);
