@@ -87,6 +87,9 @@ describe('the HTTP interface of a node', () => {
     });
     expect(brief).not.toHaveProperty('digest');
     expect(brief).not.toHaveProperty('vv');
+    expect((await ask(urlOf(us!), '/status?digest=false')).json()).not.toHaveProperty('digest');
+    for (const path of ['/status?digets', '/status?vv=maybe', '/history?minutes=5', '/metrics?name=up'])
+      expect((await ask(urlOf(us!), path)).json()).toMatchObject({ status: 400, code: 'BAD_ARGUMENT' });
     expect((await ask(urlOf(us!), '/status?vv')).json()).toMatchObject({ vv: engineOf(us!.store).vv() });
     const [one, two] = await Promise.all(
       [us!, eu!].map(async (node) => (await ask(urlOf(node), '/status?digest')).json()),

@@ -6,13 +6,12 @@
  */
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
 import { MerganserError } from '../../base/error.js';
-import { checkKnown } from '../../base/known-options.js';
 import type { BackupSummary, RestoreOptions } from '../storage/backup-summary.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
 import type { ImportOptions } from '../storage/export.js';
 import { realTimers } from '../timers.js';
-import { type Parameters, parametersIn, takeSwitch } from './data/address.js';
 import { limitPauses } from './download.js';
+import { hasOption, refuseOtherParameters } from './parameters.js';
 import { problem } from './problem.js';
 
 export interface BackupSource {
@@ -65,29 +64,6 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
     ),
   );
   return app;
-}
-
-/** Otherwise `?dryrun` would import the keys, and `?prefx=cart` would export all of them. */
-function refuseOtherParameters(known: Readonly<Record<string, true>>): MiddlewareHandler {
-  return async (c, next) => {
-    try {
-      checkKnown(Object.fromEntries(parametersOf(c)), known, 'parameter');
-    } catch (error) {
-      return problem('BAD_ARGUMENT', 400, (error as MerganserError).message);
-    }
-    await next();
-    return undefined;
-  };
-}
-
-/** Errors: BAD_ARGUMENT. */
-function parametersOf(c: Context): Parameters {
-  return parametersIn(new URL(c.req.url).search);
-}
-
-/** Whether an option is on. Errors: BAD_ARGUMENT. */
-function hasOption(c: Context, name: string): boolean {
-  return takeSwitch(parametersOf(c), name);
 }
 
 function answerDownload(content: AsyncIterable<Uint8Array>, type: string): Response {

@@ -17,6 +17,7 @@ import type { HistoryReport } from '../history-report.js';
 import { consoleApp } from './console.js';
 import type { Metrics } from './metrics.js';
 import { acceptanceApp } from './invitation-routes.js';
+import { hasOption, refuseOtherParameters } from './parameters.js';
 import { problem } from './problem.js';
 import { openApi } from './data/openapi.js';
 import { RELEASE } from '../package-folder.js';
@@ -60,18 +61,12 @@ export function httpApp(source: HttpSource): Hono {
     const { ready, healthy, problems } = source.status();
     return c.json({ ready, healthy, problems }, ready ? 200 : 503);
   });
-  app.get('/status', async (c) => {
-    const { digest, vv } = c.req.query();
-    if (digest === undefined) return c.json({ ...source.status(), ...(vv !== undefined && { vv: source.vv() }) });
-    try {
-      const exact = await source.digest();
-      return c.json({ ...source.status(), ...exact });
-    } catch (error) {
-      return failure(source.reportError(error));
-    }
+  app.get('/status', refuseOtherParameters({ digest: true, vv: true }), async (c) => {
+    const exact = hasOption(c, 'digest') ? await source.digest() : undefined;
+    return c.json({ ...source.status(), ...(hasOption(c, 'vv') && { vv: source.vv() }), ...exact });
   });
-  app.get('/history', (c) => c.json(source.history()));
-  app.get('/metrics', async (c) => {
+  app.get('/history', refuseOtherParameters({}), (c) => c.json(source.history()));
+  app.get('/metrics', refuseOtherParameters({}), async (c) => {
     const metrics = await source.metrics();
     return c.body(await metrics.text(), 200, { 'content-type': metrics.contentType });
   });
@@ -112,5 +107,6 @@ export function publicApp(source: Pick<HttpSource, 'status' | 'reportError' | 'a
 }
 
 function failure({ code, message }: MerganserError): Response {
+  if (code === 'BAD_ARGUMENT') return problem(code, 400, message);
   return problem(code, code === 'INTERNAL_ERROR' ? 500 : 503, message);
 }
