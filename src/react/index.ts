@@ -6,7 +6,15 @@
  * page subscribes to nothing.
  */
 import { useEffect, useMemo, useSyncExternalStore } from 'react';
-import type { ClientHandle, Collection, Member, MerganserError, Unsubscribe } from '../client/index.js';
+import type {
+  CallOptions,
+  ClientHandle,
+  Collection,
+  Member,
+  MembersOptions,
+  MerganserError,
+  Unsubscribe,
+} from '../client/index.js';
 import { type Current, sharedValue, type Subscribe } from './live-value.js';
 import { countComponent } from './present-members.js';
 import { useStableName } from './stable-name.js';
@@ -30,19 +38,26 @@ export function useValue<T, Operands extends readonly unknown[]>(
 export function useQuery<T extends object>(
   collection: Collection<T>,
   query?: Parameters<Collection<T>['find']>[0],
+  ...options: [options?: CallOptions]
 ): Awaited<ReturnType<Collection<T>['find']>> | undefined {
-  return useValue(collection, query);
+  return useValue(collection, query, ...options);
 }
 
 /** A document of a collection. */
-export function useDocument<T extends object>(collection: Collection<T>, id: string): Readonly<T> | null | undefined {
-  return useShared(collection, `document ${JSON.stringify(id)}`, (listener: (doc: Readonly<T> | undefined) => void) =>
-    collection.subscribeDocument(listener, id),
+export function useDocument<T extends object>(
+  collection: Collection<T>,
+  id: string,
+  options?: CallOptions,
+): Readonly<T> | null | undefined {
+  return useShared(
+    collection,
+    `document ${JSON.stringify([id, options], markNonJson)}`,
+    (listener: (doc: Readonly<T> | undefined) => void) => collection.subscribeDocument(listener, id, options),
   );
 }
 
 /**
- * The members that are present, at most 1,000. If `member` is given, the hook also announces that member for as long
+ * The members that are present, by default at most 1,000. If `member` is given, the hook also announces that member for as long
  * as a component that names it is mounted.
  * @param meta JSON that the others see, such as a name or the position of a cursor
  */
@@ -50,6 +65,7 @@ export function usePresence(
   presence: ClientHandle<'presence'>,
   member?: string,
   meta: unknown = {},
+  ...options: [options?: MembersOptions]
 ): Member[] | undefined {
   // The effect depends on the JSON text, because it would run again for a new object with the same content.
   const text = JSON.stringify(meta);
@@ -64,7 +80,7 @@ export function usePresence(
   useEffect(() => {
     if (member !== undefined) presence.join(member, JSON.parse(text), UNLIMITED).catch(reportUnlessClosed);
   }, [presence, member, text]);
-  return useValue(presence);
+  return useValue(presence, ...options);
 }
 
 /**

@@ -216,3 +216,24 @@ it("a component's signal does not end the subscription of another component", as
   await tab.close();
   page.close();
 });
+
+it('the last argument of each hook is the options of its subscription', async () => {
+  const page = await pageWith(`
+    import { createRoot } from 'react-dom/client';
+    import { createClient } from 'merganser/client';
+    import { useDocument, usePresence, useQuery } from 'merganser/react';
+    const db = (globalThis.db = createClient('${node.url}'));
+    const { signal } = (globalThis.ending = new AbortController());
+    function All() {
+      useQuery(db.collection('ended'), {}, { signal });
+      useDocument(db.collection('ended'), 'c1', { signal });
+      usePresence(db.presence('ended'), undefined, undefined, { signal });
+    }
+    createRoot(document.getElementById('root')).render(<All />);`);
+  const tab = await chromium.context.newPage();
+  await tab.goto(page.url);
+  await expect.poll(() => tab.evaluate('db.status().subscriptions')).toBe(3);
+  expect(await tab.evaluate('ending.abort(), db.status().subscriptions')).toBe(0);
+  await tab.close();
+  page.close();
+});
