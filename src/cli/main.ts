@@ -9,6 +9,7 @@ import { MerganserError } from '../base/error.js';
 import type { BackupFlags, RestoreFlags } from './backup.js';
 import { addDataCommands, collect } from './data/commands.js';
 import type { PromptFlags } from './data/prompt.js';
+import { checkUtf8 } from './data/words.js';
 import { errorText, usageError } from './error-text.js';
 import type { ExportFlags, ImportFlags } from './export.js';
 import type { DemoFlags } from './demo/command.js';
@@ -417,6 +418,8 @@ for (const command of [program, ...allCommands]) {
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') process.exitCode = 1;
 });
+
+program.hook('preAction', () => checkUtf8(process.argv.slice(2).join(' ')));
 
 program.parseAsync().catch(async (error: unknown) => {
   if (!(error instanceof MerganserError)) throw error;

@@ -8,8 +8,19 @@ import { MerganserError } from '../../base/error.js';
 const OPENING = new Set(['{', '[']);
 const CLOSING = new Set(['}', ']']);
 
-/** Errors: BAD_ARGUMENT if a quote or bracket is not closed. */
+/**
+ * Refuses input in another encoding. Node.js has replaced its bytes with U+FFFD before the program sees them, so that
+ * different names would become one. Errors: BAD_ARGUMENT.
+ */
+export function checkUtf8(text: string): void {
+  if (!text.includes('\u{fffd}')) return;
+  const remedy = String.raw`convert it, or set the terminal to UTF-8. In a JSON value, write U+FFFD itself as \ufffd`;
+  throw new MerganserError('BAD_ARGUMENT', `the command is not in UTF-8; ${remedy}`);
+}
+
+/** Errors: BAD_ARGUMENT if a quote or bracket is not closed, and those of `checkUtf8`. */
 export function wordsOf(line: string): string[] {
+  checkUtf8(line);
   const words: string[] = [];
   let at = afterSpaces(line, 0);
   while (at < line.length) {

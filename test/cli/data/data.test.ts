@@ -134,6 +134,16 @@ describe('merganser prompt', () => {
     expect([code, out]).toEqual([1, 'ok\nok\nits\n']);
   });
 
+  it('refuses input that is not UTF-8, as commands do', async () => {
+    const node = await aNode();
+    const merganser = `"${process.execPath}" "${COMMAND}"`;
+    const script = String.raw`printf 'set a caf\351\nset b ["\\ufffd"]\n' | ${merganser} prompt --at $0
+      ${merganser} set "$(printf 'caf\351')" 1 --at $0; true`;
+    const { stderr } = await promisify(execFile)('sh', ['-c', script, urlOf(node)]);
+    expect(stderr.match(/not in UTF-8/g)).toHaveLength(2);
+    expect(node.store.keys()).toEqual(['b']);
+  });
+
   it('completes commands, types, methods and keys on a terminal', async () => {
     const node = await aNode();
     node.store.register('customer/7').set('Ann');
