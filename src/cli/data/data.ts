@@ -5,6 +5,7 @@
 import { MerganserError } from '../../base/error.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import { methodsOf } from '../../protocol/methods.js';
+import { stringify } from '../../store/export/json-value.js';
 import { timeOf } from '../duration.js';
 import { DEFAULT_ADDRESS, request } from '../request.js';
 import {
@@ -232,7 +233,7 @@ function parameterIn(text: string, noun: string, example: string): [name: string
 }
 
 function print(value: unknown, { json = false }: DataFlags): void {
-  process.stdout.write(json ? `${JSON.stringify(value)}\n` : valueText(value, process.stdout.isTTY));
+  process.stdout.write(json ? `${stringify(value)}\n` : valueText(value, process.stdout.isTTY));
 }
 
 /** The content of standard input: a text, or JSON. Errors: BAD_VALUE. */

@@ -5,6 +5,7 @@
  * On a terminal, control characters are escaped, because a stored value could otherwise change what the terminal shows.
  */
 import { isPlainObject } from '../../base/argument.js';
+import { stringify } from '../../store/export/json-value.js';
 import { table } from '../table.js';
 
 /** Control characters except the tab and the line break. */
@@ -47,5 +48,5 @@ function listText(items: readonly unknown[]): string {
 }
 
 function shortText(value: unknown): string {
-  return typeof value === 'string' ? value : JSON.stringify(value);
+  return typeof value === 'string' ? value : stringify(value);
 }

@@ -8,6 +8,7 @@ import { MerganserError } from '../../base/error.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { checkIntegers } from '../../store/export/json-encoder.js';
+import { stringify } from '../../store/export/json-value.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
@@ -76,7 +77,7 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
       for (const key of keys) {
         const access = await turn.run(view.accessInSteps(key));
         for (const part of await turn.run(readPlainKey(access, key))) {
-          text += `${JSON.stringify(part)}\n`;
+          text += `${stringify(part)}\n`;
           if (text.length >= CHUNK_CHARACTERS) {
             yield encoder.encode(text);
             text = '';

@@ -131,5 +131,6 @@ class JsonText {
 }
 
 function scalarText(value: unknown): string {
+  if (Object.is(value, -0)) return '-0';
   return typeof value === 'boolean' || Number.isFinite(value) ? `${value as boolean | number}` : 'null';
 }

@@ -3,7 +3,7 @@
  * base64url}. A user's object whose only field is `$bytes` or `$object` would be misread, so it is wrapped in
  * {"$object": …}.
  */
-import { isPlainObject, wrongArgument } from '../../base/argument.js';
+import { isPlainObject, withoutUndefined, wrongArgument } from '../../base/argument.js';
 import { fromBase64url, toBase64url } from '../../base/base64url.js';
 import { isBytes } from '../../base/byte-array.js';
 import { EncodedValue } from '../../base/encoded-value.js';
@@ -37,6 +37,21 @@ export class EncodedJson {
 /** Like `toJson`, but converts an encoded value only when `JSON.stringify` reaches it. */
 export function toLazyJson(value: unknown): unknown {
   return EncodedValue.is(value) ? new EncodedJson(value) : toJson(value);
+}
+
+/** Like `JSON.stringify`, for a result of `toJson` or `toLazyJson`, but keeps the sign of −0. */
+export function stringify(json: unknown): string {
+  if (json instanceof EncodedJson) return stringify(json.toJSON());
+  if (!mayHaveNegativeZero(json)) return JSON.stringify(json);
+  if (typeof json === 'number') return '-0';
+  if (Array.isArray(json)) return `[${json.map((item) => stringify(item ?? null)).join(',')}]`;
+  const fields = Object.entries(withoutUndefined(json as object));
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringify(field)}`).join(',')}}`;
+}
+
+function mayHaveNegativeZero(json: unknown): boolean {
+  if (typeof json !== 'object' || json === null) return Object.is(json, -0);
+  return json instanceof EncodedJson || (Array.isArray(json) ? json : Object.values(json)).some(mayHaveNegativeZero);
 }
 
 /** Whether an object with these fields would be misread as a special form. */

@@ -400,3 +400,17 @@ it('an import keeps long numbers that are exact or in texts', async () => {
   await importKeys(copy, bytesOf(await exported(db)), MERGE);
   expect(copy.register('a').get()).toEqual(value);
 });
+
+it('an export and an import keep the sign of zero', async () => {
+  const [db, copy] = [store(), store()];
+  const values = [-0, { a: [0, -0, '-0'] }, ['x'.repeat(5000), -0]];
+  for (const [i, value] of values.entries()) {
+    db.register(`r${i}`).set(value);
+    db.map('m').set(`f${i}`, value);
+    db.list('l').append(value);
+  }
+  await importKeys(copy, bytesOf(await exported(db)), MERGE);
+  expect(values.map((_, i) => copy.register(`r${i}`).get())).toEqual(values);
+  expect(Object.values(copy.map('m').value())).toEqual(values);
+  expect(copy.list('l').values()).toEqual(values);
+});

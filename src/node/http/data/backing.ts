@@ -9,7 +9,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type BackingRequest, checkCollectionName } from '../../../base/collection-name.js';
 import { MerganserError } from '../../../base/error.js';
-import { toJson } from '../../../store/export/json-value.js';
+import { stringify, toJson } from '../../../store/export/json-value.js';
 import { checkBackingRequest } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Gateway } from '../../clients/gateway.js';
@@ -36,7 +36,7 @@ export async function answerBacking(
   if (backingRequest.method === 'save') return void response.writeHead(204).end();
   if (result === undefined)
     throw new MerganserError('NOT_FOUND', `${backingRequest.name} has no document ${backingRequest.id}`);
-  send(response, `${JSON.stringify(toJson(result))}\n`, JSON_TYPE, ['cache-control', 'no-store']);
+  send(response, `${stringify(toJson(result))}\n`, JSON_TYPE, ['cache-control', 'no-store']);
 }
 
 /** Errors: BAD_ARGUMENT, BAD_KEY. */

@@ -11,7 +11,7 @@ import { namesOf } from '../../../base/wide-objects.js';
 import { type Pieces, PIECE_BYTES, PieceWriter } from '../../../protocol/pieces.js';
 import { checkAnswer } from '../../../protocol/value-encoder.js';
 import { jsonPieces } from '../../../store/export/json-text.js';
-import { isAmbiguous, OBJECT, toJson } from '../../../store/export/json-value.js';
+import { isAmbiguous, OBJECT, stringify, toJson } from '../../../store/export/json-value.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 
 /** Approximate characters that are encoded in one step, and how many of them a value counts at least. */
@@ -22,7 +22,7 @@ const FLUSHED_CHARACTERS = 1 << 10;
 
 /** The JSON of a short result; undefined if it must be encoded in steps. */
 export function shortJson(value: unknown): string | undefined {
-  return roomAfter(value, STEP_CHARACTERS) < 0 ? undefined : JSON.stringify(toJson(value));
+  return roomAfter(value, STEP_CHARACTERS) < 0 ? undefined : stringify(toJson(value));
 }
 
 /** Subtracts the approximate length of a value's JSON from `room`. Stops as soon as the result is negative. */
