@@ -20,7 +20,7 @@ const INTERNAL_NAMES = `
   closeSnapshot closingError conditions confirm connectionProblem declareCollection define deliver detach document
   done emit encoded end endTurn events expiry failed failures field finish flush flushSoon flushWhenRoom found handle
   ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty isInternal isKnown isNested
-  isObject isResumed keyOf kind label lastProblem listener newBatch noteCall noteCalled noteExecuted noteReceived
+  isObject isResumed keyOf kind label lastProblem listener mayBeDone newBatch noteCall noteCalled noteExecuted noteReceived
   noteRefused numberOf operation pause ping pong position problem problems promise promised readDone readFailed
   readOfKey readToken ready received refuse refused release removeAbortListener repeatShare repeatShares request rest
   restart result resume scheduleSearch sendBye sent setDocument settle silent sink snapshotRead stateSum stop string
@@ -50,7 +50,7 @@ const forPages: Plugin = {
       // Only exported constants are replaced by their values.
       .replaceAll(/^const [A-Z_\d]+ = [\d_.e-]+;$/gm, 'export $&')
       // The fields of the table of methods that only nodes read.
-      .replaceAll(/, (?:effect|handleMethod): '\w+'/g, ''),
+      .replaceAll(/, (?:effect|handleMethod): '\w+'|,\s+noExpiry: true/g, ''),
 };
 
 export default defineConfig({

@@ -1,5 +1,5 @@
 /** Checks the names of set elements, members and map fields that callers pass in. */
-import { wrongArgument } from './argument.js';
+import { checkString, wrongArgument } from './argument.js';
 import { fitsInBytes, isWellFormed } from './text.js';
 import { MerganserError } from './error.js';
 import { MAX_ELEMENT_BYTES } from './limits.js';
@@ -9,11 +9,14 @@ export const AN_ELEMENT = 'an element or field';
 
 /** Errors: BAD_ARGUMENT, KEY_TOO_LONG. */
 export function checkElement(text: unknown, name: string = AN_ELEMENT): string {
-  if (typeof text !== 'string') throw wrongArgument(`${name} must be a string`, text);
-  if (!fitsInBytes(text, MAX_ELEMENT_BYTES))
-    throw new MerganserError('KEY_TOO_LONG', `${name} may have at most ${MAX_ELEMENT_BYTES} bytes`);
-  if (!isWellFormed(text)) throw wrongArgument(`${name} must not contain a lone surrogate`, text);
-  return text;
+  if (fitsInBytes(checkName(name, text), MAX_ELEMENT_BYTES)) return text as string;
+  throw new MerganserError('KEY_TOO_LONG', `${name} may have at most ${MAX_ELEMENT_BYTES} bytes`);
+}
+
+/** Checks a text that selects data, such as a prefix. UTF-8 would turn a lone surrogate into another text. Errors: BAD_ARGUMENT. */
+export function checkName(name: string, text: unknown): string {
+  if (isWellFormed(checkString(name, text))) return text as string;
+  throw wrongArgument(`${name} must not contain a lone surrogate`, text);
 }
 
 /** Checks the name of a map's field. Errors: BAD_ARGUMENT, KEY_TOO_LONG. */

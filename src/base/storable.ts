@@ -7,6 +7,7 @@ import { describeValue } from './argument.js';
 import { isBytes } from './byte-array.js';
 import { MerganserError } from './error.js';
 import { MAX_VALUE_DEPTH } from './limits.js';
+import { isWellFormed } from './text.js';
 
 /** The name of a field that would change the prototype of an object. */
 export const PROTO = '__proto__';
@@ -68,6 +69,8 @@ function faultInItems(items: readonly unknown[], depth: number): Fault | undefin
 function faultInFields(value: object, depth: number): Fault | undefined {
   for (const name of Object.keys(value)) {
     if (name === PROTO) return { why: 'has a field called __proto__, which cannot be stored', path: [] };
+    // The encoding would replace it, so that different fields would become one.
+    if (!isWellFormed(name)) return { why: 'must not contain a lone surrogate', path: [name] };
     const fault = faultIn((value as Readonly<Record<string, unknown>>)[name], depth + 1);
     if (fault !== undefined) return within(name, fault);
   }

@@ -14,8 +14,8 @@
  *
  * The copy of a caller's value goes through the codec. The writer's replica therefore holds exactly the value that all
  * others decode, and callers cannot change the store through objects that they passed in or received. Lone surrogates
- * in strings, which UTF-8 cannot encode, become U+FFFD. In keys and elements they are refused instead, because
- * different names must stay different.
+ * in strings, which UTF-8 cannot encode, become U+FFFD. In keys, elements and the names of fields they are refused
+ * instead, because different names must stay different.
  */
 import { Reader, Writer } from './bytes.js';
 import { compareBytes } from './byte-array.js';
@@ -135,7 +135,7 @@ function checkSize(bytes: number): void {
  * encoded.
  */
 export function sameValue(a: LazyValue, b: Storable): boolean {
-  if (!EncodedValue.is(a) && !EncodedValue.is(b)) return a === b;
+  if (!EncodedValue.is(a) && !EncodedValue.is(b)) return Object.is(a, b);
   return compareBytes(EncodedValue.is(a) ? a.encoded : encode(a), EncodedValue.is(b) ? b.encoded : encode(b)) === 0;
 }
 

@@ -24,7 +24,7 @@ import type { Query } from '../store/collections/query.js';
 import { checkSchema, type StandardSchema, validate, validateChanges } from '../store/collections/schema.js';
 import type { Explanation } from '../store/collections/search.js';
 import { Op } from '../protocol/methods.js';
-import { toSentQuery } from '../protocol/query-codec.js';
+import { toSentQuery, toSentSelection } from '../protocol/query-codec.js';
 import { retryWhileRightsLack, type RightsOptions } from './bounded-handle.js';
 import {
   type CallOptions,
@@ -295,7 +295,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   #read<R>(code: number, operand: () => object, options: CallOptions | undefined): Promise<R> {
     // Checked here, for the same reason as in `write`.
     return this.#withPolicy(() =>
-      this.calls.read(code, checkCallOptions(options), toOperand({ ...operand(), name: this.name })),
+      this.calls.read(code, checkCallOptions(options), toOperand(toSentSelection({ ...operand(), name: this.name }))),
     );
   }
 
@@ -303,7 +303,9 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   #policyOperand(policy: CollectionPolicy, replaces: boolean): unknown {
     const { ttl, ...rest } = checkKnown(policy, POLICY_OPTIONS);
     // Infinity has no encoding.
-    return toOperand(withoutUndefined({ ...rest, ttl: ttl === Infinity ? null : ttl, name: this.name, replaces }));
+    return toOperand(
+      toSentSelection(withoutUndefined({ ...rest, ttl: ttl === Infinity ? null : ttl, name: this.name, replaces })),
+    );
   }
 }
 

@@ -19,6 +19,8 @@ interface Method {
   readonly takes?: string;
   /** The method of the store's handle that executes it, if that has another name. */
   readonly handleMethod?: string;
+  /** Whether the write adds no content, so that `ttl` and `expireAt` are refused. Deletions need not say so. */
+  readonly noExpiry?: true;
   /** Replaces the last operand if the caller leaves it out. */
   readonly defaultOperand?: unknown;
   /** How error messages call the operands, if not as the layout does. */
@@ -44,7 +46,7 @@ const TYPES = {
     tag: 1,
     writes: {
       increment: { code: 1, takes: 'integer', handleMethod: 'incrementUnits' },
-      reset: { code: 2, effect: 'write' },
+      reset: { code: 2, effect: 'write', noExpiry: true },
       delete: { code: 14, effect: 'delete' },
     },
     reads: { value: { code: 32 } },
@@ -71,7 +73,7 @@ const TYPES = {
     tag: 4,
     writes: {
       add: { code: 6, takes: 'element' },
-      delete: { code: 7, takes: 'element' },
+      delete: { code: 7, takes: 'element', noExpiry: true },
       clear: { code: 8, effect: 'delete' },
     },
     reads: { has: { code: 36, takes: 'element' }, values: { code: 37 }, size: { code: 38 } },
@@ -101,7 +103,7 @@ const TYPES = {
   },
   flag: {
     tag: 7,
-    writes: { enable: { code: 70, effect: 'write' }, disable: { code: 71, effect: 'write' } },
+    writes: { enable: { code: 70, effect: 'write' }, disable: { code: 71, effect: 'write', noExpiry: true } },
     reads: { enabled: { code: 72 } },
     live: { subscribe: 'enabled' },
   },
@@ -111,10 +113,10 @@ const TYPES = {
       set: { code: 80, takes: 'named value' },
       increment: { code: 81, takes: 'named integer', defaultOperand: 1 },
       enable: { code: 82, takes: 'element' },
-      disable: { code: 83, takes: 'element' },
+      disable: { code: 83, takes: 'element', noExpiry: true },
       add: { code: 84, takes: 'named element' },
-      remove: { code: 85, takes: 'named element' },
-      delete: { code: 86, takes: 'element' },
+      remove: { code: 85, takes: 'named element', noExpiry: true },
+      delete: { code: 86, takes: 'element', noExpiry: true },
       clear: { code: 87, effect: 'delete' },
       assign: { code: 88, takes: 'fields', operandNames: ['fields'] },
     },
@@ -133,7 +135,7 @@ const TYPES = {
     writes: {
       set: { code: 96, takes: 'named number', operandNames: ['an element or field', 'score'] },
       increment: { code: 97, takes: 'named number', defaultOperand: 1 },
-      delete: { code: 98, takes: 'element' },
+      delete: { code: 98, takes: 'element', noExpiry: true },
       clear: { code: 99, effect: 'delete' },
     },
     reads: {
@@ -159,10 +161,10 @@ const TYPES = {
     writes: {
       increment: { code: 112, takes: 'integer', defaultOperand: 1 },
       decrement: { code: 113, takes: 'integer', defaultOperand: 1 },
-      transfer: { code: 114, takes: 'named integer', operandNames: ['node', 'n'] },
-      transferUp: { code: 115, takes: 'named integer', operandNames: ['node', 'n'] },
-      recover: { code: 116, takes: 'integer' },
-      recoverUp: { code: 117, takes: 'integer' },
+      transfer: { code: 114, takes: 'named integer', operandNames: ['node', 'n'], noExpiry: true },
+      transferUp: { code: 115, takes: 'named integer', operandNames: ['node', 'n'], noExpiry: true },
+      recover: { code: 116, takes: 'integer', noExpiry: true },
+      recoverUp: { code: 117, takes: 'integer', noExpiry: true },
       delete: { code: 122, effect: 'delete' },
     },
     reads: { value: { code: 118 }, available: { code: 119 }, availableUp: { code: 120 }, lost: { code: 121 } },
@@ -231,7 +233,7 @@ const TYPES = {
       insertBefore: { code: 150, takes: 'named value' },
       insertAfter: { code: 151, takes: 'named value' },
       set: { code: 152, takes: 'named value' },
-      delete: { code: 153, takes: 'element' },
+      delete: { code: 153, takes: 'element', noExpiry: true },
       clear: { code: 154, effect: 'delete' },
     },
     reads: {
@@ -246,8 +248,8 @@ const TYPES = {
     tag: 19,
     writes: {
       append: { code: 159, takes: 'value' },
-      trim: { code: 162, takes: 'count' },
-      delete: { code: 163, takes: 'element' },
+      trim: { code: 162, takes: 'count', noExpiry: true },
+      delete: { code: 163, takes: 'element', noExpiry: true },
       clear: { code: 164, effect: 'delete' },
     },
     reads: {

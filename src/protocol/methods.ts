@@ -25,6 +25,8 @@ export interface Method {
    * is `delete`, because most of these remove the whole value, as `clear` does.
    */
   readonly effect?: 'write' | 'delete';
+  /** Whether the write adds no content, so that `ttl` and `expireAt` are refused. Deletions need not say so. */
+  readonly noExpiry?: true;
   /** The method of the store's handle, if it has another name. */
   readonly handleMethod?: string;
   /** The default of the last operand, if it can be omitted. */
@@ -207,6 +209,14 @@ export function effectOf(code: number): Effect {
   if (isRead(code)) return 'read';
   if (effect !== undefined) return effect;
   return takes === 'none' ? 'delete' : 'write';
+}
+
+/** Refuses an expiry for a method of a type that adds no content. Errors: BAD_ARGUMENT, MALFORMED_MESSAGE. */
+export function checkMayExpire(code: number): void {
+  const { name, method } = entryOf(code);
+  if (!isShare(code) && effectOf(code) === 'write' && method.noExpiry !== true) return;
+  const cause = `${name} takes no ttl: only a write that adds content can set an expiry, which is that of the whole key`;
+  throw new MerganserError('BAD_ARGUMENT', `${cause}; use expire for an existing key`);
 }
 
 /** The type whose handle executes the operation; undefined for the store itself. Errors: MALFORMED_MESSAGE. */

@@ -13,7 +13,6 @@ import {
   checkNumber,
   checkOptions,
   checkSafeInteger,
-  checkString,
   checkWhole,
   isPlainObject,
   wrongArgument,
@@ -21,7 +20,7 @@ import {
 import type { Writer } from '../base/bytes.js';
 import { fitsInBytes } from '../base/text.js';
 import { isBytes } from '../base/byte-array.js';
-import { AN_ELEMENT, checkElement } from '../base/element.js';
+import { AN_ELEMENT, checkElement, checkName } from '../base/element.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import type { ExpiryOptions } from '../base/expiry-time.js';
@@ -133,15 +132,14 @@ const NUMBERS: Operand = {
 const ENTRY_OPTIONS: Operand = {
   ...AT,
   label: 'options',
-  check: (options) =>
-    checkMoment(options === undefined ? undefined : checkOptions(options as { readonly at?: unknown }).at),
+  check: (options = {}) => checkMoment(checkOptions(options as { readonly at?: unknown }).at),
 };
 
 const TEXT: Operand = {
   field: 'value',
   label: 'text',
   check(text = '', label) {
-    if (fitsInBytes(checkString(label, text), MAX_OPERAND_BYTES)) return text;
+    if (fitsInBytes(checkName(label, text), MAX_OPERAND_BYTES)) return text;
     throw new MerganserError('MESSAGE_TOO_LARGE', `${label} may have at most ${MAX_OPERAND_BYTES} bytes`);
   },
   write: writeString,
@@ -156,7 +154,7 @@ const NAME: Operand = { field: 'name', label: AN_ELEMENT, check: checkElement, w
 const AFTER_KEY: Operand = {
   ...NAME,
   label: 'after',
-  check: (after = '') => (after === '' ? after : checkElement(after)),
+  check: (after = '') => checkElement(after),
 };
 /** The last element of the previous page. For the first page it is undefined, because '' is a valid element. */
 const AFTER_ELEMENT: Operand = {

@@ -3,18 +3,17 @@
  * so these travel as their eight bytes: no condition accepts bytes otherwise.
  */
 import { isPlainObject, mapLeaves, withoutUndefined } from '../base/argument.js';
-import { checkElement } from '../base/element.js';
+import { checkName } from '../base/element.js';
 import { checkDefined } from '../base/query-options.js';
-import { isWellFormed } from '../base/text.js';
 
 /** Errors: BAD_ARGUMENT. */
 export function toSentQuery(query: object | undefined): unknown {
   const given = checkDefined(query);
   const { after, order } = given;
-  if (!isPlainObject(after)) return withoutInfinity(given);
+  if (!isPlainObject(after)) return toSentSelection(given);
   // The other fields of the previous document may be too large for a query, or have no encoding.
   const doc = onlyPath(after['doc'], String(order).replace(/^-/, '').split('.'));
-  return withoutInfinity({ ...given, after: { id: after['id'] ?? null, doc: doc ?? null } });
+  return toSentSelection({ ...given, after: { id: after['id'] ?? null, doc: doc ?? null } });
 }
 
 /** Restores the infinite numbers of a received query, in place. */
@@ -37,10 +36,13 @@ function onlyPath(value: unknown, [first, ...rest]: readonly string[]): unknown 
   return withoutUndefined({ [first]: onlyPath(Reflect.get(value, first), rest) });
 }
 
-/** Errors: BAD_ARGUMENT for a lone surrogate, which the encoding would replace: the query would find other documents. */
-function withoutInfinity(query: object): unknown {
+/**
+ * Prepares a query, or other arguments that select documents. Errors: BAD_ARGUMENT for a lone surrogate, which the
+ * encoding would replace: the query would find other documents.
+ */
+export function toSentSelection(query: object): unknown {
   return mapLeaves(query, (leaf) => {
-    if (typeof leaf === 'string' && !isWellFormed(leaf)) checkElement(leaf, 'a query');
+    if (typeof leaf === 'string') checkName('a query', leaf);
     return isInfinite(leaf) ? new Uint8Array(Float64Array.of(leaf).buffer) : leaf;
   });
 }

@@ -62,7 +62,7 @@ const SHARE = number(0.5, (n) => n >= 0 && n <= 1);
 const QUANTITY = number(1, (n) => Math.abs(n) <= 1e15);
 const MOMENT = number(1_700_000_000_000, (n) => (Number.isFinite(n) ? undefined : false));
 const DECIMAL = optional(number(1.25, (n) => Number.isSafeInteger(Math.round(n * 100)) && Number.isInteger(n * 100)));
-const TEXT: Kind = { good: 'some', takes: (value) => typeof value === 'string' };
+const TEXT: Kind = { good: 'some', takes: (value) => typeof value === 'string' && !/\p{Surrogate}/u.test(value) };
 /** Short texts are accepted everywhere. Whether empty texts and lone surrogates are accepted depends on the type. */
 const ELEMENT: Kind = {
   good: 'e',

@@ -4,6 +4,8 @@
  */
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
+import { TYPE_NAMES } from '../../src/crdt/schema.js';
+import { methodsOf } from '../../src/protocol/methods.js';
 import { HOSTILE } from '../hostile-values.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
 import { type Kind, SUBJECTS } from './methods.js';
@@ -93,4 +95,62 @@ describe('a member with an empty name', () => {
     db.presence('room').subscribe((members) => pages.push(members.map(({ member }) => member)), { after: '' });
     await vi.waitFor(() => expect(pages).toEqual([['ann', 'bea']]));
   });
+});
+
+it('a lone surrogate is refused wherever it would select or name other data', async () => {
+  const node = await aNode();
+  const half = '\ud800';
+  for (const db of [node.store as unknown as Database, await aClient(urlOf(node))]) {
+    const calls = db.collection('calls');
+    const snapshot = await db.snapshot();
+    for (const call of [
+      () => db.keys(half),
+      () => db.keys('', { after: half }),
+      () => snapshot.keys(half),
+      () => snapshot.collection('calls').keys(half),
+      () => calls.keys(half),
+      ...['after', 'before', 'match'].map((option) => () => calls.keys('', { [option]: half })),
+      () => calls.find({ [half]: 1 }),
+      () => calls.find({ order: half }),
+      () => calls.take({ where: { [`a.${half}`]: 1 } }),
+      () => calls.configure({ indexes: [half] }),
+      () => calls.set('c1', { customer: { [half]: 1 } }),
+      () => db.register('r').set([{ [half]: 1, '\ud801': 2 }]),
+    ])
+      await expect(async () => call()).rejects.toThrow('must not contain a lone surrogate');
+    await snapshot.close();
+  }
+});
+
+it('`count` refuses the options of a page', async () => {
+  const node = await aNode();
+  for (const db of [node.store as unknown as Database, await aClient(urlOf(node))])
+    for (const calls of [db.collection('calls'), (await db.snapshot()).collection('calls')])
+      for (const query of [{ limit: 1 }, { order: 'at', after: { id: 'c1', doc: { at: 1 } } }])
+        await expect(async () => calls.count(query)).rejects.toThrow('count has no limit');
+});
+
+it('the same writes accept an expiry through a client and in the store', async () => {
+  const node = await aNode();
+  const db = await aClient(urlOf(node));
+  const different: string[] = [];
+  for (const type of TYPE_NAMES) {
+    const { open, methods } = SUBJECTS[type]!;
+    const { writes = {}, writesShares = false } = methodsOf(type);
+    for (const name of writesShares || type === 'window' ? [] : Object.keys(writes)) {
+      const operands = methods[name]!.filter((kind) => !isOptions(kind)).map((kind) => kind.good);
+      const [here, there] = await Promise.all(
+        [node.store as unknown as Database, db].map(async (one, i) => {
+          const handle = open(one, `${type} ${name} ${i}`) as Handle;
+          const refusal = await (async () => handle[name]?.(...operands, { ttl: 60_000 }))().catch(String);
+          return String(refusal).includes('ttl');
+        }),
+      );
+      if (here !== there) different.push(`${type}.${name}`);
+    }
+  }
+  expect(different).toEqual([]);
+  await expect(db.window('w').clear({ ttl: 1 } as never)).rejects.toThrow('ttl');
+  node.store.register('r').increment(1, { ttl: 60_000 });
+  expect(node.store.ttl('r')).toBeLessThanOrEqual(60_000);
 });

@@ -206,9 +206,9 @@ describe('a value', () => {
 
   it('contains U+FFFD instead of lone surrogates from the beginning', () => {
     const { lab, a, b } = pair();
-    a.store.register('v').set(['half \ud800', { '\udfff': '🦆' }]);
+    a.store.register('v').set(['half \ud800', { duck: '🦆\udfff' }]);
     lab.run(50);
-    for (const { store: db } of [a, b]) expect(db.register('v').get()).toEqual(['half \ufffd', { '\ufffd': '🦆' }]);
+    for (const { store: db } of [a, b]) expect(db.register('v').get()).toEqual(['half \ufffd', { duck: '🦆\ufffd' }]);
   });
 
   it('does not change when the caller modifies its objects', () => {

@@ -9,7 +9,7 @@ import { readCollectionOperand, readFields } from '../../protocol/collections.js
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { AnyDocument, Collection, Entry } from '../../store/collections/collection.js';
-import type { Query } from '../../store/collections/query.js';
+import { checkCountQuery, type Query } from '../../store/collections/query.js';
 import { SnapshotCollection } from '../../store/collections/snapshot-collection.js';
 import type { Engine } from '../../store/engine.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
@@ -47,6 +47,7 @@ export function* readSnapshotCollection(view: SnapshotView, operation: Operation
   const { name, query = {}, prefix, options } = readCollectionOperand(operation);
   const collection = new SnapshotCollection(view, name);
   if (operation.code === Op.store.ids) return yield* collection.keysInSteps(prefix, options);
+  if (operation.code === Op.store.count) checkCountQuery(query);
   const found = yield* collection.findInSteps(query);
   return operation.code === Op.store.count ? found.length : found;
 }

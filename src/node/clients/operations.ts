@@ -8,7 +8,7 @@ import { NO_OPTIONS } from '../../base/known-options.js';
 import { MAX_TRANSACTION_CHANGES } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import type { Register } from '../../store/handles/register.js';
-import { Op, typeOf } from '../../protocol/methods.js';
+import { checkMayExpire, Op, typeOf } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { readTransaction } from '../../protocol/transaction.js';
@@ -38,6 +38,7 @@ export function performWrite(
   if (isDocumentWrite(code)) return writeAfterExpiry(store, target, () => writeDocument(store, target.name, operation));
   if (code === Op.store.declareCollection) return declareCollection(store, operation);
   if (code === Op.store.transaction) return performTransaction(store, operation.value as Uint8Array | undefined);
+  if (expiry !== undefined) checkMayExpire(code);
   const handle = target.handle(store);
   return writeAfterExpiry(store, target, () => {
     if (expiry === undefined) return call(handle, operation);

@@ -50,7 +50,7 @@ import {
   type StoredPolicy,
   writePolicy,
 } from './policy.js';
-import { type CheckedQuery, checkQuery, type Query } from './query.js';
+import { type CheckedQuery, checkCountQuery, checkQuery, type Query } from './query.js';
 import { checkSchema, type StandardSchema, validate, validateChanges } from './schema.js';
 import type { Form } from './documents.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
@@ -303,8 +303,7 @@ export class Collection<T extends object = AnyDocument> {
 
   /** Like `count`, in steps. Waits for indexes as `findInSteps` does. */
   countInSteps(query?: Query<T>): Steps<number> {
-    const { filters, mayScan } = checkQuery(query ?? NO_OPTIONS);
-    const all = { filters, mayScan, order: undefined, after: undefined, limit: Number.POSITIVE_INFINITY };
+    const all = checkCountQuery(query ?? NO_OPTIONS);
     return this.#whenComplete(() => this.#searchFor(all).countInSteps());
   }
 
@@ -397,7 +396,7 @@ export class Collection<T extends object = AnyDocument> {
   /** Number of documents that fulfil all conditions. Errors: those of `find`. */
   count(query?: Query<T>, options?: NoOptions): number {
     refuseOptions(options);
-    return this.#search(query).count();
+    return this.#searchFor(checkCountQuery(query)).count();
   }
 
   /**

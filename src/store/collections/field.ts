@@ -2,7 +2,8 @@
  * The fields of documents, as indexes and queries name them: `state` is a field, `customer.city` a field of the object
  * in a field, and `skills[]` stands for each element of an array or set.
  */
-import { checkString, describeValue } from '../../base/argument.js';
+import { describeValue } from '../../base/argument.js';
+import { checkName } from '../../base/element.js';
 import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
@@ -30,7 +31,7 @@ const MAX_PARSED_CHARACTERS = 64;
 export function parseField(name: string): Field {
   const known = PARSED.get(name);
   if (known !== undefined) return known;
-  const field = parse(checkString('a field', name));
+  const field = parse(checkName('a field', name));
   if (name.length > MAX_PARSED_CHARACTERS) return field;
   if (PARSED.size === MAX_PARSED) PARSED.clear();
   PARSED.set(name, field);

@@ -2,7 +2,8 @@
  * Lists the ids of documents by their beginning, a range or a pattern, in order and in pages. Cost: O(log n) and some
  * 0.2 microseconds per id that is read. A pattern reads the ids that share the characters before its first wildcard.
  */
-import { checkString, checkWhole } from '../../base/argument.js';
+import { checkWhole } from '../../base/argument.js';
+import { checkName } from '../../base/element.js';
 import { checkKnown } from '../../base/known-options.js';
 import type { Steps } from '../../base/steps.js';
 import { compareStrings } from './value-order.js';
@@ -41,15 +42,15 @@ export function* listIds(
 ): Steps<string[]> {
   const { after = '', before, match = '*', limit = Number.POSITIVE_INFINITY } = checkKnown(options, OPTIONS);
   if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0);
-  if (before !== undefined) checkString('before', before);
+  if (before !== undefined) checkName('before', before);
   // The characters before the first wildcard narrow the listing, as the prefix does.
-  const literal = checkString('match', match).slice(0, match.search(/[*?]|$/u));
-  const start = combinePrefixes(checkString('a prefix', prefix), literal);
+  const literal = checkName('match', match).slice(0, match.search(/[*?]|$/u));
+  const start = combinePrefixes(checkName('a prefix', prefix), literal);
   const found: string[] = [];
   const pattern = Uint16Array.from({ length: match.length }, (_, i) => match.charCodeAt(i));
   let comparisons = 0;
   if (start === undefined) return found;
-  for (let last = checkString('after', after); found.length < limit;) {
+  for (let last = checkName('after', after); found.length < limit;) {
     const pageSize = match === '*' ? Math.min(PAGE, limit - found.length) : PAGE;
     const page = yield* pages(keyPrefix + start, last === '' ? '' : keyPrefix + last, pageSize);
     for (const key of page) {

@@ -15,7 +15,7 @@ import {
 } from '../../base/argument.js';
 import { isWellFormed } from '../../base/text.js';
 import { MerganserError } from '../../base/error.js';
-import { checkKnown } from '../../base/known-options.js';
+import { checkKnown, NO_OPTIONS } from '../../base/known-options.js';
 import { checkDefined, QUERY_OPTIONS } from '../../base/query-options.js';
 import type { Value } from '../../base/value.js';
 import { type Field, parseField, valueWithin } from './field.js';
@@ -160,6 +160,14 @@ export function checkQuery(query: object): CheckedQuery {
     after: after === undefined ? undefined : checkPrevious(after, checkedOrder),
     mayScan: scan,
   };
+}
+
+/** Like `checkQuery`, for counting all documents that fulfil the conditions. Errors: BAD_ARGUMENT. */
+export function checkCountQuery(query: object = NO_OPTIONS): CheckedQuery {
+  const checked = checkQuery(query);
+  if (checked.limit === Number.POSITIVE_INFINITY && checked.after === undefined)
+    return { ...checked, order: undefined };
+  throw new MerganserError('BAD_ARGUMENT', 'count has no limit and no pages; omit limit and after, or use find');
 }
 
 /** Whether a value fulfils the condition. For a field such as `skills[]`, one element must fulfil it. */

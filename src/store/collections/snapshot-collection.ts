@@ -20,7 +20,16 @@ import type { AnyDocument, Entry } from './collection.js';
 import { Documents, type Fields, type Form } from './documents.js';
 import { type Field, valueWithin } from './field.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
-import { type CheckedQuery, checkQuery, comparePlaces, isMatch, type Order, type Place, type Query } from './query.js';
+import {
+  type CheckedQuery,
+  checkCountQuery,
+  checkQuery,
+  comparePlaces,
+  isMatch,
+  type Order,
+  type Place,
+  type Query,
+} from './query.js';
 import { compareValues } from './value-order.js';
 
 /** Use `snapshot.collection(name)`. */
@@ -144,6 +153,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
 
   /** Like `Collection.count`. Errors: those, and SNAPSHOT_CLOSED. */
   count(query?: Query<T>, options?: NoOptions): number {
+    checkCountQuery(query);
     return this.find(query, options).length;
   }
 

@@ -36,11 +36,11 @@ export class Register<T = unknown> extends Handle {
 
   /**
    * Adds to an integer, which can also be a text; an absent one starts at 0. Concurrent increments add up; a concurrent
-   * `set` wins over them. The expiry stays as it is. Errors: BAD_VALUE if the value is no integer; BAD_ARGUMENT,
-   * COUNTER_OVERFLOW, TYPE_CONFLICT; then nothing has changed.
+   * `set` wins over them. Without options, the expiry stays as it is. Errors: BAD_VALUE if the value is no integer;
+   * BAD_ARGUMENT, COUNTER_OVERFLOW, TYPE_CONFLICT; then nothing has changed.
    */
-  increment(n = 1, options?: NoOptions): void {
-    refuseOptions(options);
+  increment(n = 1, options?: ExpiryOptions): void {
+    if (options !== undefined) return this.expiring(options, () => this.increment(n));
     checkSafeInteger('n', n);
     const { caches, cells, slots, self } = this.access.replica;
     if (!type.isNumber(slots, this.head))

@@ -23,7 +23,7 @@ import { MerganserError } from '../../../base/error.js';
 import { type ExpiryOptions, expiryTimeOf } from '../../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS } from '../../../base/known-options.js';
 import { type HandleOptions, isBuiltIn } from '../../../protocol/key-target.js';
-import { effectOf, isShare, isWrite, type Method, Op } from '../../../protocol/methods.js';
+import { checkMayExpire, isWrite, type Method, Op } from '../../../protocol/methods.js';
 import { operationOf } from '../../../protocol/operation-codec.js';
 import { type Operation, type ShapeName, SHAPES } from '../../../protocol/operands.js';
 import type { Engine } from '../../../store/engine.js';
@@ -200,8 +200,7 @@ function commandOf(type: TypeResource, { key, parameters }: Address, method: Met
   const settings = settingsIn(type, parameters, method.code);
   const operation = operationOf(method.code, protocolOperands(method, operands, settings));
   if (expiry !== undefined) {
-    if (isShare(method.code) || effectOf(method.code) !== 'write')
-      throw new MerganserError('BAD_ARGUMENT', 'only a write that adds content can set an expiry');
+    checkMayExpire(method.code);
     operation.expiry = expiry;
   }
   return { target: new Target(type.type, key ?? '', settings), operation };
