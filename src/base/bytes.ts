@@ -62,6 +62,13 @@ export class Writer {
     this.#length = 0;
   }
 
+  /** Like `finish` and `restart`, but hands over a large buffer instead of copying it. For content that is not kept. */
+  take(): Uint8Array {
+    const content = this.#buffer.length > KEPT_BYTES ? this.#buffer.subarray(0, this.#length) : this.finish();
+    this.restart();
+    return content;
+  }
+
   /** Returns the buffer, with room for `count` more bytes. */
   #roomFor(count: number): Uint8Array {
     const buffer = this.#buffer;

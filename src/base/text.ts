@@ -120,6 +120,11 @@ export function isWellFormed(text: string): boolean {
   return isWellFormedString.call(text);
 }
 
+/** The length of the UTF-8 encoding. */
+export function utf8Length(text: string): number {
+  return /[\u0080-\uffff]/.test(text) ? utf8(text).length : text.length;
+}
+
 /** Whether the UTF-8 encoding has at most `maxBytes`. Cost: none for strings that are much shorter or longer. */
 export function fitsInBytes(text: string, maxBytes: number): boolean {
   if (text.length <= maxBytes / MAX_BYTES_PER_UNIT) return true;

@@ -14,6 +14,7 @@ import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
 import { MAX_LOG_CAP } from '../base/limits.js';
+import { utf8Length } from '../base/text.js';
 import { readLazyValue, type Storable, writeValue } from '../base/value.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
 import { readDot, writeActor, writeDot } from './chain-codec.js';
@@ -28,11 +29,13 @@ const NO_STATE = 0;
 const MIN_ENTRY_BYTES = 11;
 /** The most that a number takes. */
 const NUMBER_BYTES = 9;
+/** The memory of an entry without its value. A node that merges a received log needs it a second time. */
+const ENTRY_OBJECT_BYTES = 100;
 
-/** About the length of an entry with this value in a message. */
+/** About the additional memory that an entry with this value takes during a transfer. */
 export function entryBytes(value: Storable): number {
-  if (EncodedValue.is(value)) return MIN_ENTRY_BYTES + value.encoded.length;
-  return MIN_ENTRY_BYTES + (typeof value === 'string' ? value.length : NUMBER_BYTES);
+  if (EncodedValue.is(value)) return ENTRY_OBJECT_BYTES + value.encoded.length;
+  return ENTRY_OBJECT_BYTES + (typeof value === 'string' ? utf8Length(value) : NUMBER_BYTES);
 }
 
 /** @param since the dots that the receiver has; undefined for the whole state */
@@ -70,11 +73,13 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
   const count = r.count(MIN_ENTRY_BYTES);
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) {
-    const id = readId(r, context);
+    const { time, actor, n } = readId(r, context);
     const entryLift = lift === 0 ? 0 : r.uint();
     const start = r.position;
     const value = readLazyValue(r);
-    const entry = { ...id, lift: entryLift, value, bytes: MIN_ENTRY_BYTES + r.position - start, arrival: 0 };
+    const bytes = ENTRY_OBJECT_BYTES + r.position - start;
+    // Field by field, because an object that begins with a spread takes several times the memory.
+    const entry = { time, actor, n, lift: entryLift, value, bytes, arrival: i + 1 };
     const previous = entries.at(-1);
     if (previous !== undefined && compareIds(slots, previous, entry) >= 0)
       throw new MerganserError('MALFORMED_MESSAGE', 'the entries of a log are out of order');

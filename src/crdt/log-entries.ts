@@ -30,7 +30,7 @@ export interface Entry extends Id {
   readonly lift: number;
   /** Large values stay encoded, which saves time and memory. */
   readonly value: LazyValue;
-  /** About the length of the entry in a message. */
+  /** The memory that the entry takes during a transfer (`entryBytes` in log-codec.ts). */
   readonly bytes: number;
   /** Sequence number in which entries became visible in this replica. */
   readonly arrival: number;
@@ -82,7 +82,7 @@ export class Entries {
     return this.#length;
   }
 
-  /** About the length of all entries in a message. */
+  /** The sum of the `bytes` of all entries. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -231,12 +231,14 @@ export class Entries {
     const merged = existing.slice(0, start);
     let arrival = lastArrival;
     let next = start;
-    for (const { time, actor, n, lift, value, bytes } of more) {
+    for (const entry of more) {
+      const { time, actor, n, lift, value, bytes } = entry;
       const id = { time, actor, n };
       while (next < existing.length && compareIds(slots, existing[next] as Entry, id) < 0)
         merged.push(existing[next++] as Entry);
       if (next < existing.length && compareIds(slots, existing[next] as Entry, id) === 0) continue;
-      merged.push({ time, actor, n, lift, value, bytes, arrival: ++arrival });
+      // A joining node keeps the entries that it has decoded, because copies would double its memory.
+      merged.push(entry.arrival === ++arrival ? entry : { time, actor, n, lift, value, bytes, arrival });
       this.#bytes += bytes;
     }
     const isAtEnd = next === existing.length && at >= this.#chunks.length - 1;

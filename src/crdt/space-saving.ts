@@ -14,8 +14,11 @@
  * Source: Metwally, Agrawal, El Abbadi (ICDT 2005).
  * Cost: about 100 bytes per item; counting is a lookup and a few moves in a heap, which only the writer has.
  */
-import { ownText } from '../base/text.js';
+import { ownText, utf8Length } from '../base/text.js';
 import { compareText } from '../base/text-order.js';
+
+/** The memory of a tracked item without its text. */
+const TRACKED_BYTES = 100;
 
 export interface TrackedItem {
   readonly item: string;
@@ -34,6 +37,11 @@ function compare(count: number, item: string, other: TrackedItem): number {
   return count - other.count || compareText(item, other.item);
 }
 
+/** About the memory of a tracked item. */
+export function itemBytes(item: string): number {
+  return TRACKED_BYTES + utf8Length(item);
+}
+
 export class Table {
   /** The dot of the last change. */
   dot = 0;
@@ -42,6 +50,8 @@ export class Table {
   /** Count and name of the last replaced item. No untracked item has a higher count. */
   floorCount = 0;
   floorItem = '';
+  /** The sum of `itemBytes` of all items. */
+  bytes = 0;
   readonly #items = new Map<string, TrackedItem>();
   /** Min-heap; undefined until an item has to be replaced. */
   #heap: TrackedItem[] | undefined;
@@ -74,6 +84,7 @@ export class Table {
     const copy = ownText(item);
     const tracked: TrackedItem = { item: copy, count: this.floorCount + n, error: this.floorCount, dot, at: 0 };
     this.#items.set(copy, tracked);
+    this.bytes += itemBytes(copy);
     if (this.#heap === undefined) return;
     this.#heap.push(tracked);
     rise(this.#heap, this.#heap.length - 1);
@@ -84,6 +95,7 @@ export class Table {
     if (compare(this.floorCount, this.floorItem, other) >= 0) return;
     const mine = this.#items.get(other.item);
     if (mine !== undefined && other.count <= mine.count) return;
+    if (mine === undefined) this.bytes += itemBytes(other.item);
     this.#items.set(other.item, { ...other });
     this.#heap = undefined;
   }
@@ -94,8 +106,7 @@ export class Table {
     if (!isHigher) return;
     this.floorCount = count;
     this.floorItem = item;
-    for (const tracked of this.#items.values())
-      if (compare(count, item, tracked) >= 0) this.#items.delete(tracked.item);
+    for (const tracked of this.#items.values()) if (compare(count, item, tracked) >= 0) this.#drop(tracked);
     this.#heap = undefined;
   }
 
@@ -110,10 +121,23 @@ export class Table {
     const copy = new Table();
     copy.dot = this.dot;
     copy.total = this.total;
+    copy.bytes = this.bytes;
     copy.floorCount = this.floorCount;
     copy.floorItem = this.floorItem;
     for (const tracked of this.#items.values()) copy.#items.set(tracked.item, { ...tracked });
     return copy;
+  }
+
+  /** The bytes by which `add` would enlarge the table, at most. */
+  growthBy(item: string, capacity: number): number {
+    if (this.#items.has(item)) return 0;
+    const replaced = this.#items.size < capacity ? undefined : this.#ensureHeap()[0];
+    return itemBytes(item) - (replaced === undefined ? 0 : itemBytes(replaced.item));
+  }
+
+  #drop({ item }: TrackedItem): void {
+    this.#items.delete(item);
+    this.bytes -= itemBytes(item);
   }
 
   /** Drops the items with the lowest counts. */
@@ -122,7 +146,7 @@ export class Table {
     while (heap.length > size) {
       const smallest = heap[0] as TrackedItem;
       const last = heap.pop() as TrackedItem;
-      this.#items.delete(smallest.item);
+      this.#drop(smallest);
       this.floorCount = smallest.count;
       this.floorItem = smallest.item;
       if (last === smallest) return;

@@ -100,6 +100,24 @@ export function add(
   return newHead;
 }
 
+/** Whether `add` would make the tables of all actors together grow beyond `maxBytes`. */
+export function wouldExceed(
+  slots: Slots,
+  head: number,
+  actor: number,
+  item: string,
+  capacity: number,
+  maxBytes: number,
+): boolean {
+  const tables = contentOf<PartsByActor<Table>>(slots, head);
+  if (tables === undefined) return false;
+  let bytes = 0;
+  for (const table of tables.values()) bytes += table.bytes;
+  if (bytes + 2 * MAX_ELEMENT_BYTES <= maxBytes) return false;
+  const growth = (tables.get(actor) ?? new Table()).growthBy(item, capacity);
+  return growth > 0 && bytes + growth > maxBytes;
+}
+
 /** Deletes the content of this generation. */
 export function clear(slots: Slots, head: number, actor: number, dot: number): number {
   return startNextGeneration(slots, head, actor, dot, content);

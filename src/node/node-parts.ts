@@ -389,6 +389,6 @@ function makeEngine({ ttl, cache, maxMemory }: ResolvedOptions, { name, previous
   if (cache !== undefined && cache.length > 0) engine.cachePrefixes = cache;
   engine.rights.assignInitialRights();
   engine.replica.docMemory.limit = keyBudget(maxMemory);
-  engine.replica.maxLogBytes = keyBudget(maxMemory);
+  engine.replica.maxCellBytes = keyBudget(maxMemory);
   return engine;
 }

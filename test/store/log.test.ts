@@ -121,7 +121,7 @@ describe('a register after a write with a wrong clock', () => {
 it('a log refuses to grow beyond the size that a joining node can receive, whichever node has appended', () => {
   const { lab, a, b } = pair();
   const [here, there] = [a, b].map(({ store }) => store.log('l', { cap: 4 })) as [Log, Log];
-  a.store.replica.maxLogBytes = 3500;
+  a.store.replica.maxCellBytes = 3500;
   const [long, short] = ['x'.repeat(1000), 'x'];
   const tooLarge = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
   there.append(long);
@@ -136,4 +136,33 @@ it('a log refuses to grow beyond the size that a joining node can receive, which
   here.clear();
   for (let i = 0; i < 3; i++) here.append(long);
   expect(here.size()).toBe(3);
+});
+
+it('the limit of a log counts the memory of short entries, and the bytes of all characters', () => {
+  const { store } = pair().a;
+  store.replica.maxCellBytes = 3500;
+  const fill = (key: string, value: unknown): number => {
+    const log = store.log(key, { cap: 1000 });
+    expect(() => {
+      for (let i = 0; i < 1000; i++) log.append(value);
+    }).toThrow('would take more than');
+    return log.size();
+  };
+  expect([fill('short', 1), fill('wide', '語'.repeat(300))]).toEqual([32, 3]);
+});
+
+it('a `top` has the same limit, for the items of all regions together', () => {
+  const { lab, a, b } = pair();
+  a.store.replica.maxCellBytes = 3500;
+  const top = a.store.top('t', { items: 3 });
+  const long = (letter: string): string => letter.repeat(1000);
+  b.store.top('t').add(long('a'));
+  lab.run(100);
+  for (const item of [long('b'), long('c')]) top.add(item);
+  expect(() => top.add(long('d'))).toThrow('would take more than');
+  // These are tracked, short, or replace a long item.
+  for (const item of [long('b'), 'short', 'short', long('d')]) top.add(item);
+  top.clear();
+  for (const letter of 'xyz') top.add(long(letter));
+  expect(top.total()).toBe(3);
 });

@@ -5,7 +5,7 @@
  *   connections of clients and peers   an eighth of the heap; less while memory is short
  *   uploads and downloads of objects   a quarter of the process
  *   snapshots                          an eighth of the process
- *   one log or shared text (Yjs)       a sixteenth of the lower limit
+ *   one log, top or shared text (Yjs)  a sixteenth of the lower limit
  *
  * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole. Transfers from peers have
  * no budget of their own, because a joining node must receive as much as its peers can hold.
@@ -51,7 +51,8 @@ export function snapshotBudget(maxMemory: number): number {
 /**
  * The memory that one Yjs document may take through updates of clients. The document counts towards the budget for
  * connections while editors have it open. If it could exceed that budget by itself, the node would accept a document
- * that no editor can open again. A log has the same limit: a node that sends it to a peer needs its size three times.
+ * that no editor can open again. Logs and `top` have the same limit: a node that sends one to a peer needs its size
+ * three times.
  */
 export function keyBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;

@@ -87,7 +87,7 @@ export class MemoryLimit {
   /** The last measurement, reliable or not. */
   #last: { readonly inUseBytes: number; readonly at: number };
   /** The last garbage collection, the memory that it left in use, and its duration. */
-  #collection = { leftBytes: 0, at: Number.NEGATIVE_INFINITY, ms: 0 };
+  #collection = { leftBytes: 0, inUseBytes: 0, at: Number.NEGATIVE_INFINITY, ms: 0 };
 
   constructor(options: MemoryLimitOptions) {
     const { source, now } = options;
@@ -140,7 +140,9 @@ export class MemoryLimit {
     this.#measure();
     if (this.#fits(bytes)) return true;
     const hasPaused = this.#now() - this.#collection.at >= FRAME_COLLECTION_PAUSE * this.#collection.ms;
-    if (hasPaused) this.#acceptMeasurement(this.#measureWithoutGarbage());
+    // A large frame leaves much garbage within that pause, and a postponed transfer begins anew.
+    const hasGrown = this.#source.inUse() - this.#collection.inUseBytes >= COLLECTED_GROWTH * this.use.limitBytes;
+    if (hasPaused || hasGrown) this.#acceptMeasurement(this.#measureWithoutGarbage());
     return this.#fits(bytes);
   }
 
@@ -208,7 +210,7 @@ export class MemoryLimit {
     this.#source.collectGarbage();
     const at = this.#now();
     const use = this.#source.measure();
-    this.#collection = { leftBytes: use.usedBytes, at, ms: at - began };
+    this.#collection = { leftBytes: use.usedBytes, inUseBytes: this.#source.inUse(), at, ms: at - began };
     return use;
   }
 

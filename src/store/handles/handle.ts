@@ -7,6 +7,8 @@
  * ending, but pauses, so that other clients are served in between (base/steps.ts). Changes that are made meanwhile may
  * be missing in the result. Large values stay encoded, because the node only sends them on (`LazyValue`).
  */
+import { describeValue } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import { isReservedName, LIVE, NO_CELL } from '../cells.js';
@@ -55,6 +57,13 @@ export class Handle {
     const time = requestedExpiry(this.access, options);
     if (time === undefined) write();
     else writeExpiring(this.access, this.key, this.tag, time, write);
+  }
+
+  /** The error for a write after which a joining node could not receive the key (`Replica.maxCellBytes`). */
+  protected tooLarge(remedy: string): MerganserError {
+    const limit = `${Math.round(this.access.replica.maxCellBytes / 1e6)} MB`;
+    const message = `${describeValue(this.key)} would take more than ${limit}; ${remedy}, or give the node more memory`;
+    return new MerganserError('VALUE_TOO_LARGE', message);
   }
 
   /** The cell for a read, or NO_CELL. */

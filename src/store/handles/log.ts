@@ -1,5 +1,6 @@
 /** Capped log: the N entries with the latest times, identical on every replica (crdt/log.ts). */
-import { checkAhead, checkString, checkWhole, describeValue } from '../../base/argument.js';
+import { checkAhead, checkWhole, describeValue } from '../../base/argument.js';
+import { checkName } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
@@ -68,7 +69,7 @@ export class Log<T = unknown> extends Handle {
     const storable = toStorable(value);
     const copy = toLazyValue(storable);
     const cell = this.writableCell();
-    const { slots, self, cells, maxLogBytes } = this.access.replica;
+    const { slots, self, cells, maxCellBytes } = this.access.replica;
     const existing = type.capOf(slots, cells.head(cell));
     if (existing !== undefined && this.#cap !== undefined && existing !== this.#cap) {
       throw new MerganserError(
@@ -77,7 +78,8 @@ export class Log<T = unknown> extends Handle {
       );
     }
     const bytes = entryBytes(storable);
-    if (type.wouldExceed(slots, cells.head(cell), bytes, maxLogBytes)) throw tooLarge(this.key, maxLogBytes);
+    if (type.wouldExceed(slots, cells.head(cell), bytes, maxCellBytes))
+      throw this.tooLarge('clear it, use several logs or a stream');
     const cap = existing ?? this.#cap ?? DEFAULT_LOG_CAP;
     const time = at ?? this.access.now();
     this.access.mutate(cell, (head, dot) =>
@@ -109,7 +111,7 @@ export class Log<T = unknown> extends Handle {
   }
 
   *sinceInSteps(cursor?: string): Steps<Omit<LogPage<T>, 'entries'> & { readonly entries: Batches<LogEntry<T>> }> {
-    if (cursor !== undefined) checkString('cursor', cursor);
+    if (cursor !== undefined) checkName('cursor', cursor);
     const { slots, actors } = this.access.replica;
     const { head } = this;
     // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
@@ -142,12 +144,6 @@ export class Log<T = unknown> extends Handle {
     const { slots, self } = this.access.replica;
     this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
   }
-}
-
-function tooLarge(key: string, maxBytes: number): MerganserError {
-  const remedy = 'clear it, use several logs or a stream, or give the node more memory';
-  const message = `${describeValue(key)} would take more than ${Math.round(maxBytes / 1e6)} MB; ${remedy}`;
-  return new MerganserError('VALUE_TOO_LARGE', message);
 }
 
 function* inBatches<T>(parts: readonly (readonly type.Entry[])[]): Batches<LogEntry<T>> {

@@ -30,8 +30,8 @@ export class Top extends Handle {
   }
 
   /**
-   * Counts an item `n` times. Errors: BAD_ARGUMENT, KEY_TOO_LONG, COUNTER_OVERFLOW, TYPE_CONFLICT; then nothing has
-   * changed.
+   * Counts an item `n` times. Errors: BAD_ARGUMENT, KEY_TOO_LONG, COUNTER_OVERFLOW, VALUE_TOO_LARGE, TYPE_CONFLICT;
+   * then nothing has changed.
    */
   add(item: string, n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.add(item, n));
@@ -39,8 +39,11 @@ export class Top extends Handle {
     if (!(Number.isSafeInteger(n) && n > 0)) throw wrongArgument('n must be a positive integer', n);
     // Checked here, so that a refused write creates no cell.
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
-    const { slots, self } = this.access.replica;
-    this.access.mutate(this.writableCell(), (head, dot) => type.add(slots, head, self, dot, text, n, this.#items));
+    const { slots, self, cells, maxCellBytes } = this.access.replica;
+    const cell = this.writableCell();
+    if (type.wouldExceed(slots, cells.head(cell), self, text, this.#items, maxCellBytes))
+      throw this.tooLarge('clear it, track fewer or shorter items');
+    this.access.mutate(cell, (head, dot) => type.add(slots, head, self, dot, text, n, this.#items));
   }
 
   /**

@@ -167,7 +167,7 @@ export class BulkSend {
     this.base.join(since);
     if (cells.length === 0) return undefined;
     this.#reference = reference;
-    const message = w.finish();
+    const message = w.take();
     this.#unconfirmed.push({ index: this.chunks++, bytes: message.length, cells: Int32Array.from(cells) });
     this.unconfirmedBytes += message.length;
     return message;

@@ -5,6 +5,7 @@
  *
  * Example: a frame of 70 KB travels as the fragments 0, 1 and 2, of 32, 32 and 6 KB.
  */
+import { joinBytes } from '../../base/byte-array.js';
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_STAGED_FRAME_BYTES } from '../../base/limits.js';
@@ -36,8 +37,8 @@ export function writeFragment(fragment: Fragment): Uint8Array {
   w.uint(fragment.messageId);
   w.uint(fragment.index);
   w.uint(fragment.length);
-  w.rest(fragment.bytes);
-  return w.finish();
+  // Joined, because the writer would copy the bytes twice.
+  return joinBytes([w.finish(), fragment.bytes]);
 }
 
 export function readFragment(r: Reader): Fragment {

@@ -11,6 +11,7 @@ class Heap {
   garbage = 0;
   now = 0;
   collections = 0;
+  collectionMs = 0;
   fullMember: FullMember | undefined;
   readonly changes: (MerganserError | undefined)[] = [];
   readonly limit: MemoryLimit = new MemoryLimit({
@@ -23,6 +24,7 @@ class Heap {
       collectGarbage: () => {
         this.collections++;
         this.garbage = 0;
+        this.now += this.collectionMs;
       },
     },
     now: () => this.now,
@@ -96,6 +98,14 @@ describe('the memory limit', () => {
     heap.pass(1);
     expect(heap.limit.admit()).toBeGreaterThan(0);
     expect(heap.changes).toHaveLength(2);
+  });
+
+  it('refuses no frame because of the garbage of the one before', () => {
+    const heap = new Heap();
+    [heap.live, heap.collectionMs] = [760 * MB, 300];
+    heap.pass(1000);
+    heap.garbage = 120 * MB;
+    expect(heap.limit.hasRoomFor(60 * MB)).toBe(true);
   });
 
   it('refuses a frame that would use up the remaining memory', () => {
