@@ -49,6 +49,7 @@ const INTERNAL = [
   'removeElement',
   'sortedIndex',
   'expiring',
+  'tooLarge',
   'cellsIn',
   'valueIn',
   'writeValue',
@@ -119,7 +120,7 @@ const KEY: Kind = {
 };
 const ELEMENT: Kind = { good: 'element', takes: (value) => isText(value) && bytesOf(value) <= MAX_ELEMENT_BYTES };
 const field = (good: string): Kind => ({ good, takes: (value) => ELEMENT.takes(value) && value !== '__proto__' });
-const TEXT: Kind = { good: '', takes: (value) => typeof value === 'string' };
+const TEXT: Kind = { good: '', takes: (value) => typeof value === 'string' && !/\p{Surrogate}/u.test(value) };
 const ANYTHING: Kind = { good: 'any', takes: () => true };
 const VALUE: Kind = { good: 'value', takes: isValue };
 const META: Kind = {

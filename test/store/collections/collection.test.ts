@@ -735,7 +735,8 @@ describe('a long query of a client', () => {
     for (; step.done !== true; step = steps.next()) pauses++;
     expect(step.value).toEqual(collection.find(query));
     expect(pauses).toBeGreaterThan(5);
-    expect(finish(collection.countInSteps(query))).toBe(collection.count(query));
+    const { limit: _limit, after: _after, ...conditions } = query;
+    expect(finish(collection.countInSteps(conditions))).toBe(collection.count(conditions));
     const { index, returned } = collection.explain(query);
     expect(finish(collection.explainInSteps(query))).toMatchObject({ index, returned });
   });
