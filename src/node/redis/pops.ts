@@ -96,7 +96,7 @@ export function beginPopped(reply: ReplyWriter, key: string, count: number): voi
 /** Reads KEY [COUNT], and returns the count; 1 if absent. Errors: ERR. */
 export function popCount(request: Request): number {
   if (request.count > 3) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
-  const length = request.count === 3 ? request.integer(2) : 1;
+  const length = request.count === 3 ? request.clamped(2) : 1;
   if (length < 0) throw new RedisError('ERR value is out of range, must be positive');
   return length;
 }
@@ -112,7 +112,7 @@ function multiPopOptions<End extends string>(
   const hasCount = request.word(afterKeys + 1) === 'count';
   if (end === undefined || request.count !== afterKeys + (hasCount ? 3 : 1)) throw syntaxError();
   const tooFew = 'ERR count should be greater than 0';
-  const length = hasCount ? request.integer(afterKeys + 2, tooFew) : 1;
+  const length = hasCount ? request.clamped(afterKeys + 2, tooFew) : 1;
   if (length < 1) throw new RedisError(tooFew);
   return { keys: request.keys(countAt + 1, afterKeys), end, length };
 }

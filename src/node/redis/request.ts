@@ -104,6 +104,14 @@ export class Request {
     return n;
   }
 
+  /**
+   * An index or a count. Clients send the largest integer of 64 bits for "all", and beyond ±2^53 every such number has
+   * the same effect. Errors: as `bigint`.
+   */
+  clamped(i: number, error: string = NOT_INTEGER): number {
+    return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(this.bigint(i, error)), Number.MAX_SAFE_INTEGER));
+  }
+
   /** A signed integer with 64 bits. Errors: the reply `error` for any other argument. */
   bigint(i: number, error: string = NOT_INTEGER): bigint {
     const n = this.length(i) > MAX_INT64_CHARACTERS ? undefined : integerIn(this.text(i));

@@ -78,7 +78,7 @@ export function scanOptions(request: Request, from: number, noValuesOption?: str
     }
     if (++i >= request.count) throw syntaxError();
     if (word === 'match') pattern = new Glob(listsKeys ? request.key(i) : request.name(i));
-    else if (word === 'count') count = request.integer(i, NOT_INTEGER);
+    else if (word === 'count') count = request.clamped(i, NOT_INTEGER);
     else if (word === 'type') type = request.word(i);
     else throw syntaxError();
   }

@@ -35,7 +35,7 @@ export function ranksIn(
   const size = sorted.size();
   // A negative rank counts from the end.
   const rankAt = (i: number): number => {
-    const n = request.integer(i);
+    const n = request.clamped(i);
     return n < 0 ? size + n : n;
   };
   const first = Math.max(0, rankAt(minAt));
@@ -125,7 +125,7 @@ export function rangeOptions(request: Request, from: number, allowed: readonly s
     words.add(word);
     if (word !== 'limit') continue;
     if (i + 2 >= request.count) throw syntaxError();
-    limit = [request.integer(++i), request.integer(++i)];
+    limit = [request.clamped(++i), request.clamped(++i)];
   }
   if (words.has('byscore') && words.has('bylex')) throw syntaxError();
   const by = words.has('byscore') ? 'score' : words.has('bylex') ? 'lex' : 'rank';

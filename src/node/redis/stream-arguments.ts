@@ -176,7 +176,7 @@ export function readOptions(request: Request, from: number, newEntriesSign: stri
     if (word === 'noack' && name === 'xreadgroup') needsNoAcknowledgement = true;
     else if (i + 1 === request.count) throw syntaxError();
     else if (word === 'count') {
-      const count = request.integer(++i);
+      const count = request.clamped(++i);
       limit = count > 0 ? count : Number.MAX_SAFE_INTEGER;
     } else if (word === 'block') {
       timeoutMs = request.integer(++i, 'ERR timeout is not an integer or out of range');

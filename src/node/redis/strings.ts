@@ -77,15 +77,24 @@ export class Strings {
 
   /** Replaces a key of any type. Without an expiry, the new value does not expire. Errors: those of the store. */
   set(key: string, value: Uint8Array, expiry?: ExpiryOptions): void {
-    const type = this.#store.type(key);
-    const write = (): void => this.#store.register(key).set(storedValueOf(value), expiry);
-    // A conflict means that regions have created the key with different types at the same time.
-    const isOnlyRegister = type === 'register' && !this.#store.replica.conflicts.has(key);
-    if (type === undefined || isOnlyRegister) return write();
+    if (this.#hasOtherType(key)) this.setAll([key], [value], expiry);
+    else this.#store.register(key).set(storedValueOf(value), expiry);
+  }
+
+  /** Like `set`, for all keys or none. */
+  setAll(keys: readonly string[], values: readonly Uint8Array[], expiry?: ExpiryOptions): void {
     this.#store.transaction(() => {
-      this.delete(key);
-      write();
+      for (const [i, key] of keys.entries()) {
+        if (this.#hasOtherType(key)) this.delete(key);
+        this.#store.register(key).set(storedValueOf(values[i] as Uint8Array), expiry);
+      }
     });
+  }
+
+  /** Whether the key exists as anything but a register. Regions may have created it with several types. */
+  #hasOtherType(key: string): boolean {
+    const type = this.#store.type(key);
+    return type === 'register' ? this.#store.replica.conflicts.has(key) : type !== undefined;
   }
 
   /**
@@ -186,10 +195,19 @@ export function addFloat(value: Text | undefined, n: number): string {
   const sum = before + n;
   if (!Number.isFinite(sum)) throw new RedisError('ERR increment would produce NaN or Infinity');
   // If the two numbers cancel out, what remains is only their rounding error.
-  if (Math.abs(sum) < MAX_ERROR * Math.max(Math.abs(before), Math.abs(n))) return '0';
-  const rounded = Number(sum.toPrecision(RELIABLE_DIGITS));
+  const isExact = Number.isSafeInteger(before) && Number.isSafeInteger(n);
+  if (!isExact && Math.abs(sum) < MAX_ERROR * Math.max(Math.abs(before), Math.abs(n))) return '0';
+  const rounded = withoutError(sum, Math.max(Math.abs(before), Math.abs(n)));
   if (Number.isInteger(rounded)) return `${BigInt(rounded)}`;
   return Math.abs(rounded) < SMALLEST_WITHOUT_EXPONENT ? textOfTiny(rounded) : `${rounded}`;
+}
+
+/** Rounds a sum, unless that would change it by more than the error of adding: a time in microseconds has 16 digits. */
+function withoutError(sum: number, largestOperand: number): number {
+  if (Number.isSafeInteger(sum)) return sum;
+  const tolerance = Math.max(Number.EPSILON * largestOperand, MAX_ERROR);
+  const candidates = [RELIABLE_DIGITS, RELIABLE_DIGITS + 1].map((digits) => Number(sum.toPrecision(digits)));
+  return candidates.find((rounded) => Math.abs(rounded - sum) <= tolerance) ?? sum;
 }
 
 function textOfTiny(n: number): string {

@@ -104,3 +104,33 @@ it.each([
     message: expect.stringMatching(/^ERR (syntax error|unsupported)/),
   });
 });
+
+it('MSET replaces a counter and keys of other types', async () => {
+  const { client } = await aNodeWithClient();
+  await client.call('INCR', 'n');
+  await client.call('HSET', 'h', 'a', '1');
+  expect(await client.call('MSET', 'n', '5', 'h', 'text')).toBe('OK');
+  expect(await client.call('MGET', 'n', 'h')).toEqual(['5', 'text']);
+});
+
+it.each([
+  ['1234567890123456', '1', '1234567890123457'],
+  ['9000000000000001', '-9000000000000000', '1'],
+  ['1700000000.123456', '1', '1700000001.123456'],
+  ['1000000000000.1', '0.2', '1000000000000.3'],
+])('INCRBYFLOAT keeps the digits of %s + %s', async (before, n, sum) => {
+  const { client } = await aNodeWithClient();
+  await client.call('SET', 'n', before);
+  expect(await client.call('INCRBYFLOAT', 'n', n)).toBe(sum);
+});
+
+it('the largest integer of 64 bits stands for "all" in indexes and counts', async () => {
+  const { client } = await aNodeWithClient();
+  const call = (line: string): Promise<unknown> =>
+    client.call(...line.replace('ALL', '9223372036854775807').split(' '));
+  for (const line of ['SET s a', 'RPUSH l a', 'ZADD z 1 a', 'XADD x 1-1 f a']) await call(line);
+  expect(await call('GETRANGE s 0 ALL')).toBe('a');
+  for (const line of ['LRANGE l 0 ALL', 'ZRANGE z 0 ALL', 'ZRANGEBYSCORE z 0 1 LIMIT 0 ALL', 'LPOP l ALL'])
+    expect(await call(line)).toEqual(['a']);
+  expect(await call('XRANGE x - + COUNT ALL')).toHaveLength(1);
+});

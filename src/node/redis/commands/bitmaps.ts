@@ -160,7 +160,7 @@ function bitRangeIn(request: Request, i: number, length: number): readonly [firs
   if (request.count > i + 3 || (unit !== 'byte' && unit !== 'bit')) throw syntaxError();
   const size = unit === 'bit' ? length * 8 : length;
   const position = (at: number, otherwise: number): number => {
-    const n = request.count > at ? request.integer(at) : otherwise;
+    const n = request.count > at ? request.clamped(at) : otherwise;
     return n < 0 ? Math.max(0, size + n) : n;
   };
   const [from, to] = [position(i, 0), Math.min(position(i + 1, -1), size - 1)];

@@ -226,7 +226,7 @@ function readOrderOrCount(search: Search, request: Request, i: number): number {
     return i;
   }
   if (word !== 'count' || i + 1 >= request.count) throw syntaxError();
-  search.count = request.integer(i + 1);
+  search.count = request.clamped(i + 1);
   if (search.count <= 0) throw new RedisError('ERR COUNT must be > 0');
   if (request.word(i + 2) === 'any') return i + 2;
   // Without ANY, COUNT selects the nearest members.

@@ -55,13 +55,13 @@ export const LISTS: Commands = {
   lset: write(4, 'of each element, the last write wins', (list, request, { reply }) => {
     const size = list.size();
     if (size === 0) throw new RedisError('ERR no such key');
-    const item = itemAt(list, request.integer(2));
+    const item = itemAt(list, request.clamped(2));
     if (item === undefined) throw new RedisError('ERR index out of range');
     list.set(item.id, storedValueOf(request.bytesAt(3)));
     reply.ok();
   }),
   lrem: searchAndWrite(4, REMOVAL, function* (list, request, { reply }) {
-    const count = request.integer(2);
+    const count = request.clamped(2);
     const found = (yield* itemsIn(list, 0, list.size())).filter(hasBytes(request.bytesAt(3)));
     // A count of 2 removes the first two matches, -2 the last two, and 0 all.
     const removed = count < 0 ? found.slice(count) : found.slice(0, count === 0 ? found.length : count);
@@ -87,7 +87,7 @@ export const LISTS: Commands = {
   blmove: blockingMove(6, (request) => [endIn(request, 3), endIn(request, 4)]),
   brpoplpush: blockingMove(4, () => ['right', 'left']),
   llen: read(2, (list, _, { reply }) => reply.integer(list.size())),
-  lindex: read(3, (list, request, { reply }) => reply.bulk(itemAt(list, request.integer(2))?.text)),
+  lindex: read(3, (list, request, { reply }) => reply.bulk(itemAt(list, request.clamped(2))?.text)),
   lrange: read(4, function* (list, request, { reply }) {
     const items = yield* itemsIn(list, ...rangeIn(request, list.size()));
     const begin = (): void => reply.array(items.length);
@@ -161,8 +161,8 @@ function itemAtEnd(list: List, end: End): Item | undefined {
 /** The indexes that KEY START STOP selects, as [from, to). STOP is included; negative ones count from the end. */
 function rangeIn(request: Request, size: number): [from: number, to: number] {
   const absolute = (index: number): number => (index < 0 ? size + index : index);
-  const from = absolute(request.integer(2));
-  const last = absolute(request.integer(3));
+  const from = absolute(request.clamped(2));
+  const last = absolute(request.clamped(3));
   return [Math.max(0, from), Math.max(0, Math.min(size, last + 1))];
 }
 
@@ -188,9 +188,9 @@ function positionOptions(request: Request): PositionOptions {
   for (let i = 3; i < request.count; i += 2) {
     const word = request.word(i);
     if (!['rank', 'count', 'maxlen'].includes(word) || i + 1 === request.count) throw syntaxError();
-    const n = Number(request.bigint(i + 1));
-    if (!Number.isSafeInteger(n)) throw new RedisError('ERR value is out of range');
-    options.set(word, n);
+    // Redis negates a rank, which is impossible for the smallest integer.
+    if (request.bigint(i + 1) === -(2n ** 63n)) throw new RedisError('ERR value is out of range');
+    options.set(word, request.clamped(i + 1));
   }
   const { rank = 1, count, maxlen = 0 } = Object.fromEntries(options);
   if (rank === 0)

@@ -118,7 +118,7 @@ function* members({ store, reply }: Context, request: Request): Steps<void> {
     if (i + 1 >= request.count) throw syntaxError();
     const word = request.word(i);
     if (word === 'after') after = request.name(i + 1);
-    else if (word === 'count') count = request.integer(i + 1);
+    else if (word === 'count') count = request.clamped(i + 1);
     else throw syntaxError();
   }
   const page = yield* listInSteps(store.presence(request.key(1)).pageInSteps(after, count));

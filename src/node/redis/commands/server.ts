@@ -208,7 +208,7 @@ const SLOWLOG: Commands = {
     isAdministrative: true,
     run({ server, reply }, request) {
       const { count, commands } = server.gateway.slowLog.status;
-      const wanted = request.count > 2 ? request.integer(2) : DEFAULT_SLOWLOG_ENTRIES;
+      const wanted = request.count > 2 ? request.clamped(2) : DEFAULT_SLOWLOG_ENTRIES;
       if (wanted < -1) throw new RedisError('ERR count should be greater than or equal to -1');
       const shown = commands.slice(0, wanted < 0 ? commands.length : wanted);
       reply.array(shown.length);

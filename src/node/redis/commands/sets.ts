@@ -201,7 +201,7 @@ export function countCommon(count: (context: Context, keys: readonly string[]) =
       const end = endOfCountedKeys(request, 1, "ERR Number of keys can't be greater than number of args");
       const hasLimit = request.word(end) === 'limit' && request.count === end + 2;
       if (!hasLimit && request.count !== end) throw syntaxError();
-      const limit = hasLimit ? request.integer(end + 1, "ERR LIMIT can't be negative") : 0;
+      const limit = hasLimit ? request.clamped(end + 1, "ERR LIMIT can't be negative") : 0;
       if (limit < 0) throw new RedisError("ERR LIMIT can't be negative");
       const size = yield* count(context, request.keys(2, end));
       context.reply.integer(limit === 0 ? size : Math.min(limit, size));

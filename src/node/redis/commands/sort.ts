@@ -108,7 +108,7 @@ function optionsIn({ client: { permissions, keyPrefix } }: Context, request: Req
     const rest = request.count - i - 1;
     if (word === 'asc' || word === 'desc') isReversed = word === 'desc';
     else if (word === 'alpha') isAlphabetic = true;
-    else if (word === 'limit' && rest >= 2) limit = [request.integer(++i), request.integer(++i)];
+    else if (word === 'limit' && rest >= 2) limit = [request.clamped(++i), request.clamped(++i)];
     else if (word === 'by' && rest >= 1) by = patternAt(++i);
     else if (word === 'get' && rest >= 1) getPatterns.push(patternAt(++i));
     else if (word === 'store' && rest >= 1 && !isReadOnly) target = request.key(++i);

@@ -272,9 +272,9 @@ function* xpending(context: Context, request: Request): Steps<void> {
   const start = hasIdle ? 5 : 3;
   const hasConsumer = request.count === start + 4;
   if (!hasConsumer && request.count !== start + 3) throw syntaxError();
-  const minIdle = hasIdle ? request.integer(4) : 0;
+  const minIdle = hasIdle ? request.clamped(4) : 0;
   const [from, to] = [lowerBound(request.text(start)), upperBound(request.text(start + 1))];
-  const limit = Math.max(0, request.integer(start + 2));
+  const limit = Math.max(0, request.clamped(start + 2));
   const consumer = hasConsumer ? request.name(start + 3) : undefined;
   const now = store.replica.clock.wall;
   const isWanted = (entry: PendingEntry): boolean =>
@@ -378,7 +378,7 @@ function* xclaim(context: Context, request: Request): Steps<void> {
     if (ids.length % ITEMS_AT_ONCE === 0) yield;
   }
   const group = groupIn(context, request);
-  const minIdle = Math.max(0, request.integer(4, 'ERR Invalid min-idle-time argument for XCLAIM'));
+  const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XCLAIM'));
   // Without any ID, the next argument is reported as an invalid one.
   if (ids.length === 0) parseId(request.text(end));
   const now = store.replica.clock.wall;
@@ -405,7 +405,7 @@ function* xclaim(context: Context, request: Request): Steps<void> {
 /** XAUTOCLAIM KEY GROUP CONSUMER MIN-IDLE START [COUNT n] [JUSTID] */
 function* xautoclaim(context: Context, request: Request): Steps<void> {
   const { store, reply } = context;
-  const minIdle = Math.max(0, request.integer(4, 'ERR Invalid min-idle-time argument for XAUTOCLAIM'));
+  const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XAUTOCLAIM'));
   const start = lowerBound(request.text(5));
   let [limit, isJustId] = [DEFAULT_CLAIMED, false];
   for (let i = 6; i < request.count; i++) {

@@ -137,7 +137,7 @@ function* streamInfo(stream: Stream, request: Request, { reply }: Context): Step
   const hasCount = request.word(4) === 'count' && request.count === 6;
   const hasValidOptions = isFull && (request.count === 4 || hasCount);
   if (request.count > 3 && !hasValidOptions) throw syntaxError();
-  const count = hasCount ? request.integer(5) : DEFAULT_FULL_COUNT;
+  const count = hasCount ? request.clamped(5) : DEFAULT_FULL_COUNT;
   const limit = count === 0 ? Number.MAX_SAFE_INTEGER : count;
   const entries = isFull ? yield* listInSteps(stream.rangeInSteps(0, limit)) : [];
   const groups = isFull ? yield* describeGroups(stream) : [];

@@ -139,12 +139,12 @@ function trimmingIn(request: Request, from: number): { readonly trimming: Trimmi
   const threshold: Pick<Trimming, 'maxLength' | 'minId'> =
     request.word(from) === 'minid'
       ? { minId: parseId(request.text(thresholdAt)) }
-      : { maxLength: request.integer(thresholdAt) };
+      : { maxLength: request.clamped(thresholdAt) };
   if ((threshold.maxLength ?? 0) < 0) throw new RedisError('ERR The MAXLEN argument must be >= 0.');
   const hasLimit = request.word(thresholdAt + 1) === 'limit' && thresholdAt + 2 < request.count;
   if (hasLimit && !isInexact)
     throw new RedisError('ERR syntax error, LIMIT cannot be used without the special ~ option');
-  const limit = hasLimit ? request.integer(thresholdAt + 2) : DEFAULT_TRIM_LIMIT;
+  const limit = hasLimit ? request.clamped(thresholdAt + 2) : DEFAULT_TRIM_LIMIT;
   if (limit < 0) throw new RedisError('ERR The LIMIT argument must be >= 0.');
   // Exact trimming has no limit, and LIMIT 0 turns it off.
   const trimming = { ...threshold, isInexact, limit: isInexact && limit > 0 ? limit : Infinity };
@@ -259,7 +259,7 @@ function range({ isReversed }: { readonly isReversed: boolean }): Command {
       const [lower, upper] = [lowerBound(request.text(lowerAt)), upperBound(request.text(upperAt))];
       const hasCount = request.count === 6 && request.word(4) === 'count';
       if (!hasCount && request.count !== 4) throw syntaxError();
-      const limit = hasCount ? Math.max(0, request.integer(5)) : Infinity;
+      const limit = hasCount ? Math.max(0, request.clamped(5)) : Infinity;
       const stream = store.stream(request.key(1));
       const from = lower.isExcluded ? countUpTo(stream, lower.id) : countBefore(stream, lower.id);
       const afterUpper = upper.isExcluded ? countBefore(stream, upper.id) : countUpTo(stream, upper.id);

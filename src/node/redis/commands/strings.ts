@@ -97,7 +97,7 @@ export const STRINGS: Commands = {
       checkReplacements(context, request);
       const [keys, texts] = pairsIn(request);
       return context.strings.replace(keys, texts, () => {
-        setAll(context, keys, texts);
+        context.strings.setAll(keys, texts);
         context.reply.ok();
       });
     },
@@ -113,7 +113,7 @@ export const STRINGS: Commands = {
       const [keys, texts] = pairsIn(request);
       for (const key of keys) yield* context.store.removeExpiredInSteps(key) ?? [];
       const isAnyThere = keys.some((key) => context.store.type(key) !== undefined);
-      if (!isAnyThere) setAll(context, keys, texts);
+      if (!isAnyThere) context.strings.setAll(keys, texts);
       context.reply.oneOrZero(!isAnyThere);
     },
   },
@@ -316,10 +316,6 @@ function pairsIn(request: Request): readonly [keys: string[], texts: Uint8Array[
   return [keys, texts];
 }
 
-function setAll({ store, strings }: Context, keys: readonly string[], texts: readonly Uint8Array[]): void {
-  store.transaction(() => keys.forEach((key, i) => strings.set(key, texts[i] as Uint8Array)));
-}
-
 /** Checks whether the client may replace the keys. */
 function checkReplacements({ strings, client }: Context, request: Request): void {
   for (let i = 1; i < request.count; i += 2) strings.checkReplacement(client.permissions, request.key(i));
@@ -334,7 +330,7 @@ function add(amount: (request: Request) => bigint) {
 /** The part of a string from `start` to `end`, both included; negative positions count from its end. */
 function getRange({ strings, reply }: Context, request: Request): void {
   const value = strings.bytes(request.key(1));
-  const [start, end] = [request.integer(2), request.integer(3)];
+  const [start, end] = [request.clamped(2), request.clamped(3)];
   const from = start < 0 ? Math.max(0, value.length + start) : start;
   const to = end < 0 ? value.length + end : end;
   reply.bulk(to < from ? '' : value.subarray(from, to + 1));
