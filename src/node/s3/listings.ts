@@ -4,6 +4,7 @@
 import type { ObjectInfo, ObjectPage } from '../../objects/object-store.js';
 import { permissionKey } from '../http/objects/permission-key.js';
 import { type Exchange, numberIn, sendXml } from './exchange.js';
+import { S3Error } from './s3-error.js';
 import type { Xml } from './xml.js';
 
 const MAX_LISTED = 1000;
@@ -35,8 +36,7 @@ export async function listObjects(exchange: Exchange): Promise<void> {
 /** The second form, `ListObjectsV2`. */
 export async function listObjectsV2(exchange: Exchange): Promise<void> {
   const { 'start-after': start = '', 'continuation-token': token, 'fetch-owner': withOwner } = exchange.query;
-  // A continuation token is the last name of the previous page, in Base64.
-  const after = token === undefined || token === '' ? start : Buffer.from(token, 'base64url').toString();
+  const after = token === undefined || token === '' ? start : nameIn(token);
   const { objects, prefixes, next, common, encode } = await list(exchange, after);
   await sendXml(exchange.response, 'ListBucketResult', {
     ...common,
@@ -46,6 +46,13 @@ export async function listObjectsV2(exchange: Exchange): Promise<void> {
     KeyCount: objects.length + prefixes.length,
     Contents: objects.map((info) => ({ ...describe(info, encode), ...(withOwner === 'true' && { Owner: OWNER }) })),
   });
+}
+
+/** A continuation token is the last name of the previous page, in Base64. Errors: InvalidArgument. */
+function nameIn(token: string): string {
+  const name = Buffer.from(token, 'base64url').toString();
+  if (Buffer.from(name).toString('base64url') === token) return name;
+  throw new S3Error('InvalidArgument', 'the continuation token is not that of a previous page');
 }
 
 /** `ListObjectVersions`: each object has one version. */

@@ -46,7 +46,7 @@ async function answerWithObject(exchange: Exchange): Promise<void> {
   if (!['1', undefined].includes(query['partNumber'])) throw new S3Error('InvalidPart', 'the object has one part');
   const headers = returnedHeaders(reader.info.headers);
   for (const [name, value] of Object.entries(query))
-    if (HEADER_OVERRIDE.test(name)) headers[name.slice('response-'.length)] = headerValue(name, value);
+    if (HEADER_OVERRIDE.test(name) && value !== '') headers[name.slice('response-'.length)] = headerValue(name, value);
   // The stored checksum covers the whole object, so it is not sent with a range.
   if (request.headers['x-amz-checksum-mode'] !== undefined && request.headers.range === undefined)
     Object.assign(headers, checksumsOf(reader.info));

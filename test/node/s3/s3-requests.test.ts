@@ -342,3 +342,12 @@ it('refuses names that are not UTF-8, which would concern other objects', async 
   const body = Buffer.from('<Delete><Object><Key>\xff</Key></Object></Delete>', 'latin1');
   expect(await (await fetch(`${url}&delete`, { method: 'POST', body })).text()).toContain('MalformedXML');
 });
+
+it('refuses a damaged continuation token, and ignores an empty replacement of a header', async () => {
+  const s3 = await aBucket();
+  const listing = new ListObjectsV2Command({ Bucket, ContinuationToken: 'main/build.tar' });
+  await expect(s3.send(listing)).rejects.toMatchObject({ name: 'InvalidArgument' });
+  await s3.send(new PutObjectCommand({ Bucket, Key: 'a', Body: '', ContentType: 'text/plain' }));
+  const head = new HeadObjectCommand({ Bucket, Key: 'a', ResponseContentType: '' });
+  expect(await s3.send(head)).toMatchObject({ ContentType: 'text/plain' });
+});
