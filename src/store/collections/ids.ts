@@ -94,7 +94,8 @@ function isMatch(text: string, pattern: Uint16Array): boolean {
     if (code === ANY_TEXT) [star, starEnd] = [++i, at];
     else if (code === ANY_CHARACTER || code === text.charCodeAt(at)) {
       i++;
-      at++;
+      // `?` takes both halves of a surrogate pair, such as an emoji.
+      at += code === ANY_CHARACTER && (text.codePointAt(at) as number) > 0xffff ? 2 : 1;
     } else if (star < 0) return false;
     else {
       // A mismatch: the last `*` takes one more character, and the rest of the pattern is tried again.

@@ -187,8 +187,9 @@ function operandsOf(method: Method, { element, unnamed, named, convert }: Reques
     throw wrongArgument('the method takes no operand here; its value is true', unnamed);
   for (let i = unnamedIndex; i < kinds.length; i++) {
     const name = names[i] as string;
-    const value = i === unnamedIndex && unnamed !== undefined ? unnamed : named.get(name);
-    if (value !== unnamed) named.delete(name);
+    const isUnnamed = i === unnamedIndex && unnamed !== undefined;
+    const value = isUnnamed ? unnamed : named.get(name);
+    if (!isUnnamed) named.delete(name);
     operands.push(value === undefined ? undefined : convert(value, kinds[i] as Kind));
   }
   return operands;

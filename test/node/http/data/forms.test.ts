@@ -155,3 +155,26 @@ it('connections and event streams outlast what proxies do with them', async () =
   expect(events.headers.get('cache-control')).toContain('no-transform');
   await events.body?.cancel();
 });
+
+it('two operands can have the same value', async () => {
+  const http = httpTo(urlOf(await aNode()));
+  await http('PUT /v1/sorted/scores/ann', '5');
+  expect((await http('GET /v1/sorted/scores?count=5&to=5')).json).toBe(1);
+  expect((await http('POST /v1/quantiles/waits', '{"add": 2, "n": 2}')).status).toBe(204);
+});
+
+it('an answer keeps the sign of zero', async () => {
+  const http = httpTo(urlOf(await aNode()));
+  for (const json of ['-0', '{"a":[-0]}', `["${'x'.repeat(2000)}",-0]`]) {
+    await http('PUT /v1/registers/r', json);
+    expect((await http('GET /v1/registers/r')).body).toBe(`${json}\n`);
+  }
+});
+
+it('in a pattern of ids, `?` stands for a whole emoji', async () => {
+  const node = await aNode();
+  for (const id of ['a', 'ab', '🦆']) node.store.collection('c').set(id, { n: 1 });
+  const http = httpTo(urlOf(node));
+  expect((await http('GET /v1/collections/c?keys&match=%3F')).json).toEqual(['a', '🦆']);
+  expect((await http('GET /v1/collections/c?keys&match=*%3F%3F')).json).toEqual(['ab']);
+});
