@@ -50,6 +50,7 @@ const INTERNAL = [
   'sortedIndex',
   'expiring',
   'tooLarge',
+  'observeShared',
   'cellsIn',
   'valueIn',
   'writeValue',
