@@ -7,6 +7,7 @@ import { createNode } from '../../src/node/index.js';
 import { silentLog } from '../../src/node/log.js';
 import { readGreeting } from '../../src/protocol/answer.js';
 import { Wire } from '../client/wire.js';
+import { rawAnswer } from './http/data/http.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf, withoutOwnWrites } from './nodes.js';
 import { engineOf } from '../../src/store/engine.js';
 import { aSilentSeed } from './silent-seed.js';
@@ -375,4 +376,16 @@ describe('a session', () => {
     expect([await revenue.value(), node.store.counter('revenue').value()]).toEqual([0.3, 30]);
     await expect(revenue.increment(0.001)).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
   });
+});
+
+it('administration accepts requests without Content-Length, as `curl -X POST` and streams send them', async () => {
+  const url = urlOf(await aNode());
+  const head = 'POST /v1/admin/verify HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n';
+  const chunked = (body: string): string =>
+    `${head}Transfer-Encoding: chunked\r\n\r\n${body.length.toString(16)}\r\n${body}\r\n0\r\n\r\n`;
+  expect(await rawAnswer(url, `${head}\r\n`)).toContain('200 OK');
+  expect(await rawAnswer(url, chunked('{"repair":false}'))).toContain('200 OK');
+  expect(await rawAnswer(url, chunked('{"repiar":true}'))).toContain('did you mean repair');
+  expect(await rawAnswer(url, chunked(' '.repeat(20_000)))).toContain('MESSAGE_TOO_LARGE');
+  expect((await ask(url, '/v1/admin/tokens/web', { method: 'DELETE' })).status).toBe(404);
 });

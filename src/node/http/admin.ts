@@ -54,6 +54,11 @@ export const sameOrigin: MiddlewareHandler = async (c, next) => {
 export function adminApp(source: AdminSource): Hono {
   const app = new Hono();
   app.use('*', sameOrigin);
+  // Without Content-Length, `bodyLimit` copies the request, which fails for the light one of Hono's adapter.
+  app.use('*', (c, next) => {
+    c.req.raw = c.req.raw.clone();
+    return next();
+  });
   app.use(
     '*',
     bodyLimit({
