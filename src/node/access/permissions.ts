@@ -2,6 +2,7 @@
  * The permissions of a client: to read, write or delete keys, each for certain keys or prefixes. Example:
  * `read,write:cart/*`. Rules only grant, so their order does not matter, and everything without a rule is refused.
  */
+import { checkName } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import type { Effect } from '../../protocol/methods.js';
 
@@ -80,7 +81,7 @@ export class Permissions {
 
 /** Errors: BAD_ARGUMENT. */
 export function checkRules(rules: readonly string[]): void {
-  for (const rule of rules.filter(concernsKeys)) parseRule(rule);
+  for (const rule of rules.filter(concernsKeys)) parseRule(checkName('a permission', rule));
 }
 
 /** Permissions of a client that has not introduced itself yet. */

@@ -5,6 +5,9 @@ import type { AccessControl } from '../access/access-control.js';
 import type { Tokens } from '../access/tokens.js';
 import { answerWithProblems, readJsonBody, withFields } from './json-request.js';
 
+/** A thousand years. `merganser token list` fails for a time beyond the range of dates. */
+const MAX_MS = 1000 * 365 * 86_400_000;
+
 export function tokenApp({ access }: { readonly access: AccessControl }): Hono {
   const app = new Hono();
   const tokens = (): Tokens => {
@@ -57,6 +60,9 @@ function answerToken(c: Context, token: string): Response {
 /** Errors: BAD_ARGUMENT. */
 function checkMilliseconds(name: string, ms: unknown): number | undefined {
   if (ms === undefined) return undefined;
-  if (typeof ms === 'number' && ms >= 0) return ms;
-  throw new MerganserError('BAD_ARGUMENT', `${name} must be a number of milliseconds`);
+  if (typeof ms === 'number' && ms >= 0 && ms <= MAX_MS) return ms;
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    `${name} must be a number of milliseconds up to ${MAX_MS}; omit it for the default`,
+  );
 }

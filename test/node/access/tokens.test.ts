@@ -627,11 +627,25 @@ describe('the HTTP interface of a node with a secret', () => {
     const node = await aClosedNode();
     const create = (name: string, allow: unknown): Promise<object> =>
       administer(node, '/v1/admin/tokens', { name, allow });
-    for (const allow of [[], ['cart'], ['raed:cart/*'], ['read:'], ['read:a*b'], [':x'], 'admin', undefined])
+    for (const allow of [
+      [],
+      ['cart'],
+      ['raed:cart/*'],
+      ['read:'],
+      ['read:a*b'],
+      [':x'],
+      ['read:\ud800'],
+      'admin',
+      undefined,
+    ])
       expect([allow, await create('web', allow)]).toMatchObject([
         allow,
         { status: 400, body: { code: 'BAD_ARGUMENT' } },
       ]);
+    const ttl = Number.MAX_SAFE_INTEGER;
+    expect(await administer(node, '/v1/admin/tokens', { name: 'web', allow: ['admin'], ttl })).toMatchObject({
+      status: 400,
+    });
     expect(await create('a b', ['admin'])).toMatchObject({ status: 400, body: { code: 'BAD_CONFIG' } });
     expect(await create('web', ['admin'])).toMatchObject({ status: 200 });
     expect(await create('web', ['admin'])).toMatchObject({ status: 400, body: { code: 'BAD_ARGUMENT' } });
