@@ -134,3 +134,9 @@ it('the largest integer of 64 bits stands for "all" in indexes and counts', asyn
     expect(await call(line)).toEqual(['a']);
   expect(await call('XRANGE x - + COUNT ALL')).toHaveLength(1);
 });
+
+it('the data of a member of a presence can be any bytes', async () => {
+  const { store, client } = await aNodeWithClient();
+  await client.call('MG.PRESENCE.JOIN', 'agents', 'ann', Uint8Array.of(0xff, 0));
+  expect(store.presence('agents').members()).toMatchObject([{ meta: Uint8Array.of(0xff, 0) }]);
+});

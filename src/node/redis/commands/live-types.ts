@@ -13,7 +13,7 @@ import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_K
 import { bytesOfName } from '../names.js';
 import { syntaxError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { textOf } from '../strings.js';
+import { storedValueOf, textOf } from '../strings.js';
 
 const SHARES = 'the shares of all connections add up, wherever they are';
 const PRESENT = 'a member is present while any of its connections is';
@@ -87,7 +87,7 @@ function join({ store, client }: Context, request: Request): number {
   if (request.count > 4) throw syntaxError();
   const key = request.key(1);
   const presence = store.presence(key);
-  const data = request.count === 4 ? request.text(3) : {};
+  const data = request.count === 4 ? storedValueOf(request.bytesAt(3)) : {};
   client.shares.change(
     'presence',
     key,
