@@ -108,6 +108,11 @@ export interface Part {
   readonly headers: StoredHeaders;
 }
 
+export interface CompleteOptions extends Condition {
+  /** Replace those with which the upload was created. */
+  readonly headers?: StoredHeaders;
+}
+
 /** Methods with an `id` throw NOT_FOUND if no such upload exists. */
 export interface Uploads {
   create(bucket: string, key: string, headers: StoredHeaders): Promise<Upload>;
@@ -121,16 +126,21 @@ export interface Uploads {
     body: AsyncIterable<Uint8Array>,
     options: BodyOptions,
   ): Promise<Part>;
-  /** The key that an upload writes. */
-  keyOf(bucket: string, id: string): Promise<string>;
+  /** The key that an upload writes, and the headers with which it was created. */
+  describe(bucket: string, id: string): Promise<Pick<ObjectInfo, 'key' | 'headers'>>;
   /** The parts that have arrived, sorted by number. */
   parts(bucket: string, id: string): Promise<readonly Part[]>;
   /**
-   * Joins parts to the object, and deletes the others.
+   * Joins parts to the object, and deletes the others. Errors: BAD_ARGUMENT if a part has not arrived, or was replaced.
    *
-   * @param parts their numbers, ascending; each one has arrived
+   * @param parts by ascending numbers
    */
-  complete(bucket: string, id: string, parts: readonly number[], condition: Condition): Promise<ObjectInfo>;
+  complete(
+    bucket: string,
+    id: string,
+    parts: readonly Pick<Part, 'number' | 'etag'>[],
+    options: CompleteOptions,
+  ): Promise<ObjectInfo>;
   abort(bucket: string, id: string): Promise<void>;
 }
 

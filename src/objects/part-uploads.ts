@@ -6,7 +6,16 @@
 import { randomUUID } from 'node:crypto';
 import { MerganserError } from '../base/error.js';
 import { compareText } from '../base/text-order.js';
-import type { BodyOptions, Condition, ObjectInfo, Part, StoredHeaders, Upload, Uploads } from './object-store.js';
+import type {
+  BodyOptions,
+  CompleteOptions,
+  Condition,
+  ObjectInfo,
+  Part,
+  StoredHeaders,
+  Upload,
+  Uploads,
+} from './object-store.js';
 import type { ObjectRecord, PartRecord, Records, UploadRecord } from './records.js';
 import type { Blob, SentBlob } from './slices/slice.js';
 import { etagOfParts } from './etag.js';
@@ -111,12 +120,19 @@ export class PartUploads implements Uploads {
     return (await this.#arrived(bucket, id)).map(([number, record]) => partOf(number, record));
   }
 
-  async complete(bucket: string, id: string, numbers: readonly number[], condition: Condition): Promise<ObjectInfo> {
-    const { key, headers } = this.#requireUpload(bucket, id);
+  async complete(
+    bucket: string,
+    id: string,
+    chosen: readonly Pick<Part, 'number' | 'etag'>[],
+    options: CompleteOptions,
+  ): Promise<ObjectInfo> {
+    const { key, headers: created } = this.#requireUpload(bucket, id);
+    const { headers = created, ...condition } = options;
     const all = await this.#arrived(bucket, id);
-    const parts = numbers.map((number) => {
+    const parts = chosen.map(({ number, etag }) => {
       const record = this.#records.part(bucket, id, number).get();
-      if (record === undefined) throw new MerganserError('BAD_ARGUMENT', `part ${number} has not arrived`);
+      if (record?.etag !== etag)
+        throw new MerganserError('BAD_ARGUMENT', `part ${number} has not arrived, or was replaced`);
       return record;
     });
     const object = {
@@ -129,7 +145,7 @@ export class PartUploads implements Uploads {
     const info = await this.#storage.writeObject(bucket, key, object, condition, () =>
       this.#deleteRecords(bucket, id, all),
     );
-    const used = new Set(numbers);
+    const used = new Set(chosen.map(({ number }) => number));
     this.#storage.release(all.filter(([number]) => !used.has(number)).map(([, { blob }]) => blob));
     return info;
   }
@@ -152,8 +168,9 @@ export class PartUploads implements Uploads {
     }
   }
 
-  async keyOf(bucket: string, id: string): Promise<string> {
-    return this.#requireUpload(bucket, id).key;
+  async describe(bucket: string, id: string): Promise<Pick<ObjectInfo, 'key' | 'headers'>> {
+    const { key, headers } = this.#requireUpload(bucket, id);
+    return { key, headers };
   }
 
   /** Errors: NOT_FOUND. */

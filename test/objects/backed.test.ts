@@ -218,7 +218,7 @@ describe('a bucket in front of S3', () => {
     const { id } = await objects.uploads.create(bucket, 'a', {});
     const parts = [bytesOf(6 << 20, 1), bytesOf(9, 2)];
     for (const [i, part] of parts.entries()) await objects.uploads.putPart(bucket, id, i + 1, inChunks(part), plain);
-    const { etag } = await objects.uploads.complete(bucket, id, [1, 2], {});
+    const { etag } = await objects.uploads.complete(bucket, id, await objects.uploads.parts(bucket, id), {});
     await uploaded(objects);
     const answer = await server.client.send(new GetObjectCommand({ Bucket: bucket, Key: 'a' }));
     expect(answer.ETag).toBe(`"${etag}"`);

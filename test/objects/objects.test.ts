@@ -218,7 +218,10 @@ describe('an object that is uploaded in parts', () => {
       parts.map((part, i) => [i + 1, md5(part)]),
     );
     expect(await read(objects, 'a')).toBeUndefined();
-    const info = await objects.uploads.complete('box', id, [1, 3], {});
+    const chosen = (await objects.uploads.parts('box', id)).filter(({ number }) => number !== 2);
+    const replaced = objects.uploads.complete('box', id, [{ number: 1, etag: md5(parts[1]!) }], {});
+    await expect(replaced).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
+    const info = await objects.uploads.complete('box', id, chosen, {});
     const digests = [0, 2].map((i) => Buffer.from(md5(parts[i]!), 'hex'));
     expect(info).toMatchObject({ etag: `${md5(Buffer.concat(digests))}-2`, headers: { 'content-type': 'text/plain' } });
     const whole = Buffer.concat([parts[0]!, parts[2]!]);
@@ -251,7 +254,8 @@ describe('an object that is uploaded in parts', () => {
     const records = new Records(store);
     for (const n of numbers)
       records.part('box', id, n).set({ size: blob.size, etag: blob.md5, modified: 0, headers: {}, blob });
-    expect((await objects.uploads.complete('box', id, numbers, {})).etag).toMatch(/-10000$/);
+    const parts = numbers.map((number) => ({ number, etag: blob.md5 }));
+    expect((await objects.uploads.complete('box', id, parts, {})).etag).toMatch(/-10000$/);
   });
 
   it('can be aborted, and prevents nothing when its bucket is deleted', async () => {

@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Crc32, Crc32c, Crc64Nvme } from '@aws-sdk/checksums/crc';
+import type { Xml } from './xml.js';
 import { S3Error, type S3Code } from './s3-error.js';
 
 interface Checksum {
@@ -21,7 +22,11 @@ const ALGORITHMS: Readonly<Record<string, () => Checksum>> = {
   sha1: () => createHash('sha1'),
   sha256: () => createHash('sha256'),
 };
-const PREFIX = 'x-amz-checksum-';
+export const CHECKSUM_PREFIX = 'x-amz-checksum-';
+export const ALGORITHM_HEADER = 'x-amz-checksum-algorithm';
+export const TYPE_HEADER = 'x-amz-checksum-type';
+/** These headers have the prefix, but contain no checksum. */
+const SETTINGS: ReadonlySet<string> = new Set([ALGORITHM_HEADER, TYPE_HEADER, 'x-amz-checksum-mode']);
 const MD5_BYTES = 16;
 
 /** A checksum that the headers of a request announce. */
@@ -33,6 +38,49 @@ interface Announced {
   readonly encoding: 'hex' | 'base64';
   /** The error if it is wrong. */
   readonly code: S3Code;
+}
+
+/** @param algorithm in lower case. Errors: InvalidRequest. */
+export function newChecksum(algorithm: string): Checksum {
+  const create = Object.hasOwn(ALGORITHMS, algorithm) ? ALGORITHMS[algorithm] : undefined;
+  if (create !== undefined) return create();
+  const known = Object.keys(ALGORITHMS).join(', ');
+  throw new S3Error('InvalidRequest', `${CHECKSUM_PREFIX}${algorithm} is not supported; use ${known}`);
+}
+
+/** The headers `x-amz-checksum-NAME` among those of a request, an object or a part. */
+export function checksumsIn(headers: IncomingHttpHeaders): Record<string, string> {
+  const found: Record<string, string> = {};
+  for (const [name, value] of Object.entries(headers))
+    if (name.startsWith(CHECKSUM_PREFIX) && !SETTINGS.has(name)) found[name] = String(value);
+  return found;
+}
+
+/** The type of the checksum of an object (joined-checksum.ts); undefined if it has none. */
+export function checksumType(headers: IncomingHttpHeaders): 'COMPOSITE' | 'FULL_OBJECT' | undefined {
+  const [value] = Object.values(checksumsIn(headers));
+  if (value === undefined) return undefined;
+  return value.includes('-') ? 'COMPOSITE' : 'FULL_OBJECT';
+}
+
+/** The checksums as elements of a document, such as `ChecksumSHA256`. */
+export function checksumElements(headers: IncomingHttpHeaders): Xml {
+  const nameOf = (header: string): string => `Checksum${header.slice(CHECKSUM_PREFIX.length).toUpperCase()}`;
+  return Object.fromEntries(Object.entries(checksumsIn(headers)).map(([header, value]) => [nameOf(header), value]));
+}
+
+/** Passes a body on, and adds its checksum to `stored` at its end. @param algorithm in lower case */
+export async function* addingChecksum(
+  body: AsyncIterable<Uint8Array>,
+  algorithm: string,
+  stored: Record<string, string>,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const checksum = newChecksum(algorithm);
+  for await (const bytes of body) {
+    checksum.update(bytes);
+    yield bytes;
+  }
+  stored[CHECKSUM_PREFIX + algorithm] = Buffer.from(await checksum.digest()).toString('base64');
 }
 
 /**
@@ -65,7 +113,7 @@ async function* verify(
   for (const { checksum, header, value = trailers.get(header), encoding, code } of announced) {
     const actual = Buffer.from(await checksum.digest()).toString(encoding);
     if (value !== actual) throw new S3Error(code, `the body has not the checksum of ${header}: it is ${actual}`);
-    if (header.startsWith(PREFIX)) stored[header] = actual;
+    if (header.startsWith(CHECKSUM_PREFIX)) stored[header] = actual;
   }
 }
 
@@ -91,13 +139,10 @@ function announcedIn(headers: IncomingHttpHeaders): Announced[] {
   }
   // `x-amz-trailer` names a header that follows the body, so its value is not known yet.
   const trailing = [String(trailer).toLowerCase().trim(), undefined] as const;
-  for (const [header, value] of [...Object.entries(headers), trailing]) {
-    if (!header.startsWith(PREFIX) || header === `${PREFIX}type`) continue;
-    const name = header.slice(PREFIX.length);
-    const algorithm = Object.hasOwn(ALGORITHMS, name) ? ALGORITHMS[name] : undefined;
-    if (algorithm === undefined)
-      throw new S3Error('InvalidRequest', `${header} is not supported; use ${Object.keys(ALGORITHMS).join(', ')}`);
-    announced.push({ checksum: algorithm(), header, value: value as string, encoding: 'base64', code: 'BadDigest' });
+  for (const [header, value] of [...Object.entries(checksumsIn(headers)), trailing]) {
+    if (!header.startsWith(CHECKSUM_PREFIX)) continue;
+    const checksum = newChecksum(header.slice(CHECKSUM_PREFIX.length));
+    announced.push({ checksum, header, value, encoding: 'base64', code: 'BadDigest' });
   }
   return announced;
 }

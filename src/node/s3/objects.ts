@@ -12,6 +12,7 @@ import {
 } from '../http/objects/object-answer.js';
 import { MAX_BODY_BYTES } from '../http/objects/object-body.js';
 import { permissionKey } from '../http/objects/permission-key.js';
+import { checksumElements, checksumsIn, checksumType, TYPE_HEADER } from './checksums.js';
 import { type Exchange, readXml, returnedHeaders, sendXml, storedHeaders } from './exchange.js';
 import { decodeUri, headerValue } from './query.js';
 import { fromNodeError, S3Error } from './s3-error.js';
@@ -21,7 +22,6 @@ import { textOf, type Xml } from './xml.js';
 const MAX_DELETED = 1000;
 /** Other clients are served after this many deletions have begun. */
 const DELETED_PER_TURN = 100;
-const CHECKSUM_PREFIX = 'x-amz-checksum-';
 /** Parameters that replace a header of the answer. With them, a presigned URL says how a browser shows the object. */
 const HEADER_OVERRIDE = /^response-(?:cache-control|content-(?:disposition|encoding|language|type)|expires)$/;
 
@@ -48,8 +48,10 @@ async function answerWithObject(exchange: Exchange): Promise<void> {
   for (const [name, value] of Object.entries(query))
     if (HEADER_OVERRIDE.test(name) && value !== '') headers[name.slice('response-'.length)] = headerValue(name, value);
   // The stored checksum covers the whole object, so it is not sent with a range.
-  if (request.headers['x-amz-checksum-mode'] !== undefined && request.headers.range === undefined)
-    Object.assign(headers, checksumsOf(reader.info));
+  if (request.headers['x-amz-checksum-mode'] !== undefined && request.headers.range === undefined) {
+    const type = checksumType(reader.info.headers);
+    if (type !== undefined) Object.assign(headers, checksumsIn(reader.info.headers), { [TYPE_HEADER]: type });
+  }
   await sendObject(response, reader, safeHeaders(headers));
 }
 
@@ -61,13 +63,10 @@ export async function getAttributes({ store, request, response, bucket, key, per
   const requested = String(request.headers['x-amz-object-attributes'] ?? '').split(/, */);
   // The ETag of an object that was uploaded in parts ends with their number, as in `…-12`.
   const partCount = /-(\d+)$/.exec(info.etag)?.[1];
-  const checksums = Object.entries(checksumsOf(info)).map(([name, value]) => [
-    `Checksum${name.slice(CHECKSUM_PREFIX.length).toUpperCase()}`,
-    value,
-  ]);
+  const ChecksumType = checksumType(info.headers);
   const attributes: Xml = {
     ETag: info.etag,
-    Checksum: checksums.length === 0 ? undefined : { ...Object.fromEntries(checksums), ChecksumType: 'FULL_OBJECT' },
+    Checksum: ChecksumType && { ...checksumElements(info.headers), ChecksumType },
     ObjectParts: partCount === undefined ? undefined : { PartsCount: partCount },
     StorageClass: 'STANDARD',
     ObjectSize: info.size,
@@ -89,7 +88,7 @@ export async function putObject(exchange: Exchange): Promise<void> {
   const conditions = await writeConditions(exchange);
   const options = { headers, signal, ...conditions, ...(size !== undefined && { size }) };
   const info = await store.put(bucket, key, exchange.body(headers), options);
-  response.writeHead(200, { etag: `"${info.etag}"`, ...checksumsOf(info), 'content-length': 0 }).end();
+  response.writeHead(200, { etag: `"${info.etag}"`, ...checksumsIn(info.headers), 'content-length': 0 }).end();
 }
 
 /** The conditions of a write. Errors: NOT_ALLOWED; NoSuchKey if an object is to be replaced that does not exist. */
@@ -117,7 +116,9 @@ export async function copyObject(exchange: Exchange): Promise<void> {
   const { size, headers } = reader.info;
   if (size > MAX_BODY_BYTES)
     throw new S3Error('InvalidRequest', `an object of more than ${MAX_BODY_BYTES} bytes is copied in parts`);
-  const options = { headers: replacesMetadata ? storedHeaders(request) : headers, size, signal };
+  // The copy has no parts, so a checksum of parts does not describe it.
+  const copied = checksumType(headers) === 'COMPOSITE' ? returnedHeaders(headers) : headers;
+  const options = { headers: replacesMetadata ? storedHeaders(request) : copied, size, signal };
   const info = await store.put(bucket, key, reader.read(0, size, signal), {
     ...options,
     ...(await writeConditions(exchange)),
@@ -212,8 +213,4 @@ function conditionsUnsupported(): S3Error {
 
 export function noSuchKey(key: string): S3Error {
   return new S3Error('NoSuchKey', `there is no object ${key}`);
-}
-
-function checksumsOf({ headers }: ObjectInfo): Record<string, string> {
-  return Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith(CHECKSUM_PREFIX)));
 }

@@ -5,10 +5,19 @@
 import { createHash } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { isCommonPrefix, listedName } from '../../objects/listing.js';
-import type { Part, Upload } from '../../objects/object-store.js';
+import type { ObjectInfo, Part, StoredHeaders, Upload } from '../../objects/object-store.js';
 import { etagsIn } from '../http/objects/object-answer.js';
 import { permissionKey } from '../http/objects/permission-key.js';
+import {
+  addingChecksum,
+  ALGORITHM_HEADER,
+  CHECKSUM_PREFIX,
+  checksumElements,
+  checksumsIn,
+  checksumType,
+} from './checksums.js';
 import { type Exchange, numberIn, readXml, sendXml, storedHeaders } from './exchange.js';
+import { checksumSettings, withJoinedChecksum } from './joined-checksum.js';
 import { OWNER } from './listings.js';
 import { copyResult, openSource, sourceRange, writeConditions } from './objects.js';
 import { S3Error } from './s3-error.js';
@@ -23,48 +32,62 @@ const COMMON_PREFIX_ID = '';
 
 export async function createUpload({ store, request, response, bucket, key, permissions }: Exchange): Promise<void> {
   permissions.check('write', permissionKey(bucket, key));
-  const { id } = await store.uploads.create(bucket, key, storedHeaders(request));
+  const settings = checksumSettings(request.headers);
+  const { id } = await store.uploads.create(bucket, key, { ...storedHeaders(request), ...settings });
+  for (const [name, value] of Object.entries(settings)) response.setHeader(name, value);
   await sendXml(response, 'InitiateMultipartUploadResult', { Bucket: bucket, Key: key, UploadId: id });
 }
 
 export async function uploadPart(exchange: Exchange): Promise<void> {
-  const { store, response, bucket, signal, size } = exchange;
-  const { id, number } = await checkPartRequest(exchange);
+  const { store, request, response, bucket, signal, size } = exchange;
+  const { id, number, algorithm } = await checkPartRequest(exchange);
   const headers: Record<string, string> = {};
   const options = { headers, signal, ...(size !== undefined && { size }) };
-  const part = await store.uploads.putPart(bucket, id, number, exchange.body(headers), options);
+  const header = CHECKSUM_PREFIX + algorithm;
+  const isAnnounced = header in checksumsIn(request.headers) || request.headers['x-amz-trailer'] === header;
+  const received = exchange.body(headers);
+  const body = algorithm === undefined || isAnnounced ? received : addingChecksum(received, algorithm, headers);
+  const part = await store.uploads.putPart(bucket, id, number, body, options);
   response.writeHead(200, { etag: `"${part.etag}"`, ...part.headers, 'content-length': 0 }).end();
 }
 
 export async function copyPart(exchange: Exchange): Promise<void> {
   const { store, response, bucket, signal } = exchange;
-  const { id, number } = await checkPartRequest(exchange);
+  const { id, number, algorithm } = await checkPartRequest(exchange);
   const { reader } = await openSource(exchange);
   const { start, end } = sourceRange(exchange, reader);
   const options = { headers: {}, size: end - start, signal };
-  const part = await store.uploads.putPart(bucket, id, number, reader.read(start, end, signal), options);
-  await sendXml(response, 'CopyPartResult', copyResult(part));
+  const bytes = reader.read(start, end, signal);
+  const body = algorithm === undefined ? bytes : addingChecksum(bytes, algorithm, options.headers);
+  const part = await store.uploads.putPart(bucket, id, number, body, options);
+  await sendXml(response, 'CopyPartResult', { ...copyResult(part), ...checksumElements(part.headers) });
 }
 
 /**
- * Checks that the upload writes the key in the address, because the permissions were checked only for that key. Errors:
- * NoSuchUpload.
+ * Checks that the upload writes the key in the address, because the permissions were checked only for that key.
+ * Returns the headers of the upload. Errors: NoSuchUpload.
  */
-async function checkUpload({ store, query, bucket, key }: Exchange): Promise<void> {
+async function checkUpload({ store, query, bucket, key }: Exchange): Promise<StoredHeaders> {
   const id = query['uploadId'] ?? '';
-  if ((await store.uploads.keyOf(bucket, id)) !== key)
-    throw new S3Error('NoSuchUpload', `there is no upload ${id} of ${key}`);
+  const upload = await store.uploads.describe(bucket, id);
+  if (upload.key !== key) throw new S3Error('NoSuchUpload', `there is no upload ${id} of ${key}`);
+  return upload.headers;
 }
 
-/** Checks a request that writes a part. Returns the id of the upload and the number of the part. */
-async function checkPartRequest(exchange: Exchange): Promise<{ id: string; number: number }> {
+/**
+ * Checks a request that writes a part. Returns the id of the upload, the number of the part, and the algorithm of the
+ * checksum that each part of the upload needs.
+ */
+async function checkPartRequest(
+  exchange: Exchange,
+): Promise<{ id: string; number: number; algorithm: string | undefined }> {
   const { query, bucket, key, permissions } = exchange;
   permissions.check('write', permissionKey(bucket, key));
-  await checkUpload(exchange);
+  const algorithm = (await checkUpload(exchange))[ALGORITHM_HEADER]?.toLowerCase();
   const number = Number(query['partNumber']);
   if (!Number.isInteger(number) || number < 1 || number > MAX_PARTS)
     throw new S3Error('InvalidArgument', `partNumber is a number from 1 to ${MAX_PARTS}`);
-  return { id: query['uploadId'] ?? '', number };
+  return { id: query['uploadId'] ?? '', number, algorithm };
 }
 
 export async function completeUpload(exchange: Exchange): Promise<void> {
@@ -72,34 +95,36 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
   permissions.check('write', permissionKey(bucket, key));
   const { Part: named = [] } = await readXml(exchange, 'CompleteMultipartUpload');
   const { uploadId = '' } = query;
-  let etag: string;
+  let info: ObjectInfo | undefined;
   try {
-    await checkUpload(exchange);
-    const arrived = await store.uploads.parts(bucket, uploadId);
-    const numbers = checkParts(named as readonly Xml[], arrived);
-    checkSize(exchange, arrived, new Set(numbers));
-    etag = (await store.uploads.complete(bucket, uploadId, numbers, await writeConditions(exchange))).etag;
+    const created = await checkUpload(exchange);
+    const parts = checkParts(named as readonly Xml[], await store.uploads.parts(bucket, uploadId));
+    checkSize(exchange, parts);
+    const headers = await withJoinedChecksum(created, parts, request.headers);
+    info = await store.uploads.complete(bucket, uploadId, parts, { headers, ...(await writeConditions(exchange)) });
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
     // The upload is gone. If the object consists of these parts, the client is repeating a request whose answer was
     // lost, and it succeeds again. That needs `read`, because the outcome confirms a guess of the content.
     if (!permissions.allows('read', permissionKey(bucket, key))) throw error;
-    etag = joinedEtag(named as readonly Xml[]);
-    if ((await store.open(bucket, key, 'describe'))?.info.etag !== etag) throw error;
+    info = (await store.open(bucket, key, 'describe'))?.info;
+    if (info?.etag !== joinedEtag(named as readonly Xml[])) throw error;
   }
   const location = `http://${request.headers.host}${(request.url as string).split('?')[0]}`;
   await sendXml(response, 'CompleteMultipartUploadResult', {
     Location: location,
     Bucket: bucket,
     Key: key,
-    ETag: `"${etag}"`,
+    ETag: `"${info.etag}"`,
+    ...checksumElements(info.headers),
+    ChecksumType: checksumType(info.headers),
   });
 }
 
 /** Errors: InvalidRequest if the client expects another size than that of the parts with these numbers. */
-function checkSize({ request }: Exchange, arrived: readonly Part[], numbers: ReadonlySet<number>): void {
+function checkSize({ request }: Exchange, parts: readonly Part[]): void {
   const expected = request.headers['x-amz-mp-object-size'];
-  const size = arrived.reduce((sum, part) => sum + (numbers.has(part.number) ? part.size : 0), 0);
+  const size = parts.reduce((sum, part) => sum + part.size, 0);
   if (expected !== undefined && Number(expected) !== size)
     throw new S3Error('InvalidRequest', `the parts have ${size} bytes, which differs from x-amz-mp-object-size`);
 }
@@ -112,28 +137,31 @@ function joinedEtag(parts: readonly Xml[]): string {
 }
 
 /**
- * Compares the parts that the client names with those that have arrived, and returns their numbers. Errors:
+ * Compares the parts that the client names with those that have arrived, and returns these. Errors:
  * EntityTooSmall, InvalidPart, InvalidPartOrder, MalformedXML.
  */
-function checkParts(named: readonly Xml[], arrived: readonly Part[]): number[] {
+function checkParts(named: readonly Xml[], arrived: readonly Part[]): Part[] {
   if (named.length === 0) throw new S3Error('MalformedXML', 'the document names no parts');
   const byNumber = new Map(arrived.map((part) => [part.number, part]));
   // A client that has sent a part twice can name it twice; the last one counts.
-  const etags = new Map(named.map(({ PartNumber, ETag }) => [Number(textOf(PartNumber)), etagsIn(textOf(ETag))[0]]));
-  const numbers = [...etags.keys()];
+  const wanted = new Map(named.map((part) => [Number(textOf(part['PartNumber'])), part]));
+  const numbers = [...wanted.keys()];
   const isAscending = numbers.every((number, i) => i === 0 || number > (numbers[i - 1] as number));
   if (!isAscending) throw new S3Error('InvalidPartOrder', 'the parts are not in the order of their numbers');
-  for (const [i, number] of numbers.entries()) {
+  return [...wanted].map(([number, elements], i) => {
     const part = byNumber.get(number);
-    if (part === undefined || etags.get(number) !== part.etag)
+    if (part === undefined || etagsIn(textOf(elements['ETag']))[0] !== part.etag)
       throw new S3Error('InvalidPart', `part ${number} has not arrived, or has another ETag`);
+    for (const [name, value] of Object.entries(checksumElements(part.headers)))
+      if (textOf(elements[name] ?? value) !== value)
+        throw new S3Error('InvalidPart', `part ${number} has another ${name}`);
     if (i < numbers.length - 1 && part.size < MIN_PART_BYTES)
       throw new S3Error(
         'EntityTooSmall',
         `part ${number} has ${part.size} bytes; only the last one may have less than 5 MiB`,
       );
-  }
-  return numbers;
+    return part;
+  });
 }
 
 export async function abortUpload(exchange: Exchange): Promise<void> {
@@ -164,10 +192,11 @@ export async function listParts(exchange: Exchange): Promise<void> {
     ...(page.length > 0 && { NextPartNumberMarker: page.at(-1)?.number }),
     MaxParts: max,
     IsTruncated: page.length < rest.length,
-    Part: page.map(({ number, size, etag, modified }) => ({
+    Part: page.map(({ number, size, etag, modified, headers }) => ({
       PartNumber: number,
       ...copyResult({ etag, modified }),
       Size: size,
+      ...checksumElements(headers),
     })),
   });
 }

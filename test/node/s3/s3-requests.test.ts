@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import * as sdk from '@aws-sdk/client-s3';
 import {
@@ -26,9 +26,11 @@ import {
   AbortMultipartUploadCommand,
   ListPartsCommand,
 } from '@aws-sdk/client-s3';
+import { Crc32, Crc32c, Crc64Nvme } from '@aws-sdk/checksums/crc';
 import { Upload } from '@aws-sdk/lib-storage';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { withJoinedChecksum } from '../../../src/node/s3/joined-checksum.js';
 import { XmlReader } from '../../../src/node/s3/xml.js';
 import { Objects as StoredObjects } from '../../../src/objects/objects.js';
 import { aNode } from '../nodes.js';
@@ -264,7 +266,60 @@ describe('an S3 client', () => {
     await expect(s3.send(new AbortMultipartUploadCommand(part))).rejects.toMatchObject({ name: 'NoSuchUpload' });
     expect((await s3.send(new ListMultipartUploadsCommand({ Bucket }))).Uploads ?? []).toEqual([]);
   });
+
+  it('completes an upload only with the right checksum, which the object keeps and its copy loses', async () => {
+    const s3 = await aBucket();
+    await put(s3, 'source');
+    const target = { Bucket, Key: 'joined' };
+    const { UploadId } = await s3.send(new CreateMultipartUploadCommand({ ...target, ChecksumAlgorithm: 'SHA256' }));
+    const upload = { ...target, UploadId };
+    const copy = new UploadPartCopyCommand({ ...upload, PartNumber: 1, CopySource: `${Bucket}/source` });
+    const { ETag } = (await s3.send(copy)).CopyPartResult!;
+    const complete = (ofPart: Buffer, ChecksumSHA256: string) => {
+      const Parts = [{ PartNumber: 1, ETag, ChecksumSHA256: ofPart.toString('base64') }];
+      return s3.send(new CompleteMultipartUploadCommand({ ...upload, ChecksumSHA256, MultipartUpload: { Parts } }));
+    };
+    const ofPart = createHash('sha256').update('source').digest();
+    const joined = {
+      ChecksumSHA256: `${createHash('sha256').update(ofPart).digest('base64')}-1`,
+      ChecksumType: 'COMPOSITE',
+    };
+    await expect(complete(ofPart, `${ofPart.toString('base64')}-1`)).rejects.toMatchObject({ name: 'BadDigest' });
+    await expect(complete(Buffer.alloc(32), joined.ChecksumSHA256)).rejects.toMatchObject({ name: 'InvalidPart' });
+    expect(await complete(ofPart, joined.ChecksumSHA256)).toMatchObject(joined);
+    const head = (Key: string) => s3.send(new HeadObjectCommand({ Bucket, Key, ChecksumMode: 'ENABLED' }));
+    expect(await head('joined')).toMatchObject(joined);
+    await s3.send(new CopyObjectCommand({ Bucket, Key: 'copy', CopySource: `${Bucket}/joined` }));
+    expect((await head('copy')).ChecksumSHA256).toBeUndefined();
+  });
 });
+
+it.each(Object.entries({ crc32: Crc32, crc32c: Crc32c, crc64nvme: Crc64Nvme }))(
+  'joins the %s of parts to that of all their bytes',
+  async (algorithm, Crc) => {
+    const header = `x-amz-checksum-${algorithm}`;
+    const headersOf = async (bytes: Buffer): Promise<Record<string, string>> => {
+      const crc = new Crc();
+      crc.update(bytes);
+      return { [header]: Buffer.from(await crc.digest()).toString('base64') };
+    };
+    const bodies = [1000, 1000, 0, 70_001, 1].map((size) => randomBytes(size));
+    const parts = await Promise.all(
+      bodies.map(async (bytes, i) => ({
+        number: i + 1,
+        size: bytes.length,
+        etag: '',
+        modified: 0,
+        headers: await headersOf(bytes),
+      })),
+    );
+    const whole = await headersOf(Buffer.concat(bodies));
+    expect(await withJoinedChecksum({}, parts, whole)).toEqual(whole);
+    await expect(withJoinedChecksum({}, parts.slice(1), whole)).rejects.toMatchObject({ code: 'BadDigest' });
+    const unverifiable = withJoinedChecksum({}, [{ ...parts[0]!, headers: {} }], whole);
+    await expect(unverifiable).rejects.toMatchObject({ code: 'InvalidRequest' });
+  },
+);
 
 it('refuses options that it cannot obey, and keeps the object', async () => {
   const s3 = await aBucket();
