@@ -5,14 +5,14 @@
  *
  * Cost: a copy of the reply, unless it is short.
  */
-import { forEachInSteps, type Steps } from '../../base/steps.js';
+import { forEachInSteps, isSteps, type Steps } from '../../base/steps.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import type { ReplyWriter } from './reply-writer.js';
 
 /** Items that are written or removed at once, which takes less than a millisecond. */
 export const ITEMS_AT_ONCE = 500;
 /** Bytes that are written at once. Items such as the entries of a stream can consist of many short texts. */
-const BYTES_AT_ONCE = 64 << 10;
+export const BYTES_AT_ONCE: number = 64 << 10;
 
 /** An upper bound for the bytes of an item besides its text: its header, and a score. */
 const ITEM_BYTES = 50;
@@ -97,12 +97,13 @@ export function replyInParts<T>(
 /**
  * Writes a list, and pauses after many items or bytes. Must run within `writeInParts`.
  * @param begin writes the header of the list
+ * @param write may return the steps that write a long item
  */
 export function* writeItems<T>(
   reply: ReplyWriter,
   items: Iterable<T>,
   begin: () => void,
-  write: (item: T) => void,
+  write: (item: T) => Steps<void> | void,
 ): Steps<void> {
   begin();
   let itemsInStep = 0;
@@ -115,8 +116,11 @@ export function* writeItems<T>(
       stepStart = reply.size;
       hasPaused = true;
     }
-    write(item);
+    const steps = write(item);
     itemsInStep++;
+    if (steps === undefined || !isSteps(steps)) continue;
+    yield* steps;
+    itemsInStep = ITEMS_AT_ONCE;
   }
   // Another long list may follow in the same reply. Its first items get a step of their own.
   if (hasPaused) yield;
@@ -139,6 +143,8 @@ export function replyTexts<T>(
 /** Items that a command removes and replies with. */
 export interface Popped<T> {
   readonly items: readonly T[];
+  /** Whether there was a pause since the items were read, although they may be few. */
+  readonly hasPaused?: boolean;
   /** Writes the header of the reply. */
   begin(this: void, count: number): void;
   write(this: void, item: T): void;
@@ -155,7 +161,7 @@ export interface Popped<T> {
  */
 export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<void> {
   const { items, begin, write, remove, isThere, sizeOf } = popped;
-  if (items.length <= ITEMS_AT_ONCE) {
+  if (items.length <= ITEMS_AT_ONCE && popped.hasPaused !== true) {
     begin(items.length);
     items.forEach(write);
     return items.forEach(remove);
@@ -166,8 +172,10 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<voi
   reply.checkRoom(bytes);
   const parts = new ReplyParts(reply);
   let count = 0;
-  for (let from = 0; from < items.length; from += ITEMS_AT_ONCE) {
-    const part = items.slice(from, from + ITEMS_AT_ONCE).filter(isThere);
+  for (let from = 0, to = 0; from < items.length; from = to) {
+    const end = Math.min(items.length, from + ITEMS_AT_ONCE);
+    for (let size = 0; to < end && size < BYTES_AT_ONCE; to++) size += sizeOf(items[to] as T);
+    const part = items.slice(from, to).filter(isThere);
     parts.add(() => part.forEach(write));
     part.forEach(remove);
     count += part.length;

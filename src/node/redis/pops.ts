@@ -27,6 +27,8 @@ export interface Popping<End extends string> {
   popOne(this: void, context: Context, key: string, end: End): boolean;
   /** Returns steps that remove up to `count` elements and reply with the key and these. Undefined if there are none. */
   popMany(this: void, context: Context, key: string, end: End, count: number): Steps<void> | undefined;
+  /** How many of `count` elements fit into one step, if their values can be long. */
+  countAtOnce?(this: void, context: Context, key: string, end: End, count: number): number;
 }
 
 /** BLPOP and BZPOPMIN: KEY … TIMEOUT */
@@ -65,7 +67,13 @@ export function multiPop<End extends string>({ mergeNote, ends, popMany }: Poppi
 }
 
 /** BLMPOP and BZMPOP: TIMEOUT NUMKEYS KEY … END [COUNT n] */
-export function blockingMultiPop<End extends string>({ type, mergeNote, ends, popMany }: Popping<End>): Command {
+export function blockingMultiPop<End extends string>({
+  type,
+  mergeNote,
+  ends,
+  popMany,
+  countAtOnce,
+}: Popping<End>): Command {
   return {
     arity: atLeast(5),
     keys: countedKeys(2),
@@ -77,7 +85,8 @@ export function blockingMultiPop<End extends string>({ type, mergeNote, ends, po
       return blockOnKeys(context, type, keys, timeoutMs, (candidates) =>
         candidates.some((key) => {
           // Other clients can wait for the same elements, so pop only as many as fit into one step.
-          const steps = popMany(context, key, end, Math.min(length, ITEMS_AT_ONCE));
+          const count = Math.min(length, ITEMS_AT_ONCE);
+          const steps = popMany(context, key, end, countAtOnce?.(context, key, end, count) ?? count);
           if (steps !== undefined) finish(steps);
           return steps !== undefined;
         }),

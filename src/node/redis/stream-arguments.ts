@@ -3,22 +3,22 @@
  * and a sequence number, such as `1700000000000-3`.
  */
 import { isPlainObject } from '../../base/argument.js';
-import { fieldsOf } from '../../base/encoded-items.js';
+import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { joinBytes } from '../../base/byte-array.js';
-import { collectInSteps, finish, type Steps } from '../../base/steps.js';
+import { collectInSteps, finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import { FIRST_ID, isId, LAST_ID } from '../../crdt/stream-id.js';
 import type { StreamEntry } from '../../store/handles/stream-cells.js';
 import type { Stream } from '../../store/handles/stream.js';
 import type { Context } from './command.js';
-import { writeInParts, writeItems } from './long-replies.js';
+import { BYTES_AT_ONCE, writeInParts, writeItems } from './long-replies.js';
 import { checkKeyCount, checkOpenedKeys, MAX_OPENED_KEYS } from './long-requests.js';
 import { bytesOfName } from './names.js';
 import { RedisError, syntaxError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
-import { type Text, textOf, storedValueOf } from './strings.js';
+import { type Text, textInSteps, textOf, storedValueOf } from './strings.js';
 
 export const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';
 const LAST_SEQUENCE = LAST_ID.split('-')[1] as string;
@@ -127,16 +127,52 @@ function pairsOf(value: unknown): Iterable<Field> {
   // The contents of the fields stay encoded, which is faster to convert.
   if (EncodedValue.is(value)) return fieldsOf(value) ?? pairsOf(value.decode());
   if (isPlainObject(value)) return Object.entries(value);
-  const isList = Array.isArray(value) && value.every((pair) => Array.isArray(pair) && pair.length === 2);
+  const isList =
+    Array.isArray(value) &&
+    value.every((pair) => Array.isArray(pair) && pair.length === 2 && typeof pair[0] === 'string');
   return isList ? value : [[VALUE_FIELD, value]];
 }
 
-/** @param value undefined if the entry was removed */
-export function replyEntry(reply: ReplyWriter, id: string, value: unknown): void {
+/**
+ * Writes an entry, or returns the steps that write a long one. They must run within `writeInParts`.
+ * @param value undefined if the entry was removed
+ */
+export function replyEntry(reply: ReplyWriter, id: string, value: unknown): Steps<void> | void {
   reply.array(2);
   reply.bulk(id);
-  if (value === undefined) reply.nullArray();
-  else reply.bulks(textsOf(value));
+  if (value === undefined) return reply.nullArray();
+  const isLong = EncodedValue.is(value) && value.encoded.length > BYTES_AT_ONCE;
+  return isLong ? writeLongFields(reply, value) : reply.bulks(textsOf(value));
+}
+
+function* writeLongFields(reply: ReplyWriter, value: EncodedValue): Steps<void> {
+  const texts: (Text | undefined)[] = [];
+  for (const [name, content] of fieldsOf(value) ?? (yield* listedPairs(value))) {
+    texts.push(bytesOfName(name), yield* textInSteps(content));
+    if (texts.length % ITEMS_PER_STEP === 0) yield;
+  }
+  yield* writeItems(
+    reply,
+    texts,
+    () => reply.array(texts.length),
+    (text) => reply.bulk(text),
+  );
+}
+
+/** Like `pairsOf`, for a value that is no object. The contents of the fields stay encoded. */
+function* listedPairs(value: EncodedValue): Steps<Field[]> {
+  const pairs: Field[] = [];
+  const items = itemsOf(value);
+  if (items === undefined) return [[VALUE_FIELD, value]];
+  for (const item of items) {
+    const parts = EncodedValue.is(item) ? itemsOf(item) : undefined;
+    const [first, content, third] = parts ?? [];
+    const name = EncodedValue.is(first) && !first.isNested ? first.decode() : first;
+    if (typeof name !== 'string' || content === undefined || third !== undefined) return [[VALUE_FIELD, value]];
+    pairs.push([name, content]);
+    if (pairs.length % ITEMS_PER_STEP === 0) yield;
+  }
+  return pairs;
 }
 
 /** Writes a list of entries. Must run within `writeInParts`. */

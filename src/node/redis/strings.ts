@@ -10,7 +10,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { EncodedValue } from '../../base/encoded-value.js';
-import { finish, isSteps, type Steps } from '../../base/steps.js';
+import { finish, isSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { toStorable } from '../../base/value.js';
 import { jsonPieces } from '../../store/export/json-text.js';
 import { toJson } from '../../store/export/json-value.js';
@@ -247,6 +247,16 @@ export function* textInSteps(value: unknown): Steps<Text | undefined> {
     yield;
   }
   return Buffer.concat(pieces).toString();
+}
+
+/** Like `textInSteps` for each value. An absent one gives an empty text. */
+export function* textsInSteps(values: readonly unknown[]): Steps<Text[]> {
+  const texts: Text[] = [];
+  for (const value of values) {
+    texts.push((needsSteps(value) ? yield* textInSteps(value) : textOf(value)) ?? '');
+    if (texts.length % ITEMS_PER_STEP === 0) yield;
+  }
+  return texts;
 }
 
 /** Whether converting a value to a text can take long. */

@@ -220,10 +220,17 @@ it.each([
   ['HMGET hash a b c', 3],
   ['HSCAN hash 0', 3],
   ['HGETALL hash', 3],
+  ['MEMORY USAGE hash', 0],
+  ['MEMORY USAGE list', 0],
+  ['SORT list ALPHA', 16],
+  ['LPOP list 16', 16],
+  ['XRANGE stream - +', 2],
 ])('no step of %s converts a long JSON value as a whole', async (command, count) => {
   const value = items((i) => i, 20_000);
   node.store.register('json').set(value);
   for (const field of ['a', 'b', 'c']) node.store.map('hash').set(field, value);
+  for (let i = 0; i < 16; i++) node.store.list('list').append(value);
+  for (const entry of [{ value }, [['1', value]]]) node.store.stream('stream').append(entry);
   onTestFinished(() => void vi.restoreAllMocks());
   const numbers = vi.spyOn(Reader.prototype, 'int');
   let most = 0;
@@ -236,7 +243,19 @@ it.each([
   const reply = await client.call(...command.split(' '));
   endStep();
   expect(most).toBeLessThan(2000);
-  expect([reply].flat(2).filter((text) => text === JSON.stringify(value))).toHaveLength(count);
+  expect([reply].flat(3).filter((text) => text === JSON.stringify(value))).toHaveLength(count);
+});
+
+it('BLMPOP pops only as many long JSON values as it can convert in one step', async () => {
+  for (const name of ['a', 'b', 'c']) node.store.list('list').append({ [name]: 'x'.repeat(400_000) });
+  const [, popped] = (await client.call('BLMPOP', '0', '1', 'list', 'RIGHT', 'COUNT', '3')) as [string, string[]];
+  expect(popped.map((text) => text[2])).toEqual(['c', 'b']);
+});
+
+it.each([1, 20_000])('a stream entry of %i pairs that begin with numbers is one field', async (count) => {
+  const value = Array.from({ length: count }, (_, i) => [i, i]);
+  const id = node.store.stream('stream').add(value);
+  expect(await client.call('XRANGE', 'stream', '-', '+')).toEqual([[id, ['value', JSON.stringify(value)]]]);
 });
 
 it.each([false, true])('BLMOVE removes a large expired target in portions; it has waited: %s', async (hasWaited) => {

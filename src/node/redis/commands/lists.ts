@@ -2,10 +2,12 @@
  * Commands for lists. Each element in the store has an ID. Commands find an element by its index or text, and then
  * change it by its ID, which stays valid while other clients insert and remove elements.
  */
+import { EncodedValue } from '../../../base/encoded-value.js';
+import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import { finish, forEachInSteps, LATER, listAll, listInSteps, type Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
-import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
+import { ITEMS_AT_ONCE, popInParts, type Popped, replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import {
   afterExpiryOf,
@@ -25,6 +27,8 @@ import { bytesOf, type Text, textInSteps, textOf, storedValueOf } from '../strin
 interface Item {
   readonly id: string;
   readonly text: Text;
+  /** The value in the store; a long one is still encoded. */
+  readonly value: unknown;
 }
 
 const INSERTIONS = 'both are in the list, in the same order everywhere';
@@ -34,7 +38,7 @@ const MOVES = 'both may move the same element, which is then in the target twice
 const ENDS = ['left', 'right'] as const;
 /** The left end has the index 0. */
 type End = (typeof ENDS)[number];
-const POPPING: Popping<End> = { type: 'list', mergeNote: POPS, ends: ENDS, popOne, popMany };
+const POPPING: Popping<End> = { type: 'list', mergeNote: POPS, ends: ENDS, popOne, popMany, countAtOnce };
 
 export const LISTS: Commands = {
   lpush: push('left', { mustExist: false }),
@@ -136,12 +140,16 @@ function add(list: List, end: End, value: unknown): void {
 }
 
 /** The elements with indexes in [from, to). */
-function* itemsIn(list: List, from: number, to: number): Steps<Item[]> {
+function itemsIn(list: List, from: number, to: number): Steps<Item[]> {
+  return withTexts(list.rangeInSteps(from, to));
+}
+
+function* withTexts(batches: Iterable<readonly Omit<Item, 'text'>[] | typeof LATER | undefined>): Steps<Item[]> {
   const items: Item[] = [];
-  for (const batch of list.rangeInSteps(from, to)) {
+  for (const batch of batches) {
     if (batch !== LATER)
       for (const { id, value } of batch ?? [])
-        items.push({ id, text: (typeof value === 'string' ? value : yield* textInSteps(value)) as Text });
+        items.push({ id, value, text: (typeof value === 'string' ? value : yield* textInSteps(value)) as Text });
     yield batch === LATER ? LATER : undefined;
   }
   return items;
@@ -151,7 +159,7 @@ function* itemsIn(list: List, from: number, to: number): Steps<Item[]> {
 function itemAt(list: List, index: number): Item | undefined {
   const i = index < 0 ? list.size() + index : index;
   const [element] = i < 0 ? [] : listAll(list.rangeInSteps(i, i + 1));
-  return element && { id: element.id, text: textOf(element.value) as Text };
+  return element && { ...element, text: textOf(element.value) as Text };
 }
 
 function itemAtEnd(list: List, end: End): Item | undefined {
@@ -224,14 +232,37 @@ function* positions(list: List, request: Request, { reply }: Context): Steps<voi
 
 /**
  * Up to `length` elements at one end, the outermost first. A few are read without a pause, so that no other client can
- * pop them as well.
+ * pop them as well, unless they are longer together than one value may be.
  */
-function* outermost(list: List, length: number, end: End): Steps<Item[]> {
-  const isRight = end === 'right';
+function* outermost(list: List, length: number, end: End): Steps<Pick<Popped<Item>, 'items' | 'hasPaused'>> {
+  const few = length <= ITEMS_AT_ONCE ? listAll(elementsAtEnd(list, length, end)) : undefined;
+  const hasPaused = few === undefined || countFitting(few) < few.length;
+  const steps = withTexts(few === undefined ? elementsAtEnd(list, length, end) : [few]);
+  const items = hasPaused ? yield* steps : finish(steps);
+  return { items: end === 'right' ? items.reverse() : items, hasPaused };
+}
+
+/** Up to `length` elements at one end, in the order of the list. */
+function elementsAtEnd(list: List, length: number, end: End): ReturnType<List['rangeInSteps']> {
   const size = list.size();
-  const steps = itemsIn(list, isRight ? Math.max(0, size - length) : 0, isRight ? size : length);
-  const items = length <= ITEMS_AT_ONCE ? finish(steps) : yield* steps;
-  return isRight ? items.reverse() : items;
+  return end === 'right' ? list.rangeInSteps(Math.max(0, size - length), size) : list.rangeInSteps(0, length);
+}
+
+function countAtOnce({ store }: Context, key: string, end: End, count: number): number {
+  const elements = listAll(elementsAtEnd(store.list(key), count, end));
+  return countFitting(end === 'right' ? elements.reverse() : elements);
+}
+
+/** The number of leading elements that are together no longer than one value may be; at least one. */
+function countFitting(elements: readonly Omit<Item, 'text'>[]): number {
+  let bytes = 0;
+  const tooMany = elements.findIndex(({ value }) => (bytes += encodedLength(value)) > MAX_VALUE_BYTES);
+  return tooMany < 0 ? elements.length : Math.max(1, tooMany);
+}
+
+/** The encoded length of a value that must be converted to JSON, or else 0. */
+function encodedLength(value: unknown): number {
+  return EncodedValue.is(value) && value.isNested ? value.encoded.length : 0;
 }
 
 /** Removes elements at one end and replies with them. @param begin writes their number */
@@ -243,18 +274,22 @@ function* popAll(
   begin: (count: number) => void,
 ): Steps<void> {
   yield* popInParts(reply, {
-    items: yield* outermost(list, length, end),
+    ...(yield* outermost(list, length, end)),
     begin,
     write: ({ text }) => reply.bulk(text),
     remove: ({ id }) => list.delete(id),
-    isThere: ({ id, text }) => isSame(textOf(list.getInSteps(id)), text),
+    isThere: (item) => hasValue(item, list.getInSteps(item.id)),
     sizeOf: ({ text }) => Buffer.byteLength(text),
   });
 }
 
-function isSame(a: Text | undefined, b: Text): boolean {
-  if (a === undefined || typeof a === 'string' || typeof b === 'string') return a === b;
-  return bytesOf(a).equals(b);
+function hasValue({ value, text }: Item, present: unknown): boolean {
+  // Converting a long value to a text again would take long.
+  if (EncodedValue.is(value) && EncodedValue.is(present)) return Buffer.compare(value.encoded, present.encoded) === 0;
+  const presentText = textOf(present);
+  if (presentText === undefined || typeof presentText === 'string' || typeof text === 'string')
+    return presentText === text;
+  return bytesOf(presentText).equals(text);
 }
 
 /** LPOP and RPOP: KEY [COUNT]. With a count, the reply is a list. */

@@ -7,7 +7,7 @@ import { ContainerHandle } from '../../../store/handles/container.js';
 import { atLeast, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../command.js';
 import { syntaxError } from '../redis-error.js';
 import { FIRST_PAGE, scanElements } from '../scan.js';
-import { bytesOf, isString, type Text, textOf } from '../strings.js';
+import { bytesOf, isString, type Text, textsInSteps } from '../strings.js';
 
 /** The fixed memory of each key or element (store/cells.ts). */
 const CELL_BYTES = 64;
@@ -69,12 +69,12 @@ function* sampleOf(store: Engine, key: string, type: TypeName, samples: number):
   if (type === 'list' || type === 'stream') {
     const values = type === 'list' ? store.list(key) : store.stream(key);
     const found = yield* listInSteps(values.rangeInSteps(0, Math.min(samples, values.size())));
-    return found.map(({ value }) => textOf(value) as Text);
+    return yield* textsInSteps(found.map(({ value }) => value));
   }
   const { names } = yield* scanElements(store, dataTypeOf(type).crdt.tag, key, { ...FIRST_PAGE, count: samples });
   if (type !== 'map') return names;
-  return names.map((field) => {
-    const value = textOf(store.map(key).get(field)) ?? '';
-    return Buffer.concat([Buffer.from(field), bytesOf(value)]);
-  });
+  const map = store.map(key);
+  const values = names.map((field) => (map.type(field) === 'register' ? map.getInSteps(field) : map.get(field)));
+  const texts = yield* textsInSteps(values);
+  return names.map((field, i) => Buffer.concat([Buffer.from(field), bytesOf(texts[i] as Text)]));
 }

@@ -8,14 +8,14 @@
  * Cost: all elements are in memory together, with the value by which each is sorted.
  */
 import { compareBytes } from '../../../base/byte-array.js';
-import { forEachInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
+import { forEachInSteps, listInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
 import { replyTexts } from '../long-replies.js';
 import { bytesOfName, nameOf } from '../names.js';
 import { RedisError, syntaxError, wrongType } from '../redis-error.js';
 import { floatIn, type Request } from '../request.js';
 import { type Limit, NO_LIMIT } from '../sorted-ranges.js';
-import { bytesOf, isString, textOf, storedValueOf } from '../strings.js';
+import { bytesOf, isString, textOf, textsInSteps, storedValueOf } from '../strings.js';
 
 /** In a pattern, `*` stands for the element, and `->` precedes the name of a field. */
 const [ELEMENT, FIELD] = ['*', '->'];
@@ -124,7 +124,10 @@ function* elementsOf({ store }: Context, key: string, { by, isReversed }: Option
   if (type === undefined) return [];
   if (type === 'list') {
     const list = store.list(key);
-    return yield* mapInSteps(list.valuesInSteps(), (value) => bytesOf(textOf(value) ?? ''));
+    const elements: Buffer[] = [];
+    const texts = yield* textsInSteps(yield* listInSteps(list.valuesInSteps()));
+    yield* forEachInSteps(texts, (text) => elements.push(bytesOf(text)));
+    return elements;
   }
   if (type === 'set') return yield* mapInSteps(store.set(key).valuesInSteps(), (name) => bytesOf(bytesOfName(name)));
   if (type !== 'sorted') throw wrongType();

@@ -170,7 +170,7 @@ function* streamInfo(stream: Stream, request: Request, { reply }: Context): Step
   ] as const) {
     reply.bulk(name);
     if (entry === undefined) reply.null();
-    else replyEntry(reply, entry.id, entry.value);
+    else yield* replyEntry(reply, entry.id, entry.value) ?? [];
   }
 }
 
