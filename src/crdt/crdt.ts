@@ -19,6 +19,7 @@
  *   5. merge neither changes nor retains its right side (immutable objects may be shared).
  */
 import type { Reader, Writer } from '../base/bytes.js';
+import type { Steps } from '../base/steps.js';
 import type { BuiltIn } from './schema.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
@@ -95,6 +96,8 @@ export interface Crdt {
    * compare it.
    */
   canonical(slots: Slots, head: number, w: Writer): void;
+  /** Like `canonical`, for a state that takes long to read. Encodes the state that the first step finds. */
+  readonly canonicalInSteps?: (slots: Slots, head: number, w: Writer) => Steps<void>;
   /** Returns an independent copy in the same slots; used to roll back transactions. */
   clone(slots: Slots, head: number): number;
   /** Releases the slots and objects of the state. */

@@ -9,10 +9,13 @@ import * as decoding from 'lib0/decoding';
 import * as Y from 'yjs';
 import { isBytes } from '../base/byte-array.js';
 import { MerganserError } from '../base/error.js';
-import type { Steps } from '../base/steps.js';
+import { finish, type Steps } from '../base/steps.js';
 import { notAStateVector } from './doc-encoder.js';
 import { isGap, skipOperation } from './doc-operations.js';
 import { decodeAtOnce, type DecodedUpdate, decodeInSteps, type Reserve, type UpdateChecks } from './doc-update.js';
+
+/** Bytes that a scan reads in one step. */
+export const SCANNED_PER_STEP: number = 4096;
 
 /** Empty deletions are refused: Yjs accepts them, but throws when it passes them on. */
 const CHECKS: UpdateChecks = { operation: checkOperation, deletion: checkRange };
@@ -43,10 +46,15 @@ export type OnRange = (client: number, start: number, end: number) => void;
  * It can report a range twice. Errors: BAD_VALUE.
  */
 export function scanUpdate(bytes: Uint8Array, onOperations: OnRange, onDeletion: OnRange): void {
+  finish(scanInSteps(bytes, onOperations, onDeletion));
+}
+
+/** Like `scanUpdate`, with pauses. */
+export function* scanInSteps(bytes: Uint8Array, onOperations: OnRange, onDeletion: OnRange): Steps<void> {
   try {
     const reader = decoding.createDecoder(bytes);
-    scanOperations(reader, onOperations);
-    scanDeletions(reader, onDeletion);
+    yield* scanOperations(reader, onOperations);
+    yield* scanDeletions(reader, onDeletion);
   } catch {
     // The scan refuses some oddities that Yjs accepts, and that may be stored already. So Yjs decides.
     const { structs, ds } = decodeUpdate(bytes);
@@ -57,7 +65,8 @@ export function scanUpdate(bytes: Uint8Array, onOperations: OnRange, onDeletion:
   }
 }
 
-function scanOperations(reader: decoding.Decoder, onOperations: OnRange): void {
+function* scanOperations(reader: decoding.Decoder, onOperations: OnRange): Steps<void> {
+  const pace = new Pace(reader);
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
     const count = decoding.readVarUint(reader);
     const position = { client: decoding.readVarUint(reader), clock: decoding.readVarUint(reader) };
@@ -67,11 +76,14 @@ function scanOperations(reader: decoding.Decoder, onOperations: OnRange): void {
       skipOperation(reader, position, JSON.parse);
       checkRange(clock, position.clock - clock);
       if (!isMissing) onOperations(position.client, clock, position.clock);
+      if (pace.isStepOver()) yield;
     }
+    if (pace.isStepOver()) yield;
   }
 }
 
-function scanDeletions(reader: decoding.Decoder, onDeletion: OnRange): void {
+function* scanDeletions(reader: decoding.Decoder, onDeletion: OnRange): Steps<void> {
+  const pace = new Pace(reader);
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
     const client = decoding.readVarUint(reader);
     for (let left = decoding.readVarUint(reader); left > 0; left--) {
@@ -79,7 +91,26 @@ function scanDeletions(reader: decoding.Decoder, onDeletion: OnRange): void {
       const length = decoding.readVarUint(reader);
       checkRange(clock, length);
       onDeletion(client, clock, clock + length);
+      if (pace.isStepOver()) yield;
     }
+    if (pace.isStepOver()) yield;
+  }
+}
+
+/** Ends a step whenever a reader has advanced by `SCANNED_PER_STEP`. */
+class Pace {
+  readonly #reader: decoding.Decoder;
+  #start: number;
+
+  constructor(reader: decoding.Decoder) {
+    this.#reader = reader;
+    this.#start = reader.pos;
+  }
+
+  isStepOver(): boolean {
+    if (this.#reader.pos - this.#start < SCANNED_PER_STEP) return false;
+    this.#start = this.#reader.pos;
+    return true;
   }
 }
 

@@ -11,14 +11,15 @@
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
+import { finish, ITEMS_PER_STEP, sortInSteps, type Steps } from '../base/steps.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
 import { readDot, writeDot } from './chain-codec.js';
 import type { WireContext } from './crdt.js';
 import { checkGeneration } from './generation.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
-import { scanUpdate } from './doc-checks.js';
-import { type DocState, type UpdateRange } from './doc-state.js';
+import { SCANNED_PER_STEP, scanInSteps, scanUpdate } from './doc-checks.js';
+import { copyState, type DocState, type UpdateRange } from './doc-state.js';
 
 const NO_STATE = 0;
 const HAS_STATE = 1;
@@ -88,14 +89,27 @@ function ignore(): void {}
 
 /** Encodes the operations per client and the deletions, regardless of how they are divided into updates. */
 export function canonical(slots: Slots, head: number, w: Writer): void {
+  finish(canonicalInSteps(slots, head, w));
+}
+
+export function* canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> {
   const state = cellObject<DocState>(slots, head);
   if (state === undefined) return;
-  w.uint(state.generation);
-  if (state.logs.size === 0) return;
+  const { generation, logs } = copyState(state);
+  w.uint(generation);
+  if (logs.size === 0) return;
   const [operations, deletions] = [new ClockRanges(), new ClockRanges()];
-  for (const log of state.logs.values()) for (const { bytes } of log) scanUpdate(bytes, operations.add, deletions.add);
-  operations.write(w);
-  deletions.write(w);
+  let scanned = 0;
+  for (const log of logs.values())
+    for (const { bytes } of log) {
+      yield* scanInSteps(bytes, operations.add, deletions.add);
+      scanned += bytes.length;
+      if (scanned < SCANNED_PER_STEP) continue;
+      scanned = 0;
+      yield;
+    }
+  yield* operations.write(w);
+  yield* deletions.write(w);
 }
 
 /** Collects ranges of operations by Yjs client (editor), which numbers its operations by its clock. */
@@ -125,14 +139,16 @@ class ClockRanges {
   };
 
   /** Encodes the ranges in order. Example: the operations 0 to 4, 5 to 7, and 9 give [0, 8) and [9, 10). */
-  write(w: Writer): void {
+  *write(w: Writer): Steps<void> {
     w.uint(this.#byClient.size);
-    for (const client of Float64Array.from(this.#byClient.keys()).sort()) {
+    let written = 0;
+    for (const client of yield* ascending([...this.#byClient.keys()])) {
       w.uint(client);
       const ranges = this.#byClient.get(client)!;
       // Starts and ends can be sorted separately: a gap follows the nth end if the next start lies beyond it.
-      const [starts, ends] = [ascending(ranges.starts), ascending(ranges.ends)];
+      const [starts, ends] = [yield* ascending(ranges.starts), yield* ascending(ranges.ends)];
       for (let first = 0, last = 0; last < ends.length; last++) {
+        if (++written % NUMBERS_PER_STEP === 0) yield;
         if (last + 1 < ends.length && (starts[last + 1] as number) <= (ends[last] as number)) continue;
         w.uint(starts[first] as number);
         w.uint((ends[last] as number) - (starts[first] as number));
@@ -142,7 +158,13 @@ class ClockRanges {
   }
 }
 
-function ascending(numbers: readonly number[]): ArrayLike<number> {
-  const isSorted = numbers.every((number, i) => i === 0 || (numbers[i - 1] as number) <= number);
-  return isSorted ? numbers : new Float64Array(numbers).sort();
+const NUMBERS_PER_STEP = 8 * ITEMS_PER_STEP;
+
+/** Sorts in place. Most lists are sorted already. */
+function* ascending(numbers: number[]): Steps<number[]> {
+  for (let i = 1; i < numbers.length; i++) {
+    if ((numbers[i - 1] as number) > (numbers[i] as number)) return yield* sortInSteps(numbers, (a, b) => a - b);
+    if (i % NUMBERS_PER_STEP === 0) yield;
+  }
+  return numbers;
 }

@@ -26,8 +26,8 @@ export interface DocState {
 
 /** Number of updates per actor that stay unmerged. */
 const UNMERGED_UPDATES = 32;
-/** Updates are not merged beyond this size, because merging blocks the node for a millisecond per 50 kB. */
-const MERGED_BYTES = 128 << 10;
+/** Updates are not merged beyond this size, because merging blocks the node for up to half a millisecond per kB. */
+const MERGED_BYTES = 16 << 10;
 
 /** Adds an update to the log of its actor, unless the log has it already. */
 export function addUpdate(state: DocState, actor: number, range: UpdateRange): void {

@@ -118,7 +118,7 @@ export class Driver implements TransportEvents {
     const tookMs = performance.now() - this.#steppedAt;
     this.#pauseMs = Math.min(flushMs, Math.max(LEAST_PAUSE_MS, PAUSE_FACTOR * tookMs));
     this.#notify();
-    // A requested comparison of replicas continues in the next turn of the event loop, because a caller waits for it.
+    // A comparison of replicas continues in the next turn of the event loop if a caller waits, or if it is behind.
     if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
   }
 

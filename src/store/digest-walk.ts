@@ -13,11 +13,12 @@
  * Cost: about 1 µs per cell and 8 bytes per bucket during a computation; nothing otherwise.
  */
 import { Writer } from '../base/bytes.js';
+import type { Steps } from '../base/steps.js';
 import { hasDotsBeyond } from '../crdt/chain.js';
 import { NO_SLOT } from '../crdt/slots.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import { type CellPath, pathOf, writePath, writePathOf } from './cell-path.js';
-import { cellDigest, type Digest } from './digest.js';
+import { cellDigest, cellDigestInSteps, type Digest } from './digest.js';
 import { hashBytes } from './indexes/key-index.js';
 import type { Replica } from './replica.js';
 
@@ -30,8 +31,62 @@ export function hasNewerChanges({ cells, slots, vv }: Replica, cell: number, cut
   return head !== NO_SLOT && hasDotsBeyond(slots, head, cut) && !hasDotsBeyond(slots, head, vv);
 }
 
+/** The steps of long digests in one slice: a few milliseconds. */
+const STEPS_PER_SLICE = 16;
+
+/** Visits all cells in slices. A slice can end within a cell whose digest takes long, such as a large doc. */
+abstract class CellWalk {
+  done = false;
+  protected readonly replica: Replica;
+  /** The next cell to visit, and the first one that the slices so far do not include. */
+  #next = 1;
+  #end = 1;
+  /** The digest of the last visited cell, if it is not complete, and its receiver. */
+  #unfinished: { readonly steps: Steps<Digest>; readonly use: (digest: Digest) => void } | undefined;
+
+  constructor(replica: Replica) {
+    this.replica = replica;
+  }
+
+  protected abstract visit(cell: number): void;
+
+  /** Whether the last slice ended early. The next one should follow soon, so that long digests cause no timeout. */
+  get isInterrupted(): boolean {
+    return this.#unfinished !== undefined || this.#next < this.#end;
+  }
+
+  /** Processes up to this many cells, and those that earlier slices have left. */
+  step(count: number): void {
+    const { cells } = this.replica;
+    this.#end = Math.min(cells.end, this.#end + count);
+    for (let stepsLeft = STEPS_PER_SLICE; this.#unfinished !== undefined || this.#next < this.#end;) {
+      if (this.#unfinished === undefined) {
+        const cell = this.#next++;
+        if (cells.exists(cell)) this.visit(cell);
+      }
+      // The first step follows the visit at once, because the cell may change between slices.
+      const unfinished = this.#unfinished;
+      if (unfinished === undefined) continue;
+      const step = unfinished.steps.next();
+      if (step.done === true) {
+        this.#unfinished = undefined;
+        unfinished.use(step.value);
+      }
+      if (--stepsLeft === 0) break;
+    }
+    this.done = this.#next >= cells.end && this.#unfinished === undefined;
+  }
+
+  /** Passes the present digest of the visited cell to `use`, before the next cell is visited. */
+  protected withDigest(cell: number, use: (digest: Digest) => void): void {
+    const steps = cellDigestInSteps(this.replica, cell);
+    if (steps === undefined) use(cellDigest(this.replica, cell));
+    else this.#unfinished = { steps, use };
+  }
+}
+
 /** Computes the digests of all buckets in slices. `CellList` also uses it, to find the bucket of a cell. */
-export class DigestWalk {
+export class DigestWalk extends CellWalk {
   readonly cut: VersionVector;
   /** There are 2^bits buckets. */
   readonly bits: number;
@@ -39,15 +94,11 @@ export class DigestWalk {
   readonly sums: Int32Array;
   /** One bit per bucket, for those with cells that were changed after the cut. */
   readonly excluded: Uint8Array;
-  done = false;
-  readonly #replica: Replica;
   readonly #seed: number;
-  /** The next cell to visit. */
-  #next = 1;
 
   /** @param cut must be covered by the replica's version vector @param bits log2 of the number of buckets */
   constructor(replica: Replica, cut: VersionVector, seed: number, bits: number) {
-    this.#replica = replica;
+    super(replica);
     this.cut = cut;
     this.bits = bits;
     this.#seed = seed;
@@ -55,17 +106,9 @@ export class DigestWalk {
     this.excluded = new Uint8Array(2 ** bits / 8);
   }
 
-  /** Processes up to this many cells. */
-  step(cells: number): void {
-    const replica = this.#replica;
-    const end = Math.min(replica.cells.end, this.#next + cells);
-    for (; this.#next < end; this.#next++) if (replica.cells.exists(this.#next)) this.#visit(this.#next);
-    this.done = this.#next >= replica.cells.end;
-  }
-
   bucketOf(cell: number): number {
     const w = new Writer();
-    writePathOf(this.#replica, cell, w);
+    writePathOf(this.replica, cell, w);
     return this.#bucket(w.finish());
   }
 
@@ -104,16 +147,14 @@ export class DigestWalk {
     return hashBytes(name, 0, name.length, this.#seed) >>> (32 - this.bits);
   }
 
-  #visit(cell: number): void {
-    if (hasNewerChanges(this.#replica, cell, this.cut)) {
-      this.exclude(cell);
-      return;
-    }
-    const { high, low } = cellDigest(this.#replica, cell);
-    if (high === 0 && low === 0) return;
+  protected visit(cell: number): void {
+    if (hasNewerChanges(this.replica, cell, this.cut)) return this.exclude(cell);
+    if (this.replica.cells.head(cell) === NO_SLOT) return;
     const bucket = this.bucketOf(cell);
-    this.sums[2 * bucket] = (this.sums[2 * bucket] as number) ^ high;
-    this.sums[2 * bucket + 1] = (this.sums[2 * bucket + 1] as number) ^ low;
+    this.withDigest(cell, ({ high, low }) => {
+      this.sums[2 * bucket] = (this.sums[2 * bucket] as number) ^ high;
+      this.sums[2 * bucket + 1] = (this.sums[2 * bucket + 1] as number) ^ low;
+    });
   }
 }
 
@@ -124,16 +165,13 @@ export interface ListedCell extends CellPath, Digest {
 }
 
 /** Lists the cells of some buckets in slices. */
-export class CellList {
+export class CellList extends CellWalk {
   readonly found: ListedCell[] = [];
-  done = false;
-  readonly #replica: Replica;
   readonly #walk: DigestWalk;
   readonly #buckets: ReadonlySet<number>;
-  #next = 1;
 
   constructor(replica: Replica, walk: DigestWalk, buckets: readonly number[]) {
-    this.#replica = replica;
+    super(replica);
     this.#walk = walk;
     this.#buckets = new Set(buckets);
   }
@@ -143,17 +181,10 @@ export class CellList {
     return this.#buckets.has(this.#walk.bucketOfPath(path));
   }
 
-  /** Examines up to this many cells. */
-  step(count: number): void {
-    const { cells } = this.#replica;
-    const end = Math.min(cells.end, this.#next + count);
-    for (; this.#next < end; this.#next++) {
-      const cell = this.#next;
-      if (!cells.exists(cell) || cells.head(cell) === NO_SLOT || !this.#buckets.has(this.#walk.bucketOf(cell)))
-        continue;
-      const isNewer = hasNewerChanges(this.#replica, cell, this.#walk.cut);
-      this.found.push({ ...pathOf(this.#replica, cell), ...cellDigest(this.#replica, cell), isNewer });
-    }
-    this.done = this.#next >= cells.end;
+  protected visit(cell: number): void {
+    const { replica } = this;
+    if (replica.cells.head(cell) === NO_SLOT || !this.#buckets.has(this.#walk.bucketOf(cell))) return;
+    const listed = { ...pathOf(replica, cell), isNewer: hasNewerChanges(replica, cell, this.#walk.cut) };
+    this.withDigest(cell, (digest) => this.found.push({ ...listed, ...digest }));
   }
 }

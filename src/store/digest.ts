@@ -8,6 +8,7 @@
  * Cost: about 1 µs per cell. digest-walk.ts and exact-digest.ts read the state in slices.
  */
 import { Writer } from '../base/bytes.js';
+import type { Steps } from '../base/steps.js';
 import type { Crdt } from '../crdt/crdt.js';
 import { NO_SLOT } from '../crdt/slots.js';
 import { writePathOf } from './cell-path.js';
@@ -54,12 +55,30 @@ function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonica
   if (state.length === 0) return { high: 0, low: 0, bytes: 0 };
   pathAndState.restart();
   writePathOf(replica, cell, pathAndState);
-  pathAndState.bytes(state.buffer.subarray(0, state.length));
-  const { buffer, length } = pathAndState;
+  return hashWithState(pathAndState, state);
+}
+
+/** Like `cellDigest`, with pauses, as of the first step. Undefined if the type of the cell needs no pauses. */
+export function cellDigestInSteps(replica: Replica, cell: number): Steps<Digest> | undefined {
+  const { canonicalInSteps } = replica.type(cell);
+  const head = replica.cells.head(cell);
+  if (canonicalInSteps === undefined || head === NO_SLOT) return undefined;
+  return (function* digestInSteps(): Steps<Digest> {
+    const [path, ownState] = [new Writer(), new Writer()];
+    writePathOf(replica, cell, path);
+    yield* canonicalInSteps(replica.slots, head, ownState);
+    return ownState.length === 0 ? { high: 0, low: 0 } : hashWithState(path, ownState);
+  })();
+}
+
+/** Appends the encoded state of a cell to its path, and hashes both. */
+function hashWithState(path: Writer, encoded: Writer): MeasuredDigest {
+  path.bytes(encoded.buffer.subarray(0, encoded.length));
+  const { buffer, length } = path;
   return {
     high: hashBytes(buffer, 0, length, HIGH_SEED),
     low: hashBytes(buffer, 0, length, LOW_SEED),
-    bytes: state.length,
+    bytes: encoded.length,
   };
 }
 

@@ -3,7 +3,10 @@ import * as encoding from 'lib0/encoding';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import * as Y from 'yjs';
 import { finish, type Steps } from '../../src/base/steps.js';
+import { cellDigest } from '../../src/store/digest.js';
+import { DigestWalk } from '../../src/store/digest-walk.js';
 import type { Doc } from '../../src/store/handles/doc.js';
+import { totalOf } from '../../src/sync/scrub/bucket-digests.js';
 import { executed, startCountingBlocks } from '../executed-blocks.js';
 import { store } from './a-store.js';
 
@@ -110,6 +113,14 @@ describe('short steps suffice', () => {
     expect(longestStep(doc.applyInSteps(update))).toBeLessThan(LIMIT);
   });
 
+  it('for the update after which earlier ones may be merged', () => {
+    const doc = docWith(wideMap());
+    doc.apply(updateOf([[2, many((i) => ({ field: `${i}`, content: value() }))]]));
+    const small = (i: number): Uint8Array => updateOf([[i + 10, [{ field: `new ${i}`, content: value() }]]]);
+    for (let i = 0; i < 31; i++) doc.apply(small(i));
+    expect(longestStep(doc.applyInSteps(small(31)))).toBeLessThan(LIMIT);
+  });
+
   it('to apply and to encode a long array', () => {
     const doc = docWith(ONE_FIELD);
     expect(longestStep(doc.applyInSteps(longArray()))).toBeLessThan(4 * LIMIT);
@@ -126,6 +137,19 @@ describe('short steps suffice', () => {
     const doc = docWith(updateOf([[1, [{ content: new Y.ContentType(new Y.XmlText()) }, ...parts]]]));
     expect(longestStep(doc.toJsonInSteps(), 2)).toBeLessThan(LIMIT);
   });
+});
+
+it('a comparison reads a large document in slices, as it was at the first one', () => {
+  const db = store();
+  const fields = many((i) => ({ field: `the field with the number ${i}`, content: value() }), 5 * SIZE);
+  db.doc('page').apply(updateOf([[1, fields]]));
+  const walk = new DigestWalk(db.replica, db.replica.vv.clone(), 0, 8);
+  const expected = cellDigest(db.replica, 1);
+  walk.step(1000);
+  expect([walk.done, walk.isInterrupted]).toEqual([false, true]);
+  db.doc('page').delete();
+  while (!walk.done) walk.step(0);
+  expect(totalOf(walk)).toEqual({ high: expected.high | 0, low: expected.low | 0 });
 });
 
 it('the markup for formats has a limit, although each run of characters repeats them', () => {

@@ -109,6 +109,11 @@ export abstract class Comparison {
     return canWalk || this.list?.done === false;
   }
 
+  /** Whether the last step ended early, because of cells that take long. */
+  get isInterrupted(): boolean {
+    return (this.list ?? this.walk)?.isInterrupted === true;
+  }
+
   /** Processes up to this many cells. */
   step(cells: number): void {
     const { replica, walk, list } = this;

@@ -106,10 +106,12 @@ export class Scrub {
     return request;
   }
 
-  /** Whether a requested comparison can continue now. */
+  /** Whether a comparison should continue now: it was requested, or its last step was interrupted. */
   get hasUrgentWork(): boolean {
     if (this.#requests.length > 0 && this.#started === undefined) return true;
-    return this.#running.some(({ comparison }) => comparison.isUrgent && comparison.hasWork);
+    return this.#running.some(
+      ({ comparison }) => (comparison.isUrgent || comparison.isInterrupted) && comparison.hasWork,
+    );
   }
 
   /** The comparison result for a peer. */
