@@ -24,19 +24,24 @@ function methodsOf(object: object): Map<string, Callable> {
 }
 
 /** The names of a method's parameters, from its source. */
-function parametersOf(method: Callable): string[] {
+function parametersOf(method: Callable, methodName: string): string[] {
   const source = method.toString();
   const list = /\((?<list>.*?)\) \{/s.exec(source)?.groups?.list ?? '';
-  // The SDK makes its methods from a table.
-  if (list.endsWith('...given')) return Array.from({ length: method.length }, (_, i) => (i === 0 ? 'listener' : 'k'));
+  // The SDK makes or wraps these methods, so only the number of their parameters is known.
+  const first = list.startsWith('listener')
+    ? 'listener'
+    : methodName.endsWith('crement') && method.length === 2
+      ? 'n'
+      : 'k';
+  if (list.endsWith('...given')) return Array.from({ length: method.length }, (_, i) => (i === 0 ? first : 'k'));
   return list.split(',').map((parameter) => /\w*/.exec(parameter.trim())?.[0] ?? '');
 }
 
 const OPERANDS: Readonly<Record<string, unknown>> = { type: 'register', listener: () => undefined, n: 1 };
 
 /** The message with which the method refuses an unknown option in the place of its last parameter. */
-async function refusal(object: object, method: Callable): Promise<string> {
-  const operands = parametersOf(method)
+async function refusal(object: object, method: Callable, methodName = ''): Promise<string> {
+  const operands = parametersOf(method, methodName)
     .slice(0, -1)
     .map((name) => OPERANDS[name] ?? 'k');
   try {
@@ -51,7 +56,7 @@ async function refusal(object: object, method: Callable): Promise<string> {
 async function accepting(object: object): Promise<string[]> {
   const accepted: string[] = [];
   for (const [name, method] of methodsOf(object)) {
-    const message = await refusal(object, method);
+    const message = await refusal(object, method, name);
     if (!message.startsWith('BAD_ARGUMENT there is no option "consistency"')) accepted.push(`${name}: ${message}`);
   }
   return accepted;

@@ -38,6 +38,8 @@ import {
 import { type Calls, throwWithNewStack, withCallerErrors, whetherExisted, type Unsubscribe } from './calls.js';
 import { sortByName } from './handles.js';
 import { anyTypeTarget, newTarget } from './target.js';
+import { IN_PAGE } from '../base/in-page.js';
+import { refuseSecondOptions } from './second-options.js';
 
 /** Options of `take`. */
 export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<RightsOptions, 'timeoutMs'> {}
@@ -307,6 +309,11 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
       toSentSelection(withoutUndefined({ ...rest, ttl: ttl === Infinity ? null : ttl, name: this.name, replaces })),
     );
   }
+}
+
+if (!IN_PAGE) {
+  refuseSecondOptions(CollectionWrites.prototype, { set: 2, update: 2, delete: 1 });
+  refuseSecondOptions(Collection.prototype, { set: 2, update: 2, add: 1, take: 1, find: 1, count: 1 });
 }
 
 /** The names and values of a document's fields, which nodes list in no particular order. */

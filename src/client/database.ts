@@ -30,6 +30,7 @@ import { Snapshot } from './snapshot.js';
 import { Target } from './target.js';
 import { checkTransactionOptions, collectWrites, type Transaction, type TransactionOptions } from './transaction.js';
 import { afterThisTurn } from './turn.js';
+import { refuseSecondOptions } from './second-options.js';
 
 export interface Connected {
   readonly url: string;
@@ -342,3 +343,5 @@ export async function connect(url: string | readonly string[], options: ConnectO
   await database.start().catch(throwWithNewStack);
   return database;
 }
+
+if (!IN_PAGE) refuseSecondOptions(Database.prototype, { transaction: 1, keys: 1 });

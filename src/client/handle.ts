@@ -7,6 +7,8 @@ import { isWrite, type Method, methodsOf } from '../protocol/methods.js';
 import { SHAPES } from '../protocol/operands.js';
 import type { CallOptions } from './call-options.js';
 import type { Calls } from './calls.js';
+import { IN_PAGE } from '../base/in-page.js';
+import { optionsAt } from './second-options.js';
 
 export type HandleClass = new (calls: Calls) => Handle;
 
@@ -42,7 +44,8 @@ export class Handle {
     for (const [name, { code, takes = 'none' }] of Object.entries({ ...writes, ...reads })) {
       const { length: operandCount } = SHAPES[takes];
       defineMethod(name, operandCount + 1, function call(...given) {
-        const [options, operands] = [given[operandCount] as CallOptions, given.slice(0, operandCount)];
+        const options = (IN_PAGE ? given[operandCount] : optionsAt(given, operandCount)) as CallOptions;
+        const operands = given.slice(0, operandCount);
         return isWrite(code)
           ? this.calls.write(code, options, ...operands)
           : this.calls.read(code, options, ...operands);

@@ -30,6 +30,8 @@ import {
 import type { Calls, Unsubscribe } from './calls.js';
 import { Handle, type HandleClass } from './handle.js';
 import type { Target } from './target.js';
+import { IN_PAGE } from '../base/in-page.js';
+import { refuseSecondOptions } from './second-options.js';
 
 class CounterHandle extends Handle {
   /** Adds a safe integer, or with a `scale` a number with at most that many decimal places. */
@@ -202,6 +204,14 @@ const HANDWRITTEN_CLASSES: {
   bounded: BoundedHandle,
   presence: PresenceHandle,
 };
+
+if (!IN_PAGE) {
+  refuseSecondOptions(CounterHandle.prototype, { increment: 1, decrement: 1 });
+  refuseSecondOptions(BoundedHandle.prototype, { increment: 1, decrement: 1 });
+  refuseSecondOptions(LogHandle.prototype, { append: 1 });
+  refuseSecondOptions(WindowHandle.prototype, { add: 1 });
+  refuseSecondOptions(PresenceHandle.prototype, { members: 0 });
+}
 
 /** The classes of the types that were used so far. */
 const CLASSES = new Map<TypeName, HandleClass>();

@@ -5,6 +5,8 @@ import { checkWriteOptions, type WriteOptions } from './call-options.js';
 import { type Calls, whetherExisted } from './calls.js';
 import { HandleSource } from './handle-source.js';
 import { anyTypeTarget } from './target.js';
+import { IN_PAGE } from '../base/in-page.js';
+import { refuseSecondOptions } from './second-options.js';
 
 export abstract class KeyWrites extends HandleSource {
   /** Calls to the store as a whole. */
@@ -46,3 +48,5 @@ export abstract class KeyWrites extends HandleSource {
     return this.calls.promised(() => send(this.calls.on(anyTypeTarget(key)), checkWriteOptions(options)));
   }
 }
+
+if (!IN_PAGE) refuseSecondOptions(KeyWrites.prototype, { delete: 1, expire: 2, expireAt: 2, persist: 1 });
