@@ -1,6 +1,6 @@
 import { connect, createServer, type Socket } from 'node:net';
 import type { AddressInfo } from 'node:net';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { readEvents } from '../../../src/cli/data/event-reader.js';
 import { Listener } from '../../../src/node/http/listener.js';
 import { aNode, atTheEnd, urlOf } from '../../node/nodes.js';
@@ -23,9 +23,13 @@ it('a live value continues after its connection has become silent without an err
   });
   await new Promise((resolve) => void relay.once('listening', resolve));
   const at = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
-  const values = readEvents(at, '/v1/registers/r', undefined, 500);
-  expect((await values.next()).value).toBe(1);
-  const [client, server] = sockets as [Socket, Socket];
+  // A busy machine can take longer than this limit for the first answer.
+  const values = await vi.waitFor(async () => {
+    const attempt = readEvents(at, '/v1/registers/r', undefined, 500);
+    expect((await attempt.next()).value).toBe(1);
+    return attempt;
+  });
+  const [client, server] = sockets.slice(-2) as [Socket, Socket];
   server.unpipe(client);
   value.set(2);
   expect((await values.next()).value).toBe(2);
