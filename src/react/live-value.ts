@@ -61,6 +61,10 @@ export interface SharedValue<T> {
 
 /** Gives a component access to the shared subscription with this name, which `open` opens if there is none. */
 export function sharedValue<T>(source: object, name: string, open: Subscribe<T>): SharedValue<T> {
+  if (typeof source !== 'object' || source === null)
+    throw new TypeError(
+      `a hook takes a handle or a collection, as in useValue(db.counter('calls')), not ${String(source)}`,
+    );
   const values = (SHARED.get(source) ?? new Map()) as Map<string, LiveValue<T>>;
   SHARED.set(source, values);
   // An object of its own: otherwise React would not notice that a component shows another subscription.

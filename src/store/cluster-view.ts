@@ -81,7 +81,7 @@ export function isOnlyNode(cluster: ClusterView): boolean {
 
 /** The remedy if this node does not know whether its cluster is new. */
 export const MEET_OR_BOOTSTRAP =
-  'This node has not reached another member of its cluster. Connect it to one or, if the cluster is new, confirm that with merganser bootstrap';
+  'This node does not know whether its cluster is new. If it is, confirm that with merganser bootstrap; otherwise connect the node to an earlier member';
 
 /** Describes unreachable members with the remedy, for an error message. */
 export function startOrEvict(nodes: readonly string[]): string {

@@ -99,7 +99,8 @@ export async function keysAfter(after: string, prefix: string, limit: number, fl
 }
 
 export async function watch(key: string, element: string | undefined, flags: DataFlags): Promise<void> {
-  await follow(getRequest({ type: await existingType(key, flags), key, element }), flags);
+  const type = await existingType(key, flags, '; to wait for it, name its type, as in --type counter');
+  await follow(getRequest({ type, key, element }), flags);
 }
 
 /**
@@ -108,7 +109,15 @@ export async function watch(key: string, element: string | undefined, flags: Dat
  */
 export async function find(collection: string, conditions: readonly string[], flags: DataFlags): Promise<void> {
   const query = new URLSearchParams(flags.count === true ? { count: '' } : {});
-  for (const condition of conditions) query.append(...parameterIn(condition, 'a condition', 'state=queued'));
+  for (const condition of conditions) {
+    const [name, value] = parameterIn(condition, 'a condition', 'state=queued');
+    if (value.startsWith('='))
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        `"${condition}" has two equals signs; write one, or put quotes around the value`,
+      );
+    query.append(name, value);
+  }
   const read = { method: 'GET', path: `/v1/collections/${encodeName(collection)}?${query.toString()}` } as const;
   await (flags.watch === true ? follow(read, flags) : show(read, flags));
 }
@@ -167,10 +176,10 @@ function listMethods(type: BuiltIn): void {
 }
 
 /** Like `typeOf`, for a key that must exist. Errors: NOT_FOUND if the key does not exist. */
-async function existingType(key: string, flags: DataFlags): Promise<BuiltIn> {
+async function existingType(key: string, flags: DataFlags, remedy = ''): Promise<BuiltIn> {
   const type = await typeOf(key, flags);
   if (type !== undefined) return type;
-  throw new MerganserError('NOT_FOUND', `there is no key "${key}"`);
+  throw new MerganserError('NOT_FOUND', `there is no key "${key}"${remedy}`);
 }
 
 /** The type in `--type`, or else the type that the node reports; undefined if the key does not exist. */

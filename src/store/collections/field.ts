@@ -48,6 +48,11 @@ function parse(name: string): Field {
   const [field = '', ...within] = (isList ? name.slice(0, -LIST.length) : name).split('.');
   if (field === '' || within.includes('') || field === '__proto__')
     throw new MerganserError('BAD_ARGUMENT', `${describeValue(name)} is not the name of a field`);
+  if (name.includes(`${LIST}.`))
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `${describeValue(name)} leads into the elements of an array, which queries cannot; keep these values in an array of their own`,
+    );
   return { name, path: [field, ...within], isList, distance: 1 };
 }
 

@@ -308,6 +308,7 @@ describe('a query', () => {
     { state: '\ud800' },
     { state: { startsWith: 1 } },
     { 'a..b': 1 },
+    { 'allocs[].node': 1 },
     { order: 'skills[]' },
     { order: 'at desc' },
     { order: 'at:ASC' },

@@ -44,6 +44,9 @@ const PAGE_PARAMETERS = { after: true, before: true, match: true, limit: true };
 const POLICY_FIELDS = { indexes: true, ttl: true, backing: true };
 /** The name of a parameter such as `at:gte`: a field and a comparison. */
 const COMPARISON = /^(.+):(gt|gte|lt|lte|in|startsWith)$/s;
+/** A comparison as other databases write it: `at:ne`, `at:GTE`, `at[gte]`, or the `at>` of `at>=5`. */
+const FOREIGN_COMPARISON =
+  /(?::|\[\$?)(?:[gl]te?|[gl]e|n?eq|ne|n?in|not|like|contains|exists|(?:starts|ends)With)\]?$|[<>!]/i;
 /** A number as in JSON. */
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 const CONSTANTS: ReadonlyMap<string, Scalar> = new Map([
@@ -177,7 +180,7 @@ function queryIn(parameters: Parameters): object {
   const where = new Map<string, Condition<Scalar>>();
   for (const [name, text] of parameters) {
     const [, field, comparison] = COMPARISON.exec(name) ?? [];
-    if (field === undefined || comparison === undefined) where.set(name, equalTo(text));
+    if (field === undefined || comparison === undefined) where.set(checkPlainField(name), equalTo(text));
     else {
       if (parameters.has(field) && !COMPARISON.test(field))
         throw new MerganserError(
@@ -196,6 +199,15 @@ function queryIn(parameters: Parameters): object {
     ...(after !== undefined && { after: readPlace(after) }),
     ...(scan && { scan }),
   };
+}
+
+/** Errors: BAD_ARGUMENT if the name contains a comparison, because the query would silently find nothing. */
+function checkPlainField(name: string): string {
+  if (!FOREIGN_COMPARISON.test(name)) return name;
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    `${describeValue(name)} has an unknown comparison; write FIELD:gte=VALUE, with gt, gte, lt, lte, in or startsWith. If a field really has this name, add :in`,
+  );
 }
 
 /** Divides a list at its commas, except those of a text in quotes. */

@@ -39,14 +39,17 @@ const CONDITIONS: Json = {
   explode: true,
 };
 
-/** Options of every write. */
-const WRITE_OPTIONS: Json = {
+const DELETE_OPTIONS: Json = {
   durable: inQuery('durable', TEXT, 'Answer a write when so many other regions have it, or the disk'),
-  ttl: inQuery('ttl', NUMBER, 'Milliseconds until the written key expires'),
-  expireAt: inQuery('expireAt', NUMBER, 'When the written key expires, in milliseconds since 1970'),
   ifMatch: inHeader('If-Match', 'Write only if the key has this version'),
   ifNew: inHeader('If-None-Match', 'With *, write only if the key does not exist'),
   idempotencyKey: inHeader('Idempotency-Key', 'Execute writes with the same text once'),
+};
+/** Options of all other writes. */
+const WRITE_OPTIONS: Json = {
+  ...DELETE_OPTIONS,
+  ttl: inQuery('ttl', NUMBER, 'Milliseconds until the written key expires'),
+  expireAt: inQuery('expireAt', NUMBER, 'When the written key expires, in milliseconds since 1970'),
 };
 /** Options of every read. */
 const READ_OPTIONS: Json = {
@@ -152,6 +155,10 @@ function collectionPaths(): Json {
   const tag = 'collection';
   const policy = objectOf({ indexes: { type: 'array', items: ANY }, ttl: NUMBER, backing: TEXT }, []);
   const others = [
+    inQuery('order', TEXT, 'The field by which the documents are sorted; with a minus sign, in descending order'),
+    inQuery('limit', NUMBER, 'The maximum number of documents'),
+    inQuery('after', TEXT, 'Where the page begins; empty for the first one'),
+    inQuery('scan', NO_VALUE, 'Allow a query that has no suitable index'),
     inQuery('count', NO_VALUE, 'Return the number of these documents'),
     inQuery('explain', NO_VALUE, 'Return how the query is answered'),
     inQuery('policy', NO_VALUE, 'Return the indexes and the expiry'),
@@ -220,7 +227,8 @@ function otherPaths(): Json {
 /** Describes a read. @param tag the group in which it is listed */
 function readOperation(tag: string, name: string, summary: string, parameters: readonly Json[] = []): Json {
   const ok = { description: 'The value', content: { 'application/json': { schema: ANY } } };
-  return operation(tag, name, summary, [...parameters, ...referencesTo(READ_OPTIONS)], { 200: ok });
+  const unchanged = { description: 'The key still has the version in If-None-Match' };
+  return operation(tag, name, summary, [...parameters, ...referencesTo(READ_OPTIONS)], { 200: ok, 304: unchanged });
 }
 
 /** Describes a write. @param body the schema of its body, if it has one */
@@ -232,8 +240,9 @@ function writeOperation(
   parameters: readonly Json[] = [],
 ): Json {
   const result = { description: 'A result', content: { 'application/json': { schema: ANY } } };
+  const options = name.startsWith('DELETE') ? DELETE_OPTIONS : WRITE_OPTIONS;
   return {
-    ...operation(tag, name, summary, [...parameters, ...referencesTo(WRITE_OPTIONS)], {
+    ...operation(tag, name, summary, [...parameters, ...referencesTo(options)], {
       204: { description: 'Done' },
       ...(tag === 'collection' && { 200: result, 201: result }),
     }),
