@@ -25,6 +25,7 @@ import { ClusterAdmin } from './cluster.js';
 import { checkName, type ListenAddress } from './config.js';
 import { Departure } from './departure.js';
 import { Digests } from './digests.js';
+import { CatchUp } from './catch-up.js';
 import { Driver } from './driver.js';
 import { Endpoints } from './endpoints.js';
 import { History } from './history.js';
@@ -265,6 +266,7 @@ export class NodeParts {
       addressesOf: (name) => this.#addressesOf(name),
       access: this.access,
     });
+    const catchUp = new CatchUp({ fresh: (options) => this.waits.fresh(options) });
     return new Objects({
       store: this.engine,
       ...storage,
@@ -272,6 +274,8 @@ export class NodeParts {
       copies,
       now: Date.now,
       saved: () => this.#waitUntilSaved(),
+      hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
+      caughtUp: () => catchUp.wait(),
     });
   }
 
@@ -293,20 +297,20 @@ export class NodeParts {
 
   /**
    * Resolves once another node or the disk has everything that was written here. A node that has neither a link nor a
-   * disk has nothing to wait for. Errors: TIMEOUT, SHUTTING_DOWN.
+   * disk has nothing to wait for, and returns false. Errors: TIMEOUT, SHUTTING_DOWN.
    */
-  async #waitUntilSaved(): Promise<void> {
+  async #waitUntilSaved(): Promise<boolean> {
     // `dot` is the number of this node's last write.
     const { dot, replica } = this.engine;
-    const isSaved = (): boolean => {
-      const linked = this.#runningMembers().filter(({ linkId }) => linkId !== undefined);
-      if (linked.some(({ acknowledged }) => acknowledged.get(replica.self) >= dot)) return true;
-      return this.driver.isOnDisk === undefined ? linked.length === 0 : this.driver.isOnDisk(dot);
-    };
+    const linked = (): Member[] => this.#runningMembers().filter(({ linkId }) => linkId !== undefined);
+    const isSaved = (): boolean =>
+      linked().some(({ acknowledged }) => acknowledged.get(replica.self) >= dot) ||
+      this.driver.isOnDisk?.(dot) === true;
+    const isOver = (): boolean => isSaved() || (this.driver.isOnDisk === undefined && linked().length === 0);
     this.driver.wake();
     this.driver.requestSync();
-    await this.waits.waitUntil(isSaved, SAVE_MS);
-    if (isSaved()) return;
+    await this.waits.waitUntil(isOver, SAVE_MS);
+    if (isOver()) return isSaved();
     const mayBeDone = true;
     throw new MerganserError('TIMEOUT', `after ${SAVE_MS} ms no other node and no disk has the object`, mayBeDone);
   }

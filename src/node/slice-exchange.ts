@@ -54,6 +54,10 @@ export class SliceExchange implements Cluster {
     this.#options = options;
   }
 
+  hasAddress(node: string): boolean {
+    return this.#options.addressesOf(node).length > 0;
+  }
+
   /** Fetches a slice from a node. Undefined if the node lacks it or gives no valid answer. */
   async read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined> {
     const encrypted = await this.#request(node, { name, method: 'GET', signal });

@@ -232,6 +232,11 @@ export class BackedBucket {
     return known;
   }
 
+  /** Whether the cluster has a backed record of an object. */
+  knows(key: string): boolean {
+    return this.#backedRecordOf(key) !== undefined;
+  }
+
   /** Whether `find` would return this record without asking the store. */
   isFresh(key: string, record: BackedRecord): boolean {
     if (this.#backedRecordOf(key) !== record) return false;
@@ -316,6 +321,8 @@ export class BackedBucket {
   #updateRecord(key: string, known: BackedRecord | undefined, found: BackedRecord | undefined): void {
     const { records } = this.#storage;
     const { bucket } = this.#options;
+    // A record that has arrived from another node meanwhile may be newer than the answer of the store.
+    if (found === undefined && known === undefined) return;
     if (found === undefined) records.forgetBacked(bucket, key);
     else if (found === known) this.#known.use(key).checkedAt = Date.now();
     // Without memory for the record, each reader asks the store.

@@ -12,6 +12,7 @@
  *
  * Source: Thaler and Ravishankar, "Using name-based mappings to increase hit rates" (1998).
  */
+import { MerganserError } from '../base/error.js';
 import { hashText, mix } from '../base/hash.js';
 import { type Blob, seal, type Sealed, unseal } from './slices/slice.js';
 
@@ -27,6 +28,8 @@ export interface Cluster {
   readonly self: string;
   /** The other nodes that are up. */
   others(): readonly OtherNode[];
+  /** Whether slices can be sent to a node. An embedded node may have no listener. */
+  hasAddress(node: string): boolean;
   /** Reads a sealed slice: its bytes and their checksum. Undefined if the node lacks it or cannot be reached. */
   read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined>;
   /** Sends a sealed slice to a node. Returns whether the node has stored it. */
@@ -37,6 +40,7 @@ export interface Cluster {
 export const ALONE: Cluster = {
   self: '',
   others: () => [],
+  hasAddress: () => false,
   read: () => Promise.resolve(undefined),
   send: () => Promise.resolve(false),
 };
@@ -79,7 +83,23 @@ export class Copies {
   async send(blob: Blob, name: string, bytes: Buffer, wanted: number = this.#ownerCount - 1): Promise<number> {
     const others = this.#cluster.others();
     const inRegion = namesInRegion(others);
-    const candidates = ranked(blob, inRegion.length > 0 ? inRegion : namesElsewhere(others));
+    return this.#sendTo(ranked(blob, inRegion.length > 0 ? inRegion : namesElsewhere(others)), name, bytes, wanted);
+  }
+
+  /**
+   * Sends a slice that `send` could not deliver to one node of another region. Does nothing if a single copy is wanted,
+   * or no other node is up that could take one. Errors: NO_SECOND_COPY.
+   */
+  async sendFurther(blob: Blob, name: string, bytes: Buffer): Promise<void> {
+    const others = this.#cluster.others();
+    if (this.#ownerCount === 1 || !others.some((node) => this.#cluster.hasAddress(node.name))) return;
+    const untried = namesInRegion(others).length > 0 ? namesElsewhere(others) : [];
+    if ((await this.#sendTo(ranked(blob, untried), name, bytes, 1)) > 0) return;
+    const names = others.map((node) => node.name).join(', ');
+    throw new MerganserError('NO_SECOND_COPY', `this node has no disk, and none of the nodes ${names} took the bytes`);
+  }
+
+  async #sendTo(candidates: string[], name: string, bytes: Buffer, wanted: number): Promise<number> {
     if (candidates.length === 0 || wanted === 0) return 0;
     const sealed = seal(name, bytes);
     let sent = 0;

@@ -8,6 +8,9 @@
  *
  * A write first stores the bytes and then the record, so a record never refers to bytes that do not exist. Bytes
  * without a record remain after a crash, and when an object is replaced or deleted; garbage.ts removes them.
+ *
+ * A write is answered when it would survive the end of this process: on the disk, on another node, or else in the
+ * backing store. It does not wait for other regions. Instead, a reader that finds no object waits for their records.
  */
 import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
@@ -35,8 +38,8 @@ import type {
   Purpose,
   PutOptions,
 } from './object-store.js';
-import { PartUploads } from './part-uploads.js';
-import { type BackedRecord, type ObjectRecord, type RecordKind, Records } from './records.js';
+import { PartUploads, type WriteOptions } from './part-uploads.js';
+import { type BackedRecord, type ChangeRecord, type ObjectRecord, type RecordKind, Records } from './records.js';
 import type { ArrivingSlice } from './slices/arriving-slice.js';
 import {
   type Blob,
@@ -71,8 +74,12 @@ export interface ObjectsOptions {
   readonly maxCached: number;
   /** Milliseconds since 1970. */
   readonly now: () => number;
-  /** Resolves once the records written so far would survive a crash of this process; at once without a data folder. */
-  readonly saved: () => Promise<void>;
+  /** Resolves once the disk or another node has the records written so far; with false if there is neither. */
+  readonly saved: () => Promise<boolean>;
+  /** Whether the cluster has other nodes, including those that are down. */
+  readonly hasMembers: () => boolean;
+  /** Resolves once this node has the records that the reachable nodes have now, or after a timeout. */
+  readonly caughtUp: () => Promise<void>;
 }
 
 export class Objects implements ObjectStore {
@@ -113,7 +120,7 @@ export class Objects implements ObjectStore {
     this.#fetches = new Fetches(receive);
     this.buckets = {
       list: () => this.#listBuckets(),
-      find: (name) => Promise.resolve(this.#findBucket(name)),
+      find: async (name) => this.#findBucket(name) ?? options.caughtUp().then(() => this.#findBucket(name)),
       create: (name) => this.#createBucket(name),
       delete: (name) => this.#deleteBucket(name),
     };
@@ -121,9 +128,8 @@ export class Objects implements ObjectStore {
       now: options.now,
       saved: options.saved,
       checkBucket: (name) => this.#checkBucket(name),
-      storeBody: (body, bodyOptions, writeRecord) => this.#storeBody(body, bodyOptions, writeRecord),
-      writeObject: (bucket, key, record, condition, otherChanges) =>
-        this.#writeObject(bucket, key, record, condition, otherChanges),
+      storeBody: (bucket, body, bodyOptions, writeRecord) => this.#storeBody(bucket, body, bodyOptions, writeRecord),
+      writeObject: (bucket, key, record, writeOptions) => this.#writeObject(bucket, key, record, writeOptions),
       release: (blobs) => this.#release(blobs),
     });
     const storage = {
@@ -344,7 +350,26 @@ export class Objects implements ObjectStore {
 
   // Reading.
 
+  /**
+   * An object that this node does not find may have been written at another one, whose record is still on its way. So
+   * the node waits for the records of the others, and looks again. It asks them and the backing store concurrently.
+   */
   async open(bucket: string, key: string, purpose: Purpose = 'read'): Promise<ObjectReader | undefined> {
+    const backed = this.#backed.get(bucket);
+    const isKnown = (): boolean => this.#records.object(bucket, key).get() !== undefined || backed?.knows(key) === true;
+    const caughtUp = backed === undefined || isKnown() ? undefined : this.#options.caughtUp();
+    // Prevents an unhandled rejection if the store has the object, so that nobody waits.
+    caughtUp?.catch(() => undefined);
+    const first = this.#openNow(bucket, key, purpose);
+    const reader = await first.catch(() => undefined);
+    if (reader !== undefined) return reader;
+    await (caughtUp ?? this.#options.caughtUp());
+    // Without a new record, the answer or the error of the store holds.
+    return backed === undefined || isKnown() ? this.#openNow(bucket, key, purpose) : first;
+  }
+
+  /** Opens an object by the records that this node has, or else from the backing store. */
+  async #openNow(bucket: string, key: string, purpose: Purpose): Promise<ObjectReader | undefined> {
     this.#checkBucket(bucket);
     const register = this.#records.object(bucket, key);
     const change = register.get();
@@ -440,6 +465,7 @@ export class Objects implements ObjectStore {
   }
 
   async list(bucket: string, options: ListOptions): Promise<ObjectPage> {
+    if (this.#findBucket(bucket) === undefined) await this.#options.caughtUp();
     this.#checkBucket(bucket);
     const backed = this.#backed.get(bucket);
     if (backed === undefined) return this.#listRecords(bucket, options);
@@ -491,15 +517,16 @@ export class Objects implements ObjectStore {
     { headers, ifMatch, ifNoneMatch, ...bodyOptions }: PutOptions,
     otherChanges?: () => void,
   ): Promise<ObjectInfo> {
+    if (this.#findBucket(bucket) === undefined) await this.#options.caughtUp();
     this.#checkTarget(bucket, typeof key === 'string' ? key : undefined);
     const condition = { ...(ifMatch && { ifMatch }), ...(ifNoneMatch && { ifNoneMatch }) };
     // Refuses early, before the body arrives. `#writeObject` checks the condition again.
     if (typeof key === 'string' && !this.#backed.has(bucket)) this.#checkCondition(bucket, key, condition);
-    return this.#storeBody(body, { ...bodyOptions, headers }, async (blob) => {
+    return this.#storeBody(bucket, body, { ...bodyOptions, headers }, async (blob, isAtRisk) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#options.now(), headers, blobs: [blob] };
       const name = typeof key === 'string' ? key : key();
       try {
-        return await this.#writeObject(bucket, name, record, condition, otherChanges);
+        return await this.#writeObject(bucket, name, record, { condition, isAtRisk, otherChanges });
       } catch (error) {
         // An error can also follow after the record was written. The bytes must stay then.
         const isRecorded = this.#objectRecord(bucket, name)?.blobs[0]?.id === blob.id;
@@ -514,52 +541,61 @@ export class Objects implements ObjectStore {
    * @param writeRecord writes a record that refers to the blob. Until it ends, the bytes do not count as garbage
    */
   async #storeBody<T>(
+    bucket: string,
     body: AsyncIterable<Uint8Array>,
     { size, signal }: BodyOptions,
-    writeRecord: (blob: SentBlob) => Promise<T>,
+    writeRecord: (blob: SentBlob, isAtRisk: boolean) => Promise<T>,
   ): Promise<T> {
     const blob = { id: newBlobId(), size: 0, node: this.#cluster.self };
     const endWrite = this.#garbage.beginWrite(blob.id);
+    let isAtRisk = false;
     const sink = {
-      store: (name: string, bytes: Buffer) => this.#storeSlice(blob, name, bytes),
+      store: async (name: string, bytes: Buffer) => {
+        if (await this.#storeSlice(blob, name, bytes)) return;
+        if (this.#backed.has(bucket)) isAtRisk = this.#options.hasMembers();
+        else await this.#copies.sendFurther(blob, name, bytes);
+      },
       discard: (received: Blob) => this.#garbage.delete([received]),
     };
     try {
       const stored = await storeBody(blob, body, { signal, ...(size !== undefined && { size }) }, sink);
       this.#checks.noteCorrect(stored.id);
-      return await writeRecord(stored);
+      return await writeRecord(stored, isAtRisk);
     } finally {
       endWrite();
     }
   }
 
-  /** Stores a slice here and on other nodes. If no other node has stored it, it is synced to this node's disk. */
-  async #storeSlice(blob: Blob, name: string, bytes: Buffer): Promise<void> {
+  /**
+   * Stores a slice here and on other nodes. If no other node has stored it, it is synced to this node's disk. Returns
+   * false if it is only in the memory of this node.
+   */
+  async #storeSlice(blob: Blob, name: string, bytes: Buffer): Promise<boolean> {
     const isAlone = this.#cluster.others().length === 0;
     const [copies] = await Promise.all([
       this.#copies.send(blob, name, bytes),
       this.#slices.write(name, bytes, isAlone ? 'durable' : 'kept'),
     ]);
     if (copies === 0 && !isAlone && this.#slices.isPersistent) await this.#slices.write(name, bytes, 'durable');
+    return copies > 0 || this.#slices.isPersistent;
   }
 
   /**
    * Replaces an object, whose bytes are stored already. Errors: VERSION_CHANGED; BACKING_STORE_FAILED if the backing
    * store must have the object now.
-   * @param otherChanges runs in the same transaction as the write of the record
    */
   async #writeObject(
     bucket: string,
     key: string,
     record: ObjectRecord,
-    condition: Condition,
-    otherChanges: () => void = () => undefined,
+    { condition, isAtRisk, otherChanges = () => undefined }: WriteOptions,
   ): Promise<ObjectInfo> {
     const backed = this.#backed.get(bucket);
     const register = this.#records.object(bucket, key);
     this.#checkTarget(bucket, key);
-    if (backed !== undefined && Object.keys(condition).length > 0) {
-      // A conditional write goes straight to the backing store, which alone can decide between several regions.
+    if (backed !== undefined && (isAtRisk || Object.keys(condition).length > 0)) {
+      // These writes go straight to the backing store. It alone can decide a condition between several regions, and a
+      // change record would outlive bytes that are at risk.
       await backed.writeIf(key, record, condition);
       this.#records.write(otherChanges);
     } else {
@@ -570,9 +606,7 @@ export class Objects implements ObjectStore {
         register.set({ ...record, ...(uploader !== undefined && { uploader }) });
         otherChanges();
       });
-      await this.#options.saved();
-      if (previous !== undefined && !isDeletion(previous)) this.#release(previous.blobs);
-      await this.#noteChange(bucket, key);
+      await this.#finishChange(bucket, key, previous);
     }
     return infoOf(key, record);
   }
@@ -604,16 +638,19 @@ export class Objects implements ObjectStore {
         otherChanges?.();
       });
     }
-    await this.#options.saved();
-    if (record !== undefined && !isDeletion(record)) this.#release(record.blobs);
-    await this.#noteChange(bucket, key);
+    await this.#finishChange(bucket, key, record);
   }
 
-  /** Passes a change on to the backing store, if there is one, and waits for it if that is required. */
-  async #noteChange(bucket: string, key: string): Promise<void> {
+  /**
+   * Waits until a change may be answered, and passes it on to the backing store, if there is one.
+   * @param previous the record that the change has replaced
+   */
+  async #finishChange(bucket: string, key: string, previous: ChangeRecord | undefined): Promise<void> {
+    const isAtRisk = !(await this.#options.saved()) && this.#options.hasMembers();
+    if (previous !== undefined && !isDeletion(previous)) this.#release(previous.blobs);
     const backed = this.#backed.get(bucket);
     backed?.noteChange(key);
-    if (backed?.isWriteThrough === true) await backed.written(key);
+    if (backed !== undefined && (backed.isWriteThrough || isAtRisk)) await backed.written(key);
   }
 
   /** Errors: VERSION_CHANGED. */

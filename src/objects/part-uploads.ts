@@ -30,27 +30,31 @@ const MAX_PARTS_WITH_NODE = 4000;
 /** The id of an upload begins with its time in milliseconds, in this many hexadecimal digits. */
 const TIME_DIGITS = 12;
 
+/** How the record of an object is written. */
+export interface WriteOptions {
+  readonly condition: Condition;
+  /** Whether some of the bytes are only in the memory of one node, so that the backing store must have them first. */
+  readonly isAtRisk: boolean;
+  /** Runs in the same transaction as the write of the record. */
+  readonly otherChanges?: (() => void) | undefined;
+}
+
 /** The parts of the object storage that uploads use. */
 interface Storage {
   readonly now: () => number;
   /** Resolves once the records written so far would survive a crash of this process. */
-  readonly saved: () => Promise<void>;
+  readonly saved: () => Promise<unknown>;
   /** Errors: NOT_FOUND. */
   checkBucket(name: string): void;
   /** Stores a body as a new blob. @param writeRecord writes a record that refers to the blob */
   storeBody<T>(
+    bucket: string,
     body: AsyncIterable<Uint8Array>,
     options: BodyOptions,
-    writeRecord: (blob: SentBlob) => Promise<T>,
+    writeRecord: (blob: SentBlob, isAtRisk: boolean) => Promise<T>,
   ): Promise<T>;
-  /** Writes the record of an object. @param otherChanges runs in the same transaction */
-  writeObject(
-    bucket: string,
-    key: string,
-    record: ObjectRecord,
-    condition: Condition,
-    otherChanges: () => void,
-  ): Promise<ObjectInfo>;
+  /** Writes the record of an object. */
+  writeObject(bucket: string, key: string, record: ObjectRecord, options: WriteOptions): Promise<ObjectInfo>;
   /** Allows the eviction of blobs that are no longer needed. */
   release(blobs: readonly Blob[]): void;
 }
@@ -94,21 +98,21 @@ export class PartUploads implements Uploads {
     options: BodyOptions,
   ): Promise<Part> {
     this.#requireUpload(bucket, id);
-    return this.#storage.storeBody(body, options, async (blob) =>
-      this.#writePart(bucket, id, number, options.headers, blob),
-    );
+    return this.#storage.storeBody(bucket, body, options, async (blob, isAtRisk) => {
+      const record = { size: blob.size, etag: blob.md5, modified: this.#storage.now(), headers: options.headers, blob };
+      return this.#writePart(bucket, id, number, { ...record, ...(isAtRisk && { isAtRisk }) });
+    });
   }
 
-  async #writePart(bucket: string, id: string, number: number, headers: StoredHeaders, blob: SentBlob): Promise<Part> {
+  async #writePart(bucket: string, id: string, number: number, record: PartRecord): Promise<Part> {
     const register = this.#records.part(bucket, id, number);
     const previous = register.get();
-    const record = { size: blob.size, etag: blob.md5, modified: this.#storage.now(), headers, blob };
     try {
       // The upload may have ended while the body arrived.
       this.#requireUpload(bucket, id);
       this.#records.write(() => register.set(record));
     } catch (error) {
-      this.#storage.release([blob]);
+      this.#storage.release([record.blob]);
       throw error;
     }
     await this.#storage.saved();
@@ -142,9 +146,11 @@ export class PartUploads implements Uploads {
       headers,
       blobs: parts.map(({ blob }) => (parts.length > MAX_PARTS_WITH_NODE ? withoutNode(blob) : blob)),
     };
-    const info = await this.#storage.writeObject(bucket, key, object, condition, () =>
-      this.#deleteRecords(bucket, id, all),
-    );
+    const info = await this.#storage.writeObject(bucket, key, object, {
+      condition,
+      isAtRisk: parts.some(({ isAtRisk }) => isAtRisk),
+      otherChanges: () => this.#deleteRecords(bucket, id, all),
+    });
     const used = new Set(chosen.map(({ number }) => number));
     this.#storage.release(all.filter(([number]) => !used.has(number)).map(([, { blob }]) => blob));
     return info;

@@ -59,6 +59,8 @@ export interface UploadRecord extends Omit<Upload, 'id'> {
 
 export interface PartRecord extends Omit<Part, 'number'> {
   readonly blob: Blob;
+  /** Set if the bytes end with the process that received them, so that the completion waits for the backing store. */
+  readonly isAtRisk?: true;
 }
 
 export interface SavedRecord {

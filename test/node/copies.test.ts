@@ -2,11 +2,13 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { AccessControl } from '../../src/node/access/access-control.js';
 import { ClusterSecret } from '../../src/node/access/secret.js';
-import type { MerganserNode } from '../../src/node/index.js';
+import { Driver } from '../../src/node/driver.js';
+import { createNode, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { SliceExchange } from '../../src/node/slice-exchange.js';
+import { BackedBucket } from '../../src/objects/backed-bucket.js';
 import type { ObjectReader } from '../../src/objects/object-store.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
@@ -38,13 +40,117 @@ async function holds(node: MerganserNode, bytes: number): Promise<void> {
   }
 }
 
+/** Two nodes without a disk, of which the second has no room for objects. */
+async function withFullPeer(options: NodeOptions = {}): Promise<[MerganserNode, MerganserNode]> {
+  const first = await aNode({ ...options, node: 'a', region: 'us' });
+  const full = await aNode({ ...options, node: 'b', region: 'us', join: [urlOf(first)], objectsMemory: 100 });
+  await full.ready();
+  return [first, full];
+}
+
+/** The options of a node whose bucket `box` has a folder behind it, and a function that reads from that folder. */
+async function aFolderStore(): Promise<[NodeOptions, (key: string) => Promise<Buffer | undefined>]> {
+  const objects = [`file://${await testFolder()}/box`];
+  const stranger = await aNode({ objects });
+  const stored = async (key: string): Promise<Buffer | undefined> =>
+    (await stranger.objects.open('box', key)) && read(stranger, key);
+  return [{ objects }, stored];
+}
+
+/** The nodes of this test upload a change only if a client waits for that. */
+function withoutWriteBehind(): void {
+  const spy = vi.spyOn(BackedBucket.prototype, 'noteChange').mockReturnValue();
+  atTheEnd(() => spy.mockRestore());
+}
+
+/** Keeps the messages of other nodes from a node, until the returned function is called. */
+function holdMessages(driver: Driver): () => void {
+  const held: [number, Uint8Array][] = [];
+  const spy = vi
+    .spyOn(driver, 'received')
+    .mockImplementation((link, bytes) => void held.push([link, Uint8Array.from(bytes)]));
+  return () => {
+    spy.mockRestore();
+    for (const [link, bytes] of held) driver.received(link, bytes);
+  };
+}
+
+describe('a node without a disk, whose bytes no other node of its region takes', () => {
+  const bytes = bytesOf(1000);
+
+  it('answers a write when the backing store has it, also one in parts', async () => {
+    const [options, stored] = await aFolderStore();
+    const [first, full] = await withFullPeer(options);
+    withoutWriteBehind();
+    await put(first, 'a', bytes);
+    expect(await stored('a')).toEqual(bytes);
+    const { id } = await first.objects.uploads.create('box', 'b', {});
+    const part = await first.objects.uploads.putPart('box', id, 1, inChunks(bytes), plain);
+    await follow(full, first);
+    await full.objects.uploads.complete('box', id, [part], {});
+    expect(await stored('b')).toEqual(bytes);
+  });
+
+  it('answers a change when the backing store has it, while the other nodes are down', async () => {
+    const [options, stored] = await aFolderStore();
+    const first = await aNode({ ...options, node: 'a' });
+    const second = await aNode({ ...options, node: 'b', join: [urlOf(first)], data: await testFolder() });
+    await second.ready();
+    await second.close();
+    withoutWriteBehind();
+    await put(first, 'a', bytes);
+    await put(first, 'empty', Buffer.alloc(0));
+    await put(first, 'deleted', bytes);
+    await first.objects.delete('box', 'deleted');
+    expect(await Promise.all(['a', 'empty', 'deleted'].map(stored))).toEqual([bytes, Buffer.alloc(0), undefined]);
+  });
+
+  it('refuses a write without a backing store, until another region takes the bytes', async () => {
+    const [first, full] = await withFullPeer();
+    await expect(put(first, 'a', bytes)).rejects.toMatchObject({ code: 'NO_SECOND_COPY' });
+    expect(await first.objects.open('box', 'a')).toBeUndefined();
+    expect(first.status().objects.bytesInMemory).toBe(0);
+    const eu = await aNode({ region: 'eu', join: [urlOf(first), urlOf(full)] });
+    await eu.ready();
+    await put(first, 'a', bytes);
+    expect(eu.status().objects.bytesInMemory).toBe(bytes.length);
+  });
+
+  it('accepts a write if no other node has an address', async () => {
+    const first = await aNode({ node: 'a' });
+    const embedded = await createNode({ node: 'b', join: [urlOf(first)], settleMs: 0 });
+    atTheEnd(() => embedded.close());
+    await embedded.ready();
+    await put(first, 'a', bytes);
+    expect(await read(embedded, 'a')).toEqual(bytes);
+  });
+});
+
 describe('objects in several nodes', () => {
-  it('can be read in another region as soon as it knows them', async () => {
-    const [us, eu] = (await aCluster('us', 'eu')) as [MerganserNode, MerganserNode];
+  it.each(['with', 'without'])('can be read in another region at once, %s a backing store', async (kind) => {
+    const [backed, stored] = await aFolderStore();
+    const options = kind === 'with' ? backed : {};
+    const us = await aNode({ ...options, region: 'us', node: 'a' });
+    const second = await aNode({ ...options, region: 'us', node: 'b', join: [urlOf(us)] });
+    const started = vi.spyOn(Driver.prototype, 'start');
+    atTheEnd(() => started.mockRestore());
+    const eu = await aNode({ ...options, region: 'eu', node: 'c', join: [urlOf(us), urlOf(second)] });
+    await Promise.all([second.ready(), eu.ready()]);
+    withoutWriteBehind();
     const bytes = bytesOf(2 * SLICE_BYTES + 7);
-    await put(us, 'a', bytes);
-    await follow(eu, us);
-    expect((await read(eu, 'a')).equals(bytes)).toBe(true);
+    // The second round finds the mark of a deletion, or a bucket without the object.
+    for (let round = 0; round < 2; round++) {
+      const deliver = holdMessages(started.mock.contexts[0] as Driver);
+      await put(us, 'a', bytes);
+      const reading = read(eu, 'a');
+      // The record arrives after the backing store has answered that it lacks the object.
+      expect(await stored('a')).toBeUndefined();
+      setImmediate(deliver);
+      expect((await reading).equals(bytes)).toBe(true);
+      await us.objects.delete('box', 'a');
+      await follow(eu, us);
+      expect(await eu.objects.open('box', 'a')).toBeUndefined();
+    }
   });
 
   it('survive the loss of the node that received them, although no node has a disk', async () => {

@@ -36,7 +36,8 @@ export async function objectStore({
 }: Storage = {}): Promise<Objects> {
   const disk = folder === undefined ? undefined : await DiskTier.open(folder, diskBytes, maxCached);
   const slices = new Slices({ disk, memoryBytes, maxCached });
-  const objects = new Objects({ store, copies: 1, slices, backed, maxCached, now, saved: () => Promise.resolve() });
+  const alone = { saved: () => Promise.resolve(false), hasMembers: () => false, caughtUp: () => Promise.resolve() };
+  const objects = new Objects({ store, copies: 1, slices, backed, maxCached, now, ...alone });
   await objects.buckets.create('box');
   return objects;
 }
