@@ -50,7 +50,7 @@ const REMEDIES: Readonly<Record<MemoryUse['kind'], string>> = {
 
 const LIMIT_NAMES: Readonly<Record<MemoryUse['kind'], string>> = {
   heap: 'its JavaScript heap',
-  process: 'the memory of its machine or container',
+  process: 'the usable memory of its machine or container',
   maxMemory: 'its --max-memory',
 };
 

@@ -83,9 +83,8 @@ export class ProcessMemory implements MemorySource {
   }
 
   #processUse(): MemoryUse {
-    const { processBytes, unusedBytes, limitBytes } = systemMemory();
+    const { processBytes, availableBytes: available } = systemMemory();
     const needed = this.inUse() + PROGRAM_BYTES - this.#store.reusable();
-    const available = Math.min(limitBytes, processBytes + unusedBytes);
     const isOwnLimit = this.#maxBytes < available;
     const limit = isOwnLimit ? this.#maxBytes : available;
     const holes = Math.max(0, processBytes - needed);
