@@ -157,6 +157,7 @@ it('a copy refuses options that it would ignore, and changes nothing', async () 
   for (const [words, error] of [
     [['import', address, '--once', '--dry-run'], '--dry-run applies to a file'],
     [['export', address, '--once', '--prefix', 'b'], '--prefix applies to a file'],
+    [['import', `${address}/3`, '--once'], 'the address names a database'],
     [['export', '-', '--functions'], '--functions applies to a Redis server'],
   ] as const)
     expect((await run([...words, '--at', urlOf(node)])).err).toContain(`BAD_ARGUMENT ${error}`);

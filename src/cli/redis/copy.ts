@@ -5,6 +5,7 @@
  */
 import { Redis, type RedisOptions } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
+import { checkKnown } from '../../base/known-options.js';
 import { bar, ProgressLine } from '../progress-line.js';
 import { DEFAULT_ADDRESS, tokenInEnvironment, trustedAuthorities, urlOf } from '../request.js';
 import { withoutSecrets } from '../without-secrets.js';
@@ -25,16 +26,18 @@ const MAX_LISTED_KEYS = 10;
 /** Ports if an address names none. */
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 
-/** Errors: those of `copy`. */
+/** Errors: those of `checkAddress` and `copy`. */
 export async function copyFromRedis(server: string, flags: RedisFlags): Promise<void> {
   hideArguments('import');
+  checkAddress(server);
   const { at = DEFAULT_ADDRESS } = flags;
   await copy([server, {}], [at, await nodeOptions(at)], flags);
 }
 
-/** Errors: those of `copy`. */
+/** Errors: those of `checkAddress` and `copy`. */
 export async function copyToRedis(server: string, flags: RedisFlags): Promise<void> {
   hideArguments('export');
+  checkAddress(server);
   const { at = DEFAULT_ADDRESS } = flags;
   await copy([at, await nodeOptions(at)], [server, {}], flags);
 }
@@ -42,6 +45,22 @@ export async function copyToRedis(server: string, flags: RedisFlags): Promise<vo
 /** The address of the server can contain a password. The title replaces the arguments, which every user can read. */
 function hideArguments(command: string): void {
   process.title = `merganser ${command}`;
+}
+
+/**
+ * The Redis client would take the path for a database, and parameters for its options. The copy would still replace
+ * keys in all databases. Errors: BAD_ARGUMENT.
+ */
+function checkAddress(server: string): void {
+  if (!URL.canParse(server))
+    throw new MerganserError('BAD_ARGUMENT', 'the address is invalid; it looks like redis://user:password@host:6379');
+  const { pathname, searchParams } = new URL(server);
+  if (pathname.length > 1 || searchParams.has('db'))
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      'the address names a database, but the command copies all of them; nothing was copied. Omit the number',
+    );
+  checkKnown(Object.fromEntries(searchParams), { family: true, username: true, password: true }, 'parameter');
 }
 
 /** The options of a Redis client for a node, which serves Redis on its HTTP port. Errors: BAD_ARGUMENT, BAD_CONFIG. */
