@@ -169,7 +169,7 @@ export function sourceRange({ request }: Exchange, { info }: ObjectReader): { st
 
 export async function deleteObject({ store, request, response, bucket, key, permissions }: Exchange): Promise<void> {
   permissions.check('delete', permissionKey(bucket, key));
-  if (request.headers['if-match'] !== undefined) throw conditionsUnsupported();
+  if ((request.headers['if-match'] ?? request.headers['if-none-match']) !== undefined) throw conditionsUnsupported();
   await store.delete(bucket, key);
   response.writeHead(204).end();
 }
@@ -183,11 +183,11 @@ export async function deleteObjects(exchange: Exchange): Promise<void> {
     throw new S3Error('MalformedXML', `the document names 1 to ${MAX_DELETED} objects`);
   const errors: Xml[] = [];
   const deleted: Xml[] = [];
-  const deleteOne = async ({ Key, ETag, LastModifiedTime, Size, VersionId = 'null' }: Xml): Promise<void> => {
+  const deleteOne = async ({ Key, VersionId = 'null', ...conditions }: Xml): Promise<void> => {
     const key = textOf(Key);
     try {
       permissions.check('delete', permissionKey(bucket, key));
-      if ((ETag ?? LastModifiedTime ?? Size) !== undefined) throw conditionsUnsupported();
+      if (Object.keys(conditions).length > 0) throw conditionsUnsupported();
       if (VersionId !== 'null') throw new S3Error('NotImplemented', 'objects have no versions');
       await store.delete(bucket, key);
       deleted.push({ Key: key });

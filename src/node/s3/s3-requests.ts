@@ -97,6 +97,8 @@ const SELECTORS: ReadonlySet<string> = new Set(
 /** Headers that ask for something that objects do not have. */
 const UNSUPPORTED =
   /^x-amz-(?:if-match|(?:copy-source-)?server-side-encryption|object-lock|tagging$|website-redirect|write-offset)/i;
+/** Headers that restrict a write, or make it another operation. Without them, it would replace or delete the object. */
+const UNSUPPORTED_IN_WRITES = ['content-range', 'if-unmodified-since', 'x-amz-rename-source'];
 const MAX_KEY_BYTES = 1024;
 
 /** What the listener has found out about a request. */
@@ -218,10 +220,18 @@ function checkOwner({ headers }: IncomingMessage): void {
  * The parameter that selects the operation. S3 gains operations, which it selects by parameters without a value. In a
  * write, each of these counts: otherwise `DELETE /photos/a?annotation` would delete the object.
  */
-function selectorIn(query: Query, isRead: boolean): string | undefined {
-  return Object.keys(query).find(
-    (name) => SELECTORS.has(name) || (!isRead && query[name] === '' && !/^x-/i.test(name)),
-  );
+function selectorIn(query: Query, method: string | undefined): string | undefined {
+  const names = Object.keys(query).filter((name) => !/^x-/i.test(name));
+  if (isRead(method)) return names.find((name) => SELECTORS.has(name));
+  // `?uploadid=7` must not delete the object, nor a part without its upload replace it. Other parameters of a PUT can
+  // be headers that a presigned URL repeats.
+  const isStray = (name: string): boolean =>
+    method === 'DELETE' ? name !== 'versionId' : /^(?:partNumber|uploadId)$/i.test(name);
+  return names.find((name) => SELECTORS.has(name) || query[name] === '') ?? names.find(isStray);
+}
+
+function isRead(method: string | undefined): boolean {
+  return method === 'GET' || method === 'HEAD';
 }
 
 /** Errors: KeyTooLongError, NotImplemented. */
@@ -231,11 +241,13 @@ function operationFor(
   { bucket, key }: Pick<Exchange, 'bucket' | 'key'>,
 ): Operation {
   const subject = bucket === '' ? 'all' : key === '' ? 'bucket' : 'object';
-  const selector = selectorIn(query, method === 'GET' || method === 'HEAD');
+  const selector = selectorIn(query, method);
   const isCopy = method === 'PUT' && headers['x-amz-copy-source'] !== undefined;
   const name = [method, subject, selector, isCopy && 'copy'].filter(Boolean).join(' ');
   // A presigned URL has its headers in the query, so both are searched.
-  const unsupported = [...Object.keys(headers), ...Object.keys(query)].find((header) => UNSUPPORTED.test(header));
+  const unsupported = [...Object.keys(headers), ...Object.keys(query)].find(
+    (header) => UNSUPPORTED.test(header) || (!isRead(method) && UNSUPPORTED_IN_WRITES.includes(header.toLowerCase())),
+  );
   if (unsupported !== undefined) throw new S3Error('NotImplemented', `the header ${unsupported} is not supported`);
   if (!['null', undefined].includes(query['versionId']))
     throw new S3Error('NotImplemented', 'objects have no versions');

@@ -357,6 +357,31 @@ it('takes no other operation of the SDK for one that deletes or replaces', async
   expect(await textOf(s3, 'a')).toBe('a');
 });
 
+it('keeps an object if a write has a parameter or header that restricts it, and cannot be obeyed', async () => {
+  const s3 = await aBucket();
+  await put(s3, 'a');
+  const { origin, search } = new URL(await getSignedUrl(s3, new sdk.HeadBucketCommand({ Bucket })));
+  const send = async (method: string, path: string, headers = {}, body = ''): Promise<string> => {
+    const signature = path.includes('?') ? search.replace('?', '&') : search;
+    return (await fetch(`${origin}/${Bucket}${path}${signature}`, { method, headers, body })).text();
+  };
+  const unmodified = { 'if-unmodified-since': new Date(0).toUTCString() };
+  const answers = [
+    await send('PUT', '/a?partNumber=2'),
+    await send('PUT', '/a?UploadId=7'),
+    await send('PUT', '/a', { 'content-range': 'bytes 1-1/2' }, 'b'),
+    await send('PUT', '/a', { 'x-amz-rename-source': 'b' }),
+    await send('PUT', '/a', unmodified),
+    await send('DELETE', '/a', unmodified),
+    await send('DELETE', '/a', { 'if-none-match': '*' }),
+    await send('DELETE', '/a?uploadid=7'),
+    await send('DELETE', '/a?versionid=7'),
+    await send('POST', '?delete', {}, '<Delete><Object><Key>a</Key><VersionID>7</VersionID></Object></Delete>'),
+  ];
+  expect(answers).toEqual(answers.map(() => expect.stringContaining('NotImplemented')));
+  expect(await textOf(s3, 'a')).toBe('a');
+});
+
 it('refuses a request that expects another owner or size', async () => {
   const s3 = await aBucket();
   await s3.send(new PutObjectCommand({ Bucket, Key: 'a', Body: 'a', ExpectedBucketOwner: 'merganser' }));
