@@ -283,12 +283,20 @@ describe('the backing store of a collection', () => {
             headers: { authorization: `Bearer ${token}` },
           })
         ).status;
-      const requests = ['GET /a', 'GET /b', 'POST /a?save', 'POST ?save', 'POST ?load', 'GET ?save'];
+      const requests = [
+        'GET /a',
+        'GET /b',
+        'POST /a?save',
+        'POST ?save',
+        'POST ?load',
+        'GET ?save',
+        'POST ?load=false',
+      ];
       statuses.push(await Promise.all(requests.map((text) => send(text.split(' ')))));
     }
     expect(statuses).toEqual([
-      [200, 404, 204, 204, 200, 400],
-      [200, 403, 403, 403, 403, 400],
+      [200, 404, 204, 204, 200, 400, 400],
+      [200, 403, 403, 403, 403, 400, 400],
     ]);
   });
 

@@ -14,7 +14,7 @@ import { checkBackingRequest } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Gateway } from '../../clients/gateway.js';
 import { connectionSignal } from '../objects/connection-signal.js';
-import { addressIn } from './address.js';
+import { addressIn, takeSwitch } from './address.js';
 import { JSON_TYPE, send } from './value-answers.js';
 
 const PATH = '/v1/backing/';
@@ -43,8 +43,9 @@ export async function answerBacking(
 function requestIn({ method: verb, url = '' }: IncomingMessage): BackingRequest {
   const { key = '', element: id, parameters } = addressIn(url);
   const name = checkCollectionName(key);
-  // For example 'POST one save'.
-  const form = [verb, id === undefined ? 'all' : 'one', ...parameters.keys()].join(' ');
+  // For example 'POST one save'. `?load=false` matches no form.
+  const methods = [...parameters.keys()].map((method) => takeSwitch(parameters, method) && method);
+  const form = [verb, id === undefined ? 'all' : 'one', ...methods].join(' ');
   if (form === 'GET one') return { method: 'fresh', name, id };
   if (form === 'POST one save' || form === 'POST all save') return { method: 'save', name, id };
   if (form === 'POST all load') return { method: 'load', name };
