@@ -62,6 +62,11 @@ export class Request {
     return i < this.count ? this.text(i).toLowerCase() : '';
   }
 
+  /** Whether the request ends before argument `i`, or with it and it is one of these words. */
+  endsWithOptional(i: number, ...words: readonly string[]): boolean {
+    return this.count === i || (this.count === i + 1 && words.includes(this.word(i)));
+  }
+
   /** A key in the client's database, as the store names it. */
   key(i: number): string {
     return this.keyPrefix === '' ? this.name(i) : this.keyPrefix + this.name(i);

@@ -16,6 +16,12 @@ function run(script: string, keys: readonly string[] = [], parameters: readonly 
   return client.call('EVAL', script, `${keys.length}`, ...keys, ...parameters);
 }
 
+/** For tests of other limits: otherwise a script on a busy machine would reach the limit of time first. */
+function stopClock(): void {
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+  onTestFinished(() => clock.mockRestore());
+}
+
 it('a script calls commands with its keys and arguments', async () => {
   const script = `redis.call('SET', KEYS[1], ARGV[1]); return redis.call('INCRBY', KEYS[1], ARGV[2])`;
   expect(await run(script, ['n'], ['5', '2'])).toBe(7);
@@ -63,6 +69,15 @@ it('scripts are kept by their hash', async () => {
   expect(await client.call('SCRIPT', 'FLUSH')).toBe('OK');
   expect(String(await client.call('EVALSHA', hash, '0', 'a'))).toMatch('NOSCRIPT');
   expect(String(await client.call('SCRIPT', 'KILL'))).toMatch('NOTBUSY');
+});
+
+it('flushes nothing after an unknown or empty option', async () => {
+  await client.call('SET', 'k', 'v');
+  for (const command of [['SCRIPT', 'FLUSH'], ['FUNCTION', 'FLUSH'], ['FLUSHDB'], ['FLUSHALL']])
+    for (const options of [['k'], [''], ['SYNC', 'k']])
+      expect([command, await client.call(...command, ...options)]).toEqual([command, expect.any(Error)]);
+  expect(await client.call('GET', 'k')).toBe('v');
+  expect(await client.call('SCRIPT', 'FLUSH', 'async')).toBe('OK');
 });
 
 it('the first line of a script can promise that it changes nothing', async () => {
@@ -160,6 +175,7 @@ it('a pattern that needs too much stack ends only its script', async () => {
 });
 
 it('a script receives an error if it needs too much memory', async () => {
+  stopClock();
   expect(String(await run('local s = "x"; while true do s = s .. s end'))).toMatch('not enough memory');
   expect(await run('return "next"')).toBe('next');
 });
@@ -172,14 +188,13 @@ it.each([
   'cjson.decode("[" .. ("1,"):rep(6e5) .. "1]")',
   'cmsgpack.unpack(("\\1"):rep(6e5))',
 ])('a script cannot fill the memory outside of its interpreter: %s', async (call) => {
-  // The clock stands still, so that a slow machine does not reach the limit of time first.
-  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
-  onTestFinished(() => clock.mockRestore());
+  stopClock();
   const texts = 'local text, texts = ("x"):rep(1e6), {}; for i = 1, 70 do texts[i] = text end';
   expect(String(await run(`${texts}; return type(${call})`))).toMatch('take more than 64 MB');
 });
 
 it('a text is repeated up to the limit of memory, however often', async () => {
+  stopClock();
   const repeated =
     'local s = ("ab"):rep(12345); return { #s, s:sub(-3), s:find("aa") == nil, ("x"):rep(-1), ("x"):rep(2.9) }';
   expect(await run(repeated)).toEqual([24_690, 'bab', 1, '', 'xx']);

@@ -29,14 +29,14 @@ const SUBCOMMANDS: Commands = {
     reply.ok();
   }),
   flush: changeLibraries(atLeast(2), ({ server, reply }, request) => {
-    if (request.count > 3 || !['', 'sync', 'async'].includes(request.word(2)))
+    if (!request.endsWithOptional(2, 'sync', 'async'))
       throw new RedisError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
     server.functions.clear();
     reply.ok();
   }),
   restore: changeLibraries(atLeast(3), ({ server, reply }, request) => {
     const policy = request.word(3);
-    if (!['', 'flush', 'append', 'replace'].includes(policy) || request.count > 4)
+    if (!request.endsWithOptional(3, 'flush', 'append', 'replace'))
       throw new RedisError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
     const sources = librariesIn(Buffer.from(request.bytesAt(2)));
     server.functions.add(sources, { replaces: policy === 'replace', removesOthers: policy === 'flush' });

@@ -175,7 +175,7 @@ function* move({ store, strings }: Context, from: string, to: string): Steps<voi
 
 /** Deletes the keys of databases, except those that belong to connected clients: gauges and presences. */
 function* flush({ store, strings, reply }: Context, request: Request, databases: readonly number[]): Steps<void> {
-  if (request.count > 2 || !['', 'async', 'sync'].includes(request.word(1))) throw syntaxError();
+  if (!request.endsWithOptional(1, 'sync', 'async')) throw syntaxError();
   for (const database of databases)
     yield* forEachKey(store, database, markOf(database), function* (key) {
       if (hasOwnContent(store, key)) yield* strings.deleteInSteps(key);

@@ -58,7 +58,9 @@ const SUBCOMMANDS: Commands = {
   flush: {
     arity: atLeast(2),
     isAdministrative: true,
-    run: whenReady(({ server, reply }) => {
+    run: whenReady(({ server, reply }, request) => {
+      if (!request.endsWithOptional(2, 'sync', 'async'))
+        throw new RedisError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
       server.scripts.clear();
       reply.ok();
     }),
