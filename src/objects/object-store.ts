@@ -161,5 +161,10 @@ export interface ObjectStore {
   ): Promise<ObjectInfo>;
   /** Does nothing if the object does not exist. */
   delete(bucket: string, key: string): Promise<void>;
+  /**
+   * Deletes an object if `holds` accepts its present version. Does nothing if the object does not exist. Returns
+   * 'unsupported' for a bucket with a backing store, which would have to decide. Errors: VERSION_CHANGED.
+   */
+  deleteIf(bucket: string, key: string, holds: (present: ObjectInfo) => boolean): Promise<'unsupported' | undefined>;
   list(bucket: string, options: ListOptions): Promise<ObjectPage>;
 }

@@ -641,6 +641,22 @@ export class Objects implements ObjectStore {
     await this.#finishChange(bucket, key, record);
   }
 
+  async deleteIf(
+    bucket: string,
+    key: string,
+    holds: (present: ObjectInfo) => boolean,
+  ): Promise<'unsupported' | undefined> {
+    if (this.#backed.has(bucket)) return 'unsupported';
+    // Waits for a record that is still on its way. Nothing is awaited between the check and the deletion.
+    await this.open(bucket, key, 'describe');
+    const record = this.#objectRecord(bucket, key);
+    if (record === undefined) return undefined;
+    if (!holds(infoOf(key, record)))
+      throw new MerganserError('VERSION_CHANGED', `${key} is not the expected version, so it was not deleted`);
+    await this.delete(bucket, key);
+    return undefined;
+  }
+
   /**
    * Waits until a change may be answered, and passes it on to the backing store, if there is one.
    * @param previous the record that the change has replaced

@@ -25,6 +25,9 @@ const DELETED_PER_TURN = 100;
 /** Parameters that replace a header of the answer. With them, a presigned URL says how a browser shows the object. */
 const HEADER_OVERRIDE = /^response-(?:cache-control|content-(?:disposition|encoding|language|type)|expires)$/;
 
+/** The conditions of a deletion, as the client has sent them. */
+type Expected = Readonly<Record<'etag' | 'modified' | 'size', Xml[string]>>;
+
 /** GET and HEAD. */
 export async function getObject(exchange: Exchange): Promise<void> {
   try {
@@ -167,15 +170,19 @@ export function sourceRange({ request }: Exchange, { info }: ObjectReader): { st
   return range;
 }
 
-export async function deleteObject({ store, request, response, bucket, key, permissions }: Exchange): Promise<void> {
-  permissions.check('delete', permissionKey(bucket, key));
-  if ((request.headers['if-match'] ?? request.headers['if-none-match']) !== undefined) throw conditionsUnsupported();
-  await store.delete(bucket, key);
-  response.writeHead(204).end();
+export async function deleteObject(exchange: Exchange): Promise<void> {
+  const { headers } = exchange.request;
+  if (headers['if-none-match'] !== undefined) throw unknownCondition('If-None-Match');
+  await deleteExpected(exchange, exchange.key, {
+    etag: headers['if-match'],
+    modified: headers['x-amz-if-match-last-modified-time'],
+    size: headers['x-amz-if-match-size'],
+  });
+  exchange.response.writeHead(204).end();
 }
 
 export async function deleteObjects(exchange: Exchange): Promise<void> {
-  const { store, response, bucket, permissions } = exchange;
+  const { response, permissions } = exchange;
   permissions.checkAny(['delete']);
   const { Object: named = [], Quiet } = await readXml(exchange, 'Delete');
   const objects = named as readonly Xml[];
@@ -183,13 +190,20 @@ export async function deleteObjects(exchange: Exchange): Promise<void> {
     throw new S3Error('MalformedXML', `the document names 1 to ${MAX_DELETED} objects`);
   const errors: Xml[] = [];
   const deleted: Xml[] = [];
-  const deleteOne = async ({ Key, VersionId = 'null', ...conditions }: Xml): Promise<void> => {
+  const deleteOne = async ({
+    Key,
+    ETag,
+    LastModifiedTime,
+    Size,
+    VersionId = 'null',
+    ...others
+  }: Xml): Promise<void> => {
     const key = textOf(Key);
     try {
-      permissions.check('delete', permissionKey(bucket, key));
-      if (Object.keys(conditions).length > 0) throw conditionsUnsupported();
+      const [unknown] = Object.keys(others);
+      if (unknown !== undefined) throw unknownCondition(unknown);
       if (VersionId !== 'null') throw new S3Error('NotImplemented', 'objects have no versions');
-      await store.delete(bucket, key);
+      await deleteExpected(exchange, key, { etag: ETag, modified: LastModifiedTime, size: Size });
       deleted.push({ Key: key });
     } catch (error) {
       const { code, message } = error instanceof S3Error ? error : fromNodeError(asMerganserError(error));
@@ -206,9 +220,32 @@ export async function deleteObjects(exchange: Exchange): Promise<void> {
   await sendXml(response, 'DeleteResult', { ...(Quiet !== 'true' && { Deleted: deleted }), Error: errors });
 }
 
-/** The error for a conditional deletion. Ignoring the condition could delete an object that must stay. */
-function conditionsUnsupported(): S3Error {
-  return new S3Error('NotImplemented', 'objects cannot be deleted on condition');
+/**
+ * Deletes an object, if it has the properties that the client expects. Errors: NOT_ALLOWED, VERSION_CHANGED,
+ * NotImplemented.
+ */
+async function deleteExpected(
+  { store, bucket, permissions }: Exchange,
+  key: string,
+  expected: Expected,
+): Promise<void> {
+  permissions.check('delete', permissionKey(bucket, key));
+  const { etag, modified, size } = expected;
+  if ((etag ?? modified ?? size) === undefined) return store.delete(bucket, key);
+  // The outcome confirms a guess of what only readers may know.
+  permissions.check('read', permissionKey(bucket, key));
+  // Clients know the time in whole seconds.
+  const holds = (present: ObjectInfo): boolean =>
+    (etag === undefined || etagsIn(textOf(etag)).some((one) => one === '*' || one === present.etag)) &&
+    (modified === undefined || httpDate(Date.parse(textOf(modified))) === httpDate(present.modified)) &&
+    (size === undefined || size === String(present.size));
+  if ((await store.deleteIf(bucket, key, holds)) === 'unsupported')
+    throw new S3Error('NotImplemented', 'objects in a backing store cannot be deleted on condition');
+}
+
+/** Ignoring a condition could delete an object that must stay. */
+function unknownCondition(name: string): S3Error {
+  return new S3Error('NotImplemented', `objects cannot be deleted on the condition ${name}`);
 }
 
 export function noSuchKey(key: string): S3Error {

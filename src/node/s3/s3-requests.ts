@@ -97,6 +97,8 @@ const SELECTORS: ReadonlySet<string> = new Set(
 /** Headers that ask for something that objects do not have. */
 const UNSUPPORTED =
   /^x-amz-(?:if-match|(?:copy-source-)?server-side-encryption|object-lock|tagging$|website-redirect|write-offset)/i;
+/** Of those, the ones that a deletion obeys. */
+const DELETE_CONDITION = /^x-amz-if-match-(?:size|last-modified-time)$/;
 /** Headers that restrict a write, or make it another operation. Without them, it would replace or delete the object. */
 const UNSUPPORTED_IN_WRITES = ['content-range', 'if-unmodified-since', 'x-amz-rename-source'];
 const MAX_KEY_BYTES = 1024;
@@ -244,9 +246,13 @@ function operationFor(
   const selector = selectorIn(query, method);
   const isCopy = method === 'PUT' && headers['x-amz-copy-source'] !== undefined;
   const name = [method, subject, selector, isCopy && 'copy'].filter(Boolean).join(' ');
+  const isObeyed = (header: string): boolean =>
+    name === 'DELETE object' && DELETE_CONDITION.test(header) && header in headers;
   // A presigned URL has its headers in the query, so both are searched.
   const unsupported = [...Object.keys(headers), ...Object.keys(query)].find(
-    (header) => UNSUPPORTED.test(header) || (!isRead(method) && UNSUPPORTED_IN_WRITES.includes(header.toLowerCase())),
+    (header) =>
+      (UNSUPPORTED.test(header) && !isObeyed(header)) ||
+      (!isRead(method) && UNSUPPORTED_IN_WRITES.includes(header.toLowerCase())),
   );
   if (unsupported !== undefined) throw new S3Error('NotImplemented', `the header ${unsupported} is not supported`);
   if (!['null', undefined].includes(query['versionId']))

@@ -33,6 +33,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { withJoinedChecksum } from '../../../src/node/s3/joined-checksum.js';
 import { XmlReader } from '../../../src/node/s3/xml.js';
 import { Objects as StoredObjects } from '../../../src/objects/objects.js';
+import { testFolder } from '../../objects/an-object-store.js';
 import { aNode } from '../nodes.js';
 import { anS3Client } from './clients.js';
 
@@ -154,6 +155,28 @@ describe('an S3 client', () => {
     await expect(s3.send(append)).rejects.toMatchObject({ name: 'NotImplemented' });
   });
 
+  it('deletes on condition, and refuses that if a backing store would have to decide', async () => {
+    const s3 = anS3Client(await aNode({ objects: [`file://${await testFolder()}/backed`] }));
+    await s3.send(new CreateBucketCommand({ Bucket }));
+    const target = { Bucket, Key: 'c' };
+    const remove = (condition: object) => s3.send(new DeleteObjectCommand({ ...target, ...condition }));
+    const removeListed = async (condition: object) =>
+      (await s3.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects: [{ Key: 'c', ...condition }] } }))).Errors;
+    for (const isListed of [false, true]) {
+      await put(s3, 'c');
+      for (const wrong of [{ IfMatch: '"other"' }, { IfMatchSize: 0 }, { IfMatchLastModifiedTime: new Date(0) }])
+        await expect(remove(wrong)).rejects.toMatchObject({ name: 'PreconditionFailed' });
+      for (const wrong of [{ ETag: '"other"' }, { Size: 0 }, { LastModifiedTime: new Date(0) }])
+        expect(await removeListed(wrong)).toMatchObject([{ Key: 'c', Code: 'PreconditionFailed' }]);
+      const { ETag, LastModified } = await s3.send(new HeadObjectCommand(target));
+      if (isListed) await removeListed({ ETag, Size: 1, LastModifiedTime: LastModified });
+      else await remove({ IfMatch: ETag, IfMatchSize: 1, IfMatchLastModifiedTime: LastModified });
+      await expect(s3.send(new HeadObjectCommand(target))).rejects.toMatchObject({ name: 'NotFound' });
+    }
+    await remove({ IfMatch: '"other"' });
+    await expect(remove({ Bucket: 'backed', IfMatch: '*' })).rejects.toMatchObject({ name: 'NotImplemented' });
+  });
+
   it('copies and deletes objects', async () => {
     const s3 = await aBucket();
     await put(s3, 'a b', 'c', 'd');
@@ -163,14 +186,6 @@ describe('an S3 client', () => {
     await expect(textOf(s3, 'copy')).rejects.toMatchObject({ name: 'NoSuchKey' });
     await expect(s3.send(new HeadObjectCommand({ Bucket, Key: 'copy' }))).rejects.toMatchObject({ name: 'NotFound' });
     await expect(s3.send(new DeleteBucketCommand({ Bucket }))).rejects.toMatchObject({ name: 'BucketNotEmpty' });
-    // A deletion on condition must not become one without.
-    const IfMatch = '"other"';
-    const conditional = s3.send(new DeleteObjectCommand({ Bucket, Key: 'c', IfMatch }));
-    await expect(conditional).rejects.toMatchObject({ name: 'NotImplemented' });
-    const Delete = { Objects: [{ Key: 'c', ETag: IfMatch }] };
-    const { Errors } = await s3.send(new DeleteObjectsCommand({ Bucket, Delete }));
-    expect(Errors).toMatchObject([{ Key: 'c', Code: 'NotImplemented' }]);
-    expect(await textOf(s3, 'c')).toBe('c');
     const Objects = ['a b', 'c', 'd', 'never written'].map((Key) => ({ Key }));
     const { Deleted = [] } = await s3.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects } }));
     expect(Deleted).toHaveLength(4);

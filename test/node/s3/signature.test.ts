@@ -8,6 +8,7 @@ import {
   CreateBucketCommand,
   CreateMultipartUploadCommand,
   DeleteObjectsCommand,
+  DeleteObjectCommand,
   GetObjectCommand,
   ListObjectsV2Command,
   PutObjectCommand,
@@ -78,12 +79,14 @@ describe('a signed request', () => {
 
   it('needs the permission to read for a condition that names an ETag', async () => {
     const { node } = await aClosedBucket();
-    await aToken(node, 'drop', ['write:objects/*']);
+    await aToken(node, 'drop', ['write,delete:objects/*']);
     const s3 = anS3Client(node, { credentials: await keysOf(node, 'drop') });
     const put = (condition: object) => s3.send(new PutObjectCommand({ Bucket, Key: 'pin', Body: '1', ...condition }));
     const { ETag } = await put({ IfNoneMatch: '*' });
     for (const condition of [{ IfMatch: ETag }, { IfNoneMatch: ETag }])
       await expect(put(condition)).rejects.toMatchObject({ name: 'AccessDenied' });
+    const deletion = new DeleteObjectCommand({ Bucket, Key: 'pin', IfMatch: ETag });
+    await expect(s3.send(deletion)).rejects.toMatchObject({ name: 'AccessDenied' });
   });
 
   it('needs the permission to read to learn whether an object consists of certain parts', async () => {
