@@ -5,6 +5,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HeldSlices, countMemory } from './held-memory.js';
+import type { BodyOptions } from './object-store.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
 import { type Blob, type SentBlob, SLICE_BYTES, sliceCount, sliceName } from './slices/slice.js';
 
@@ -61,14 +62,14 @@ export interface BodySink {
 }
 
 /**
- * Stores a body as a new blob. Each slice is stored while the next one arrives. Errors: those of the body and of
- * `store`, and the reason of the signal.
+ * Stores a body as a new blob. Each slice is stored while the next one arrives. Errors: those of the body, of `store`
+ * and of `checkMd5`, and the reason of the signal.
  * @param size the length of the body, if it is known in advance
  */
 export async function storeBody(
   { id, node }: Pick<SentBlob, 'id' | 'node'>,
   body: AsyncIterable<Uint8Array>,
-  { size: expected = FIRST_BYTES, signal }: { readonly size?: number; readonly signal: AbortSignal },
+  { size: expected = FIRST_BYTES, checkMd5, signal }: Omit<BodyOptions, 'headers'>,
   sink: BodySink,
 ): Promise<SentBlob> {
   const hash = createHash('md5');
@@ -105,6 +106,9 @@ export async function storeBody(
     signal.throwIfAborted();
     if (slice.length > 0) await storeSlice();
     await storing;
+    const md5 = hash.digest('hex');
+    checkMd5?.(md5);
+    return { id, size, md5, node };
   } catch (error) {
     await storing.catch(() => undefined);
     await sink.discard({ id, size });
@@ -112,7 +116,6 @@ export async function storeBody(
   } finally {
     stopCounting();
   }
-  return { id, size, md5: hash.digest('hex'), node };
 }
 
 /** Hashes a slice in several turns of the event loop, so that the slice can be sent and written meanwhile. */

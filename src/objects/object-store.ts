@@ -49,6 +49,8 @@ export interface BodyOptions {
   readonly size?: number;
   /** Read after the end of the body, so that a checksum at its end can be added until then. */
   readonly headers: StoredHeaders;
+  /** Receives the MD5 of the body in hexadecimal, which the store computes anyway. If it throws, nothing is stored. */
+  readonly checkMd5?: ((md5: string) => void) | undefined;
   readonly signal: AbortSignal;
 }
 

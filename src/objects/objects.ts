@@ -543,7 +543,7 @@ export class Objects implements ObjectStore {
   async #storeBody<T>(
     bucket: string,
     body: AsyncIterable<Uint8Array>,
-    { size, signal }: BodyOptions,
+    options: BodyOptions,
     writeRecord: (blob: SentBlob, isAtRisk: boolean) => Promise<T>,
   ): Promise<T> {
     const blob = { id: newBlobId(), size: 0, node: this.#cluster.self };
@@ -558,7 +558,7 @@ export class Objects implements ObjectStore {
       discard: (received: Blob) => this.#garbage.delete([received]),
     };
     try {
-      const stored = await storeBody(blob, body, { signal, ...(size !== undefined && { size }) }, sink);
+      const stored = await storeBody(blob, body, options, sink);
       this.#checks.noteCorrect(stored.id);
       return await writeRecord(stored, isAtRisk);
     } finally {

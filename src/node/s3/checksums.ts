@@ -84,8 +84,8 @@ export async function* addingChecksum(
 }
 
 /**
- * Passes a body on, and throws at its end if a checksum is wrong. Errors: BadDigest, InvalidDigest, InvalidRequest,
- * XAmzContentSHA256Mismatch.
+ * Passes a body on, and throws at its end if a checksum is wrong. `md5Check` covers `Content-MD5`. Errors: BadDigest,
+ * InvalidRequest, XAmzContentSHA256Mismatch.
  *
  * @param trailers the trailing headers, complete at the end of `body`
  * @param stored the headers that are stored with the object. A verified `x-amz-checksum-NAME` is added to them
@@ -117,20 +117,24 @@ async function* verify(
   }
 }
 
+/**
+ * Returns a function that throws BadDigest unless it receives the MD5 of the header `Content-MD5`, in hexadecimal;
+ * undefined without that header. The store computes the MD5 of each object anyway. Errors: InvalidDigest.
+ */
+export function md5Check({ 'content-md5': announced }: IncomingHttpHeaders): ((md5: string) => void) | undefined {
+  if (announced === undefined) return undefined;
+  if (typeof announced !== 'string' || Buffer.from(announced, 'base64').length !== MD5_BYTES)
+    throw new S3Error('InvalidDigest', 'Content-MD5 is not 16 bytes in Base64');
+  return (md5) => {
+    const actual = Buffer.from(md5, 'hex').toString('base64');
+    if (actual !== announced)
+      throw new S3Error('BadDigest', `the body has not the checksum of content-md5: it is ${actual}`);
+  };
+}
+
 function announcedIn(headers: IncomingHttpHeaders): Announced[] {
   const announced: Announced[] = [];
-  const { 'content-md5': md5, 'x-amz-content-sha256': sha256 = '', 'x-amz-trailer': trailer } = headers;
-  if (md5 !== undefined) {
-    if (typeof md5 !== 'string' || Buffer.from(md5, 'base64').length !== MD5_BYTES)
-      throw new S3Error('InvalidDigest', 'Content-MD5 is not 16 bytes in Base64');
-    announced.push({
-      checksum: createHash('md5'),
-      header: 'content-md5',
-      value: md5,
-      encoding: 'base64',
-      code: 'BadDigest',
-    });
-  }
+  const { 'x-amz-content-sha256': sha256 = '', 'x-amz-trailer': trailer } = headers;
   // This header can also contain a word, such as UNSIGNED-PAYLOAD, instead of a checksum.
   if (typeof sha256 === 'string' && /^[\da-f]{64}$/.test(sha256)) {
     const header = 'x-amz-content-sha256';

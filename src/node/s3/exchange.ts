@@ -2,6 +2,7 @@
  * `Exchange`, which every S3 operation receives: an authenticated request and its response. Also the functions that
  * several operations share, for XML bodies, stored headers and numeric parameters.
  */
+import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
 import { TextDecoder } from 'node:util';
@@ -36,6 +37,8 @@ export interface Exchange {
    * added to `stored`, the headers that are stored with the object.
    */
   readonly body: (stored: Record<string, string>) => AsyncIterable<Uint8Array>;
+  /** Returns the check of `Content-MD5`, which `body` leaves to its reader; undefined without that header. */
+  readonly md5Check: () => ((md5: string) => void) | undefined;
   /** The length of the decoded body; undefined if the client does not say it. */
   readonly size: number | undefined;
 }
@@ -54,7 +57,9 @@ export async function sendXml(response: ServerResponse, root: string, content: X
 }
 
 /** Reads a body that is an XML document. The caller must have checked a permission. Errors: MalformedXML. */
-export async function readXml({ body, signal }: Exchange, root: string): Promise<Xml> {
+export async function readXml({ body, md5Check, signal }: Exchange, root: string): Promise<Xml> {
+  const checkMd5 = md5Check();
+  const hash = createHash('md5');
   const reader = new XmlReader();
   const decoder = new TextDecoder('utf-8', { fatal: true });
   let bytes = 0;
@@ -63,6 +68,7 @@ export async function readXml({ body, signal }: Exchange, root: string): Promise
     for await (const part of body({})) {
       bytes += part.length;
       if (bytes > MAX_DOCUMENT_BYTES) throw new S3Error('MalformedXML', 'the document is too long');
+      hash.update(part);
       for (let at = 0; at < part.length; at += XML_BYTES_PER_TURN) {
         reader.write(decodePart(decoder, part.subarray(at, at + XML_BYTES_PER_TURN)));
         // The parts of a body that has arrived follow each other without a turn of the event loop.
@@ -72,6 +78,7 @@ export async function readXml({ body, signal }: Exchange, root: string): Promise
   } finally {
     stopCounting();
   }
+  checkMd5?.(hash.digest('hex'));
   const content = reader.end(root);
   if (content === undefined) throw new S3Error('MalformedXML', `the body is no XML document with the element ${root}`);
   return content;

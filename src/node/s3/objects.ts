@@ -89,7 +89,13 @@ export async function putObject(exchange: Exchange): Promise<void> {
   permissions.check('write', permissionKey(bucket, key));
   const headers = storedHeaders(request);
   const conditions = await writeConditions(exchange);
-  const options = { headers, signal, ...conditions, ...(size !== undefined && { size }) };
+  const options = {
+    headers,
+    signal,
+    checkMd5: exchange.md5Check(),
+    ...conditions,
+    ...(size !== undefined && { size }),
+  };
   const info = await store.put(bucket, key, exchange.body(headers), options);
   response.writeHead(200, { etag: `"${info.etag}"`, ...checksumsIn(info.headers), 'content-length': 0 }).end();
 }
@@ -175,8 +181,8 @@ export async function deleteObject(exchange: Exchange): Promise<void> {
   if (headers['if-none-match'] !== undefined) throw unknownCondition('If-None-Match');
   await deleteExpected(exchange, exchange.key, {
     etag: headers['if-match'],
-    modified: headers['x-amz-if-match-last-modified-time'],
-    size: headers['x-amz-if-match-size'],
+    modified: headers['x-amz-if-match-last-modified-time']?.toString(),
+    size: headers['x-amz-if-match-size']?.toString(),
   });
   exchange.response.writeHead(204).end();
 }

@@ -25,7 +25,7 @@ import {
   noConfiguration,
   acceptPrivateAcl,
 } from './buckets.js';
-import { withChecksums } from './checksums.js';
+import { md5Check, withChecksums } from './checksums.js';
 import { ChunkSignatures, readChunks } from './chunked-body.js';
 import type { Exchange, Operation } from './exchange.js';
 import { listObjects, listObjectsV2, listVersions, OWNER } from './listings.js';
@@ -150,6 +150,8 @@ export class S3Requests {
     // Closes the connection if the token is revoked or expires before the answer.
     const unfollow = access.followRequest(request, 'HTTP request', () => request.socket.destroy());
     response.once('close', unfollow);
+    // The checksum headers of a completion describe the whole object, whose parts were verified, and not the body.
+    const checksumHeaders = operation === completeUpload ? {} : request.headers;
     let signal: AbortSignal | undefined;
     await operation({
       store: this.#store,
@@ -163,10 +165,9 @@ export class S3Requests {
         return (signal ??= connectionSignal(response));
       },
       size: sizeOf(request),
+      md5Check: () => md5Check(checksumHeaders),
       body: (stored) => {
         if (request.headers.expect !== undefined) response.writeContinue();
-        // The checksum headers of a completion describe the whole object, whose parts were verified, and not the body.
-        const checksumHeaders = operation === completeUpload ? {} : request.headers;
         return readBody(request, checksumHeaders, signature, secretKey, stored);
       },
     });

@@ -42,7 +42,7 @@ export async function uploadPart(exchange: Exchange): Promise<void> {
   const { store, request, response, bucket, signal, size } = exchange;
   const { id, number, algorithm } = await checkPartRequest(exchange);
   const headers: Record<string, string> = {};
-  const options = { headers, signal, ...(size !== undefined && { size }) };
+  const options = { headers, signal, checkMd5: exchange.md5Check(), ...(size !== undefined && { size }) };
   const header = CHECKSUM_PREFIX + algorithm;
   const isAnnounced = header in checksumsIn(request.headers) || request.headers['x-amz-trailer'] === header;
   const received = exchange.body(headers);

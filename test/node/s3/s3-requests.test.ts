@@ -155,6 +155,30 @@ describe('an S3 client', () => {
     await expect(s3.send(append)).rejects.toMatchObject({ name: 'NotImplemented' });
   });
 
+  it('refuses an object, a part and a document that do not match their Content-MD5', async () => {
+    const s3 = await aBucket();
+    const target = { Bucket, Key: 'a' };
+    const ContentMD5 = createHash('md5').update('sent').digest('base64');
+    const refusal = { name: 'BadDigest' };
+    await s3.send(new PutObjectCommand({ ...target, Body: 'sent', ContentMD5 }));
+    await expect(s3.send(new PutObjectCommand({ ...target, Body: 'other', ContentMD5 }))).rejects.toMatchObject(
+      refusal,
+    );
+    const { UploadId } = await s3.send(new CreateMultipartUploadCommand(target));
+    const part = new UploadPartCommand({ ...target, UploadId, PartNumber: 1, Body: 'other', ContentMD5 });
+    await expect(s3.send(part)).rejects.toMatchObject(refusal);
+    const deletion = new DeleteObjectsCommand({ Bucket, Delete: { Objects: [{ Key: 'a' }] } });
+    deletion.middlewareStack.add(
+      (next) => (args) => {
+        (args.request as { headers: Record<string, string> }).headers['content-md5'] = ContentMD5;
+        return next(args);
+      },
+      { step: 'build' },
+    );
+    await expect(s3.send(deletion)).rejects.toMatchObject(refusal);
+    expect(await textOf(s3, 'a')).toBe('sent');
+  });
+
   it('deletes on condition, and refuses that if a backing store would have to decide', async () => {
     const s3 = anS3Client(await aNode({ objects: [`file://${await testFolder()}/backed`] }));
     await s3.send(new CreateBucketCommand({ Bucket }));

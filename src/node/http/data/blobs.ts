@@ -91,20 +91,18 @@ async function storeBlob(
   await store.buckets.create(BUCKET);
   const hash = createHash(algorithm);
   const { 'content-type': type = DEFAULT_TYPE, 'content-length': length, 'content-md5': md5 } = request.headers;
-  const body = md5 === undefined ? bodyOf(request) : verified(bodyOf(request), String(md5));
-  const { key, size } = await store.put(BUCKET, () => hash.digest('hex'), hashed(body, hash), {
+  const { key, size } = await store.put(BUCKET, () => hash.digest('hex'), hashed(bodyOf(request), hash), {
     headers: { 'content-type': type },
     signal,
+    ...(md5 !== undefined && { checkMd5: (actual) => checkMd5(String(md5), actual) }),
     ...(length !== undefined && { size: Number(length) }),
   });
   send(response, `${JSON.stringify({ id: key, size })}\n`, JSON_TYPE, ['location', `/v1/blobs/${key}`], 201);
 }
 
-/** Passes a body on, and fails at its end if it lacks the checksum `md5`, in Base64. Errors: BAD_ARGUMENT. */
-async function* verified(body: AsyncIterable<Buffer>, md5: string): AsyncGenerator<Buffer, void, undefined> {
-  const hash = createHash('md5');
-  yield* hashed(body, hash);
-  if (hash.digest('base64') !== md5)
+/** Errors: BAD_ARGUMENT. @param announced in Base64 @param actual in hexadecimal */
+function checkMd5(announced: string, actual: string): void {
+  if (Buffer.from(actual, 'hex').toString('base64') !== announced)
     throw new MerganserError('BAD_ARGUMENT', 'the body does not match its header Content-MD5; send it again');
 }
 
