@@ -12,11 +12,13 @@
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOC_BYTES, MAX_DOC_DEPTH } from '../../base/limits.js';
-import { finish, forEachInSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { namesOf, objectInSteps } from '../../base/wide-objects.js';
 
 /** A Yjs type of any class: fields or attributes, and a sequence. */
-type AnyType = Pick<Y.AbstractType<unknown>, '_map' | '_start'>;
+type AnyType = Pick<Y.AbstractType<unknown>, '_map' | '_start' | 'doc'>;
+/** The content of an item: characters, plain values, or one object of another kind. */
+type Content = string | readonly unknown[] | Y.Item['content'];
 type Formats = Map<string, unknown>;
 
 /**
@@ -34,7 +36,10 @@ export function docToJson(doc: Y.Doc): Record<string, unknown> {
 let formatLength = 0;
 const FORMAT_LENGTH_PER_STEP = 2048;
 
-/** Each piece of the document is shown as of the moment at which it is read. */
+/**
+ * The document may change between two steps. The result has everything that exists all the time, once and in order. It
+ * may or may not have what is inserted or deleted meanwhile.
+ */
 export function* docToJsonInSteps(doc: Y.Doc): Steps<Record<string, unknown>> {
   const steps = rootsToJson(doc);
   for (let total = 0; total <= MAX_DOC_BYTES;) {
@@ -65,40 +70,52 @@ function* rootsToJson(doc: Y.Doc): Steps<Record<string, unknown>> {
 /** A root that the application has not opened as a type has the class AbstractType. Its content then decides. */
 function* rootToJson(root: AnyType): Steps<unknown> {
   if ((root.constructor as unknown) !== Y.AbstractType) return yield* typeToJson(root, 1);
-  const contents = contentsOf(root);
-  const hasFields = (yield* fieldsOf(root)).length > 0;
-  if (contents.length === 0) return hasFields ? yield* mapToJson(root, 1) : undefined;
-  if (hasFields || contents.some(isOfText)) return yield* textToJson(root, 1);
-  if (contents.every((content) => content instanceof Y.ContentType && isPlainXml(content.type)))
-    return (yield* convertEach(contents, (content) => markup((content as Y.ContentType).type, 1))).join('');
-  return yield* arrayToJson(root, 1);
+  const contents = yield* contentsOf(root);
+  if (contents.length === 0) return (yield* hasFields(root)) ? yield* mapToJson(root, 1) : undefined;
+  if ((yield* hasFields(root)) || (yield* some(contents, isOfText))) return yield* textToJson(root, contents, 1);
+  return yield* (yield* isPlainXml(contents)) ? childrenMarkup(contents, 1) : arrayToJson(contents, 1);
 }
 
 /**
  * How many more items are converted before the next pause. All conversions share this counter: it affects no result.
  */
 let untilPause = ITEMS_PER_STEP;
+/** Items that one step only lists or looks at. */
+const VISITS_PER_STEP = 2048;
+const VISIT = ITEMS_PER_STEP / VISITS_PER_STEP;
 
-/** Converts items one by one, with pauses, and appends them to `results`. */
+/** Counts work, in converted items. */
+function isStepFull(work = 1): boolean {
+  untilPause -= work;
+  if (untilPause > 0) return false;
+  untilPause = ITEMS_PER_STEP;
+  return true;
+}
+
+/** Converts items one by one, with pauses, and appends them to `results`. Omits types that are deleted meanwhile. */
 function* convertEach<T, Result>(
   items: readonly T[],
   convert: (item: T) => Steps<Result>,
   results: Result[] = [],
 ): Steps<Result[]> {
   for (const item of items) {
-    results.push(yield* convert(item));
-    if (--untilPause > 0) continue;
-    untilPause = ITEMS_PER_STEP;
-    yield;
+    const result = yield* convert(item);
+    if (!isDeletedType(item)) results.push(result);
+    if (isStepFull()) yield;
   }
   return results;
 }
 
-function typeToJson(type: AnyType, depth: number): Steps<unknown> {
-  if (type instanceof Y.Map) return mapToJson(type, depth);
-  if (type instanceof Y.Array) return arrayToJson(type, depth);
-  if (type instanceof Y.Text) return textToJson(type, depth);
-  return markup(type, depth);
+/** A deleted type loses its content, so its conversion may be incomplete. */
+function isDeletedType(value: unknown): boolean {
+  return value instanceof Y.AbstractType && value._item?.deleted === true;
+}
+
+function* typeToJson(type: AnyType, depth: number): Steps<unknown> {
+  if (type instanceof Y.Map) return yield* mapToJson(type, depth);
+  if (type instanceof Y.Array) return yield* arrayToJson(yield* contentsOf(type), depth);
+  if (type instanceof Y.Text) return yield* textToJson(type, yield* contentsOf(type), depth);
+  return yield* markup(type, depth);
 }
 
 /** Converts any content of a type: a nested type, a subdocument or a plain value. */
@@ -111,41 +128,49 @@ function* toJson(value: unknown, depth: number): Steps<unknown> {
   if (value instanceof Y.Doc) return { guid: value.guid };
   if (value instanceof Uint8Array) return value.slice();
   if (Array.isArray(value)) return yield* convertEach(value, (item) => toJson(item, depth + 1));
-  return yield* fieldsToJson(Object.entries(value), depth);
+  const values = yield* convertEach(Object.values(value), (item) => toJson(item, depth + 1));
+  return yield* objectInSteps(Object.keys(value), values);
 }
 
-function* fieldsToJson(fields: readonly [string, unknown][], depth: number): Steps<Record<string, unknown>> {
-  const values = yield* convertEach(fields, ([, value]) => toJson(value, depth + 1));
-  return yield* objectInSteps(
-    fields.map(([name]) => name),
-    values,
-  );
+/** The fields or attributes of a type. */
+function* mapToJson({ _map: fields }: AnyType, depth: number): Steps<Record<string, unknown>> {
+  const [names, values]: [string[], unknown[]] = [[], []];
+  for (const name of fields.keys()) {
+    // If a nested type is replaced during its conversion, the new value is converted instead.
+    for (let item = fields.get(name); item?.deleted === false; item = fields.get(name)) {
+      const value: unknown = item.content.getContent()[item.length - 1];
+      const converted = yield* toJson(value, depth + 1);
+      if (isDeletedType(value)) continue;
+      names.push(name);
+      values.push(converted);
+      break;
+    }
+    if (isStepFull()) yield;
+  }
+  return yield* objectInSteps(names, values);
 }
 
-function* mapToJson(type: AnyType, depth: number): Steps<Record<string, unknown>> {
-  return yield* fieldsToJson(yield* fieldsOf(type), depth);
-}
-
-function* arrayToJson(type: AnyType, depth: number): Steps<unknown[]> {
+function* arrayToJson(contents: readonly Content[], depth: number): Steps<unknown[]> {
   const values: unknown[] = [];
-  for (const content of contentsOf(type))
-    yield* convertEach(content.getContent(), (value) => toJson(value, depth + 1), values);
+  for (const content of contents) yield* convertEach(valuesOf(content), (value) => toJson(value, depth + 1), values);
   return values;
 }
 
-function* textToJson(type: AnyType, depth: number): Steps<unknown> {
+function* textToJson(type: AnyType, contents: readonly Content[], depth: number): Steps<unknown> {
   const pieces: unknown[] = [];
   let text = '';
-  for (const content of contentsOf(type)) {
-    if (content instanceof Y.ContentString) text += content.str;
+  for (const content of contents) {
+    if (typeof content === 'string') text += content;
     else if (!(content instanceof Y.ContentFormat)) {
       if (text !== '') pieces.push(text);
       text = '';
-      yield* convertEach(content.getContent(), (embedded) => toJson(embedded, depth + 1), pieces);
+      yield* convertEach(valuesOf(content), (embedded) => toJson(embedded, depth + 1), pieces);
     }
+    if (isStepFull(VISIT)) yield;
   }
+  if (pieces.length > 0 && text !== '') pieces.push(text);
   // Without embedded objects, the content is a plain string.
-  const content = pieces.length === 0 ? text : text === '' ? pieces : [...pieces, text];
+  const content = pieces.length === 0 ? text : pieces;
   const attributes = yield* mapToJson(type, depth);
   return namesOf(attributes).length === 0 ? content : { attributes, content };
 }
@@ -155,25 +180,31 @@ function* markup(value: unknown, depth: number): Steps<string> {
   checkDepth(depth);
   if (value instanceof Y.Text) return yield* textMarkup(value, depth);
   if (!(value instanceof Y.XmlFragment)) return escapeMarkup(yield* toJson(value, depth));
-  const children = (yield* convertEach(value.toArray(), (child) => markup(child, depth + 1))).join('');
+  const children = yield* childrenMarkup(yield* contentsOf(value), depth + 1);
   if (!(value instanceof Y.XmlElement)) return children;
   const name = value.nodeName.toLowerCase();
   return `${openingTag(name, yield* mapToJson(value, depth))}${children}</${name}>`;
 }
 
+function* childrenMarkup(contents: readonly Content[], depth: number): Steps<string> {
+  let children = '';
+  for (const content of contents)
+    children += (yield* convertEach(valuesOf(content), (child) => markup(child, depth))).join('');
+  return children;
+}
+
 function* textMarkup(text: AnyType, depth: number): Steps<string> {
   const formats: Formats = new Map();
-  function* contentMarkup(content: Y.Item['content']): Steps<string> {
-    if (content instanceof Y.ContentString) return yield* formatted(content.str, formats);
-    if (!(content instanceof Y.ContentFormat))
-      return (yield* convertEach(content.getContent(), (embedded) => markup(embedded, depth + 1))).join('');
+  function* contentMarkup(content: Content): Steps<string> {
+    if (typeof content === 'string') return yield* formatted(content, formats);
+    if (!(content instanceof Y.ContentFormat)) return yield* childrenMarkup([content], depth + 1);
     if (content.value === null) formats.delete(content.key);
     else formats.set(content.key, content.value);
     // Each format is one more level of tags.
     checkDepth(formats.size);
     return '';
   }
-  return (yield* convertEach(contentsOf(text), contentMarkup)).join('');
+  return (yield* convertEach(yield* contentsOf(text), contentMarkup)).join('');
 }
 
 /** The markup of a run of characters. */
@@ -211,33 +242,66 @@ function checkDepth(depth: number): void {
   throw new MerganserError('VALUE_TOO_LARGE', `the document is nested deeper than ${MAX_DOC_DEPTH} levels`);
 }
 
-/** The fields or attributes of a type. */
-function* fieldsOf(type: AnyType): Steps<[string, unknown][]> {
-  const fields: [string, unknown][] = [];
-  yield* forEachInSteps(type._map, ([name, item]) => {
-    if (!item.deleted) fields.push([name, item.content.getContent()[item.length - 1]]);
-  });
-  return fields;
+function* some<T>(items: Iterable<T>, test: (item: T) => boolean): Steps<boolean> {
+  for (const item of items) {
+    if (test(item)) return true;
+    if (isStepFull(VISIT)) yield;
+  }
+  return false;
 }
 
-/** The sequence of a type. */
-function contentsOf(type: AnyType): Y.Item['content'][] {
-  const contents: Y.Item['content'][] = [];
-  for (let item = type._start; item !== null; item = item.right) if (!item.deleted) contents.push(item.content);
+function hasFields(type: AnyType): Steps<boolean> {
+  return some(type._map.values(), (item) => !item.deleted);
+}
+
+/** The sequence of a type, in contents that later updates do not change. A short one is read without a pause. */
+function* contentsOf({ _start, doc }: AnyType): Steps<Content[]> {
+  const contents: Content[] = [];
+  let visits = 0;
+  for (let item = _start; item !== null; item = item.right) {
+    if (!item.deleted) contents.push(unchanging(item.content));
+    if (++visits < VISITS_PER_STEP) continue;
+    visits = 0;
+    const last = item.lastId;
+    yield;
+    // The item may have been split or merged, so its last unit is looked up again.
+    const found: Y.Item | Y.GC = Y.getItem((doc as Y.Doc).store, last);
+    // The type itself was deleted.
+    if (!(found instanceof Y.Item)) break;
+    item = found;
+    const listed = last.clock + 1 - item.id.clock;
+    if (!item.deleted && listed < item.length) contents.push(unchanging(item.content.copy().splice(listed)));
+  }
+  untilPause -= visits * VISIT;
   return contents;
 }
 
-/** Whether the content can occur only in a Text. */
-function isOfText(content: Y.Item['content']): boolean {
-  return content instanceof Y.ContentString || content instanceof Y.ContentFormat || content instanceof Y.ContentEmbed;
+/** Yjs replaces the text or the values in an item's content when it splits or merges items, but never changes them. */
+function unchanging(content: Y.Item['content']): Content {
+  if (content instanceof Y.ContentString) return content.str;
+  return content instanceof Y.ContentAny || content instanceof Y.ContentJSON ? content.arr : content;
 }
 
-/** Whether markup represents the type without loss. */
-function isPlainXml(type: AnyType): boolean {
-  if (type instanceof Y.XmlText)
-    return (
-      finish(fieldsOf(type)).length === 0 &&
-      contentsOf(type).every((content) => content instanceof Y.ContentString || content instanceof Y.ContentFormat)
-    );
-  return type instanceof Y.XmlElement;
+function valuesOf(content: Content): readonly unknown[] {
+  if (typeof content === 'string') return content.split('');
+  return 'getContent' in content ? content.getContent() : content;
+}
+
+/** Whether the content can occur only in a Text. */
+function isOfText(content: Content): boolean {
+  return typeof content === 'string' || content instanceof Y.ContentFormat || content instanceof Y.ContentEmbed;
+}
+
+/** Whether markup represents a sequence without loss. */
+function* isPlainXml(contents: readonly Content[]): Steps<boolean> {
+  const isEmbedded = (content: Content): boolean =>
+    !(typeof content === 'string' || content instanceof Y.ContentFormat);
+  for (const content of contents) {
+    const type = content instanceof Y.ContentType ? content.type : undefined;
+    if (type instanceof Y.XmlText) {
+      if ((yield* hasFields(type)) || (yield* some(yield* contentsOf(type), isEmbedded))) return false;
+    } else if (!(type instanceof Y.XmlElement)) return false;
+    if (isStepFull()) yield;
+  }
+  return true;
 }
