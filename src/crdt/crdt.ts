@@ -98,6 +98,8 @@ export interface Crdt {
   canonical(slots: Slots, head: number, w: Writer): void;
   /** Like `canonical`, for a state that takes long to read. Encodes the state that the first step finds. */
   readonly canonicalInSteps?: (slots: Slots, head: number, w: Writer) => Steps<void>;
+  /** Encodes which writes the state contains. Versions of keys use it instead of `canonical`, which would take long. */
+  readonly version?: Pick<Crdt, 'canonical'>;
   /** Returns an independent copy in the same slots; used to roll back transactions. */
   clone(slots: Slots, head: number): number;
   /** Releases the slots and objects of the state. */

@@ -16,6 +16,7 @@ import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
 import { readDot, writeDot } from './chain-codec.js';
 import type { WireContext } from './crdt.js';
 import { checkGeneration } from './generation.js';
+import { writersInOrder } from './single-writer.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 import { SCANNED_PER_STEP, scanInSteps, scanUpdate } from './doc-checks.js';
@@ -86,6 +87,19 @@ function readUpdateRange(r: Reader, actor: number, context: WireContext, previou
 }
 
 function ignore(): void {}
+
+/** Encodes the last dot of each actor's updates. A replica that has this dot has all earlier ones. */
+export function writeVersion(slots: Slots, head: number, w: Writer): void {
+  const state = cellObject<DocState>(slots, head);
+  if (state === undefined) return;
+  w.uint(state.generation);
+  for (const actor of writersInOrder(state.logs, slots.actors)) {
+    const { node, incarnation } = slots.actors.get(actor);
+    w.string(node);
+    w.uint(incarnation);
+    w.uint(state.logs.get(actor)?.at(-1)?.dot ?? 0);
+  }
+}
 
 /** Encodes the operations per client and the deletions, regardless of how they are divided into updates. */
 export function canonical(slots: Slots, head: number, w: Writer): void {

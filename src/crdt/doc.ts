@@ -18,7 +18,7 @@
 import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
 import { mergeLatest } from './chain.js';
 import type { Crdt } from './crdt.js';
-import { canonical, canonicalInSteps, read, write } from './doc-codec.js';
+import { canonical, canonicalInSteps, read, write, writeVersion } from './doc-codec.js';
 import { addUpdate, copyState, type DocState, mergedUpdate, type UpdateRange } from './doc-state.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
@@ -94,4 +94,5 @@ export const doc: Crdt = {
   read,
   canonical,
   canonicalInSteps,
+  version: { canonical: writeVersion },
 };

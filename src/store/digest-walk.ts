@@ -18,7 +18,7 @@ import { hasDotsBeyond } from '../crdt/chain.js';
 import { NO_SLOT } from '../crdt/slots.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import { type CellPath, pathOf, writePath, writePathOf } from './cell-path.js';
-import { cellDigest, cellDigestInSteps, type Digest } from './digest.js';
+import { cellDigest, cellDigestInSteps, type Digest, STEPS_PER_SLICE } from './digest.js';
 import { hashBytes } from './indexes/key-index.js';
 import type { Replica } from './replica.js';
 
@@ -30,9 +30,6 @@ export function hasNewerChanges({ cells, slots, vv }: Replica, cell: number, cut
   const head = cells.head(cell);
   return head !== NO_SLOT && hasDotsBeyond(slots, head, cut) && !hasDotsBeyond(slots, head, vv);
 }
-
-/** The steps of long digests in one slice: a few milliseconds. */
-const STEPS_PER_SLICE = 16;
 
 /** Visits all cells in slices. A slice can end within a cell whose digest takes long, such as a large doc. */
 abstract class CellWalk {

@@ -43,9 +43,10 @@ export function cellDigest(replica: Replica, cell: number): Digest {
   return digestOf(replica, cell, type.cache ?? type);
 }
 
-/** Digest of one cell's name and state as this replica shows it, including the value of a cache. */
+/** Digest of one cell's name and state as this replica shows it, including the value of a cache. For versions. */
 export function shownDigest(replica: Replica, cell: number): MeasuredDigest {
-  return digestOf(replica, cell, replica.type(cell));
+  const type = replica.type(cell);
+  return digestOf(replica, cell, type.version ?? type);
 }
 
 function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonical'>): MeasuredDigest {
@@ -57,6 +58,9 @@ function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonica
   writePathOf(replica, cell, pathAndState);
   return hashWithState(pathAndState, state);
 }
+
+/** The steps of long digests in one slice: a few milliseconds. */
+export const STEPS_PER_SLICE: number = 16;
 
 /** Like `cellDigest`, with pauses, as of the first step. Undefined if the type of the cell needs no pauses. */
 export function cellDigestInSteps(replica: Replica, cell: number): Steps<Digest> | undefined {

@@ -5,16 +5,18 @@
  * The digest of each cell is remembered during the computation. After one pass over all cells, cells that changed in
  * the meantime are read again and replace their previous contribution, until the rest fits into one slice. That last
  * slice runs in one step, so the sum describes the replica at that moment. If writes are faster than reads, the rounds
- * do not get shorter; after MAX_ROUNDS times the number of cells, the rest is processed in one step.
+ * do not get shorter; after MAX_ROUNDS times the number of cells, the rest is processed in one step. A slice can
+ * end within a large doc. If one doc ends a slice more than MAX_ROUNDS times, the rest is processed in one step as well.
  *
  * Example: while ten million cells are read, 50,000 of them change. These are read again, and 300 of them change
  * meanwhile. The last slice reads those 300, and no write can happen until it ends.
  *
- * Invariant: the sum matches the remembered digests, and every cell whose digest is outdated is still to be returned
- * by the reader of the changes feed. Dropped cells leave the sum at once, because their numbers are reused.
+ * Invariant: the sum matches the remembered digests, and every cell whose digest is outdated is being read, or still
+ * to be returned by the reader of the changes feed. Dropped cells leave the sum at once: their numbers are reused.
  * Cost: 8 bytes per cell during the computation, plus the cost of `digest`.
  */
-import { cellDigest, hex } from './digest.js';
+import type { Steps } from '../base/steps.js';
+import { cellDigest, cellDigestInSteps, type Digest, hex, STEPS_PER_SLICE } from './digest.js';
 import { ChangesReader } from './changes-reader.js';
 import type { Replica } from './replica.js';
 
@@ -48,6 +50,14 @@ export class DigestRun {
   #reread = 0;
   /** The cells that have changed since the beginning and are not read again yet. */
   readonly #changed: ChangesReader;
+  /** The cell within which the last slice has ended. */
+  #unfinished: { readonly cell: number; readonly steps: Steps<Digest> } | undefined;
+  /** The steps of long digests that the present slice may still take. */
+  #stepsLeft = 0;
+  /** Cell → how many of its reads have ended a slice. */
+  readonly #longReads = new Map<number, number>();
+  /** Whether a cell changes faster than it can be read. */
+  #isOutpaced = false;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -55,6 +65,7 @@ export class DigestRun {
     this.#end = replica.cells.end;
     this.#removeDropped = (dropped) => {
       for (const cell of dropped) this.#set(cell, 0, 0);
+      if (this.#unfinished !== undefined && dropped.has(this.#unfinished.cell)) this.#unfinished = undefined;
     };
     replica.onDrop.add(this.#removeDropped);
   }
@@ -62,16 +73,19 @@ export class DigestRun {
   /** Reads about this many cells. Sets `result` when done. Does nothing while large frames are still being merged. */
   step(cells: number): void {
     if (this.#replica.unmergedCells > 0 || this.result !== undefined) return;
+    const mustEnd = this.#isOutpaced || this.#reread > MAX_ROUNDS * this.#end;
+    this.#stepsLeft = mustEnd ? Number.POSITIVE_INFINITY : STEPS_PER_SLICE;
+    if (!this.#continueRead()) return;
     let budget = cells;
-    for (; budget > 0 && this.#next < this.#end; budget--) this.#read(this.#next++);
+    for (; budget > 0 && this.#next < this.#end; budget--) if (!this.#read(this.#next++)) return;
     if (this.#next < this.#end) return;
-    const isLast = this.#changed.left <= cells || this.#reread > MAX_ROUNDS * this.#end;
+    const isLast = this.#changed.left <= cells || mustEnd;
     if (isLast) budget = Number.POSITIVE_INFINITY;
     for (; budget > 0; budget--) {
       const cell = this.#changed.next();
       if (cell === undefined) break;
       this.#reread++;
-      this.#read(cell);
+      if (!this.#read(cell)) return;
     }
     if (!isLast) return;
     this.result = hex(this.#high) + hex(this.#low);
@@ -83,10 +97,33 @@ export class DigestRun {
     this.#replica.onDrop.delete(this.#removeDropped);
   }
 
-  #read(cell: number): void {
-    if (!this.#replica.cells.exists(cell)) return;
-    const { high, low } = cellDigest(this.#replica, cell);
-    this.#set(cell, high, low);
+  /** Returns whether the slice can go on. */
+  #read(cell: number): boolean {
+    if (!this.#replica.cells.exists(cell)) return true;
+    const steps = cellDigestInSteps(this.#replica, cell);
+    if (steps === undefined) {
+      const { high, low } = cellDigest(this.#replica, cell);
+      this.#set(cell, high, low);
+      return true;
+    }
+    this.#unfinished = { cell, steps };
+    if (this.#continueRead()) return true;
+    const count = (this.#longReads.get(cell) ?? 0) + 1;
+    this.#longReads.set(cell, count);
+    this.#isOutpaced ||= count > MAX_ROUNDS;
+    return false;
+  }
+
+  /** Returns whether the slice can go on. Takes at least one step, because the first one must find the cell. */
+  #continueRead(): boolean {
+    if (this.#unfinished === undefined) return true;
+    const { cell, steps } = this.#unfinished;
+    let step = steps.next();
+    while (--this.#stepsLeft > 0 && step.done !== true) step = steps.next();
+    if (step.done !== true) return false;
+    this.#unfinished = undefined;
+    this.#set(cell, step.value.high, step.value.low);
+    return this.#stepsLeft > 0;
   }
 
   /** Replaces the remembered digest of a cell, and its contribution to the sum. */

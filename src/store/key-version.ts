@@ -11,7 +11,6 @@
 import { MerganserError } from '../base/error.js';
 import { MAX_VERSIONED_BYTES, MAX_VERSIONED_ELEMENTS } from '../base/limits.js';
 import type { VersionCondition } from '../base/transaction-conditions.js';
-import { doc, size as sizeOfDoc } from '../crdt/doc.js';
 import { expiry } from '../crdt/expiry.js';
 import { EXPIRES } from './cells.js';
 import { type Digest, hex, shownDigest } from './digest.js';
@@ -61,9 +60,6 @@ export class VersionReader {
     const { cells, containers } = replica;
     const sum: Digest = { high: 0, low: 0 };
     const add = (cell: number): void => {
-      // The encoded state of a doc is short, but all its updates are read for it.
-      if (cells.tag(cell) === doc.tag) this.#bytesLeft -= sizeOfDoc(replica.slots, cells.head(cell));
-      if (this.#bytesLeft < 0) throw this.#tooLarge(key);
       const { high, low, bytes } = shownDigest(replica, cell);
       sum.high ^= high;
       sum.low ^= low;

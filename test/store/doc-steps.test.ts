@@ -5,6 +5,8 @@ import * as Y from 'yjs';
 import { finish, type Steps } from '../../src/base/steps.js';
 import { cellDigest } from '../../src/store/digest.js';
 import { DigestWalk } from '../../src/store/digest-walk.js';
+import type { Engine } from '../../src/store/engine.js';
+import { DigestRun } from '../../src/store/exact-digest.js';
 import type { Doc } from '../../src/store/handles/doc.js';
 import { totalOf } from '../../src/sync/scrub/bucket-digests.js';
 import { executed, startCountingBlocks } from '../executed-blocks.js';
@@ -196,4 +198,104 @@ it('the deletions that an editor repeats are not stored again', () => {
   doc.observe((update) => told.push(update!.length));
   doc.apply(Y.encodeStateAsUpdate(editor, known));
   expect([told.length, told[0]! < 50, db.doc('page').toJSON()]).toEqual([1, true, editor.toJSON()]);
+});
+
+describe('plain data that is read in steps', () => {
+  /** Reads the document of an editor, which calls `edit` during each pause. */
+  function readDuring(editor: Y.Doc, edit: (pause: number) => void): Record<string, unknown> {
+    const doc = docWith(Y.encodeStateAsUpdate(editor));
+    editor.on('update', (update: Uint8Array) => doc.apply(update));
+    const steps = doc.toJsonInSteps();
+    for (let pause = 0; ; pause++) {
+      const step = steps.next();
+      if (step.done === true) return step.value;
+      edit(pause);
+    }
+  }
+
+  it('has each value once, although other updates split and merge the items', () => {
+    const editor = new Y.Doc();
+    const list = editor.getArray<number | string>('list');
+    // Values that are inserted at the front stay separate items.
+    for (let i = SIZE - 1; i >= 0; i--) list.insert(0, [2 * i, 2 * i + 1]);
+    const { list: read } = readDuring(editor, (pause) => {
+      list.insert(list.length - 1 - 3 * pause, ['new']);
+      list.push(['new']);
+    });
+    expect((read as unknown[]).filter((item) => item !== 'new')).toEqual(many((i) => i, 2 * SIZE));
+  });
+
+  it('continues within an item that was split, or has grown, during the pause', () => {
+    const editor = new Y.Doc();
+    const text = editor.getText('text');
+    for (let i = 1; i < 2048; i++) text.insert(0, 'x');
+    // The first step ends with this item.
+    text.insert(text.length, 'ab');
+    const grown = readDuring(editor, (pause) => pause === 0 && text.insert(text.length, 'cd'));
+    const split = readDuring(editor, (pause) => pause === 0 && text.insert(text.length - 2, '-'));
+    expect([grown, split]).toEqual(many(() => ({ text: `${'x'.repeat(2047)}abcd` }), 2));
+  });
+
+  it('has no emptied remains of nested types that were replaced or deleted', () => {
+    const editor = new Y.Doc();
+    const [map, list] = [editor.getMap('map'), editor.getArray('list')];
+    const point = (): Y.Map<unknown> => new Y.Map([['x', 1]]);
+    const replaceAll = (): void => void many((i) => map.set(`${i}`, point()), 100);
+    replaceAll();
+    list.push(many(point, 200));
+    const read = readDuring(editor, (pause) =>
+      editor.transact(() => {
+        if (pause < 20) replaceAll();
+        list.delete(list.length - 1);
+      }),
+    );
+    expect(Object.values(read['map'] as object)).toEqual(many(() => ({ x: 1 }), 100));
+    expect(new Set((read['list'] as unknown[]).map((item) => JSON.stringify(item)))).toEqual(new Set(['{"x":1}']));
+  });
+
+  it.each<[string, number, () => Y.Item['content']]>([
+    ['a text', 5 * SIZE, () => new Y.ContentFormat('bold', true)],
+    ['markup', SIZE, () => new Y.ContentType(new Y.XmlText())],
+  ])('takes short steps for %s of many items', (_, length, content) => {
+    const items = many((i): Operation => ({ ...(i > 0 && { after: [1, i - 1] }), content: content() }), length);
+    expect(longestStep(docWith(updateOf([[1, items]])).toJsonInSteps())).toBeLessThan(LIMIT);
+  });
+});
+
+describe('a large document', () => {
+  function storeWithDoc(): Engine {
+    const db = store();
+    const fields = many((i) => ({ field: `the field with the number ${i}`, content: value() }));
+    db.doc('page').apply(updateOf([[1, fields]]));
+    return db;
+  }
+
+  it('is not read for its version', () => {
+    const db = storeWithDoc();
+    executed();
+    db.version('page');
+    expect(executed()).toBeLessThan(LIMIT / 10);
+  });
+
+  it.each<[string, (db: Engine, slice: number) => void]>([
+    ['stays the same', () => undefined],
+    ['changes once', (db, slice) => slice === 0 && db.doc('page').apply(ONE_FIELD)],
+    ['is deleted', (db, slice) => slice === 0 && db.delete('page')],
+  ])('is read in slices for the digest of the store, while it %s', (_, change) => {
+    const db = storeWithDoc();
+    const run = new DigestRun(db.replica);
+    let slices = 0;
+    for (run.step(1000); run.result === undefined; run.step(1000)) change(db, slices++);
+    expect([slices > 0, run.result]).toEqual([true, db.digest()]);
+  });
+
+  it('that changes all the time does not keep the digest of the store from ending', () => {
+    const db = storeWithDoc();
+    const [doc, run] = [db.doc('page'), new DigestRun(db.replica)];
+    for (let i = 0; i < 100 && run.result === undefined; i++) {
+      doc.apply(updateOf([[i + 10, [{ field: `new ${i}`, content: value() }]]]));
+      run.step(1000);
+    }
+    expect(run.result).toBe(db.digest());
+  });
 });

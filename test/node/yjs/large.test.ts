@@ -60,10 +60,19 @@ describe('a large document', () => {
     expect(second.store.doc('book').toJSON()).toEqual({ body: 'x'.repeat(2_400_000) });
   });
 
-  it('has no version if reading all its updates would take long', async () => {
+  it('has a version, which each write changes', async () => {
     const { store } = await aNode();
-    store.doc('book').transact((page: Y.Doc) => page.getText('body').insert(0, 'x'.repeat(5_000_000)));
-    expect(() => store.version('book')).toThrow('is too large for a version');
+    const book = store.doc('book');
+    const versions = [
+      () => book.transact((page: Y.Doc) => page.getText('body').insert(0, 'x'.repeat(5_000_000))),
+      () => book.transact((page: Y.Doc) => page.getText('body').delete(0, 1)),
+      () => book.delete(),
+      () => book.transact((page: Y.Doc) => page.getText('body').insert(0, 'x')),
+    ].map((write) => {
+      write();
+      return store.version('book');
+    });
+    expect(new Set(versions).size).toBe(4);
   });
 
   it('that was written offline is sent once', async () => {
