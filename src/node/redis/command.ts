@@ -161,8 +161,8 @@ export interface Blocked {
   readonly keys: readonly string[];
   /** In milliseconds; 0: without a limit. */
   readonly timeoutMs: number;
-  /** Writes the reply and returns true, if the command can be completed now. */
-  attempt(): boolean;
+  /** If the command can be completed now: writes the reply and returns true, or returns steps that write a long one. */
+  attempt(): boolean | Steps<void>;
   /** Writes the reply for a timeout. Transactions and scripts cannot wait, so they call this at once. */
   replyTimeout(this: void): void;
   /** Calls `changed` whenever `attempt` may succeed. Returns a function that stops watching. */

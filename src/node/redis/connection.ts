@@ -400,13 +400,15 @@ export class RedisConnection implements ClientConnection {
   #block(command: Blocked, isSilent: boolean): void {
     const { server, replies } = this.#host;
     const { access, turns } = server.gateway;
-    /** Returns whether the command has replied. @param giveUp writes the reply, instead of another attempt */
+    /** Returns whether the wait has ended. @param giveUp writes the reply, instead of another attempt */
     const tryReply = (giveUp?: () => void): boolean => {
       // An earlier event has already ended this wait.
       if (this.#unblock !== unblock) return false;
       replies.respVersion = this.client.respVersion;
-      if (giveUp !== undefined) giveUp();
-      else if (!attempt(this.#context, command)) return false;
+      giveUp?.();
+      const outcome = giveUp !== undefined || attempt(this.#context, command);
+      if (outcome === false) return false;
+      if (outcome !== true) this.#steps = isSilent ? withoutReply(outcome, replies) : outcome;
       const reply = replies.take();
       if (!isSilent) this.#send(reply);
       unblock();

@@ -86,7 +86,9 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
     });
   }
   const waiting = withObservedChanges(rest, context, named, request.copy());
-  return attempt(context, waiting) ? undefined : waiting;
+  const outcome = attempt(context, waiting);
+  if (outcome === false) return waiting;
+  return outcome === true ? undefined : outcome;
 }
 
 /**
@@ -160,9 +162,9 @@ function withObservedChanges(blocked: Blocked, context: Context, named: NamedCom
     ...blocked,
     attempt() {
       const noteChanges = observeChanges(context, named, request);
-      const isDone = blocked.attempt();
-      if (isDone) noteChanges?.();
-      return isDone;
+      const outcome = blocked.attempt();
+      if (outcome !== false) noteChanges?.();
+      return outcome;
     },
   };
 }
@@ -185,11 +187,15 @@ function startTiming({ client, server }: Context, { name, command }: NamedComman
   };
 }
 
-/** Tries to complete a command that waits for other clients. Returns whether it has replied, possibly with an error. */
-export function attempt(context: Context, command: Blocked): boolean {
+/**
+ * Tries to complete a command that waits for other clients. Returns whether it has replied, possibly with an error, or
+ * the steps that write a long reply.
+ */
+export function attempt(context: Context, command: Blocked): boolean | Steps<void> {
   const before = context.reply.size;
   try {
-    return command.attempt();
+    const outcome = command.attempt();
+    return typeof outcome === 'boolean' ? outcome : replyInSteps(context, outcome);
   } catch (error) {
     context.reply.truncate(before);
     replyError(context, error);

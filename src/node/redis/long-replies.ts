@@ -5,7 +5,7 @@
  *
  * Cost: a copy of the reply, unless it is short.
  */
-import { forEachInSteps, isSteps, type Steps } from '../../base/steps.js';
+import { forEachInSteps, isSteps, joinInSteps, type Steps } from '../../base/steps.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import type { ReplyWriter } from './reply-writer.js';
 
@@ -56,9 +56,16 @@ class ReplyParts {
     this.#bytes += part.length;
   }
 
+  /** Like `end`, with pauses if the reply is long. */
+  *endInSteps(): Steps<void> {
+    if (this.#bytes <= MAX_VALUE_BYTES) return this.end();
+    const { buffer } = yield* joinInSteps(this.#parts.splice(0));
+    this.#reply.adopt(Buffer.from(buffer));
+  }
+
   /** Completes the reply. */
   end(): void {
-    for (const part of this.#parts) this.#reply.append(part);
+    this.#reply.appendAll(this.#parts);
   }
 }
 
@@ -78,7 +85,7 @@ export function* writeInParts(reply: ReplyWriter, writing: Steps<void>): Steps<v
   } finally {
     writing.return();
   }
-  parts.end();
+  yield* parts.endInSteps();
 }
 
 /**

@@ -135,7 +135,7 @@ export function blockOnKeys(
   type: BuiltIn,
   keys: readonly string[],
   timeoutMs: number,
-  attempt: (keys: readonly string[]) => boolean,
+  attempt: (keys: readonly string[]) => boolean | Steps<void>,
 ): Blocked {
   checkOpenedKeys(keys);
   let isFirstAttempt = true;
@@ -190,7 +190,9 @@ export function afterExpiryOf(key: string, { store, client }: Context, blocked: 
 /** For transactions and scripts, which do not wait for elements. */
 function* attemptOnce(removal: Steps<void> | undefined, blocked: Blocked): Steps<void> {
   yield* removal ?? [];
-  if (!blocked.attempt()) blocked.replyTimeout();
+  const outcome = blocked.attempt();
+  if (outcome === false) blocked.replyTimeout();
+  else if (outcome !== true) yield* outcome;
 }
 
 /** The longest timeout in seconds, as in Redis. */

@@ -82,6 +82,20 @@ export class ReplyWriter {
     this.#end += replies.length;
   }
 
+  /** Like `append`, but without a copy if the replies are long and no others precede them. */
+  adopt(replies: Buffer): void {
+    if (this.size > 0 || replies.length <= BLOCK_BYTES) return this.append(replies);
+    this.#block = replies;
+    this.#start = 0;
+    this.#end = replies.length;
+  }
+
+  /** Like `append` for each part, but the buffer grows only once. */
+  appendAll(parts: readonly Buffer[]): void {
+    this.#reserve(parts.reduce((sum, { length }) => sum + length, 0));
+    for (const part of parts) this.append(part);
+  }
+
   ok(): void {
     this.#reserve(NUMBER_BYTES);
     const block = this.#block;

@@ -14,7 +14,7 @@ const SAFE_DIGITS = 15;
 /** The longest text of an integer with 64 bits: a minus sign and 19 digits. */
 const MAX_INT64_CHARACTERS = 20;
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
-const FLOAT = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
+const FLOAT = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITY = /^[+-]?inf(?:inity)?$/i;
 /** The range of Redis' integers. */
 export const MIN_INT64: bigint = -(2n ** 63n);

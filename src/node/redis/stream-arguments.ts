@@ -27,7 +27,7 @@ const LEADING_ZEROS = /\b0+(?=\d)/g;
 /** An SDK client can add any value to a stream. A value without fields is shown as one field with this name. */
 const VALUE_FIELD = 'value';
 
-/** A blocking read replies in a single step, so it returns at most this many entries. The next read has the rest. */
+/** A blocking read finds its entries in one step, so it returns at most this many entries. The next read has the rest. */
 const MAX_BLOCKING_ENTRIES = 1000;
 /** The most repeated keys in one read. Each repetition keeps the entries of its stream in memory once more. */
 const MAX_REPEATED_KEYS = 10;
@@ -257,11 +257,12 @@ export function* replyFound(context: Context, read: Steps<Found[]>): Steps<void>
   else yield* writeInParts(context.reply, writeFound(context, found));
 }
 
-/** One attempt of a blocking read, without pauses. Replies and returns true if it finds entries. */
-export function replyIfFound(context: Context, read: Steps<Found[]>): boolean {
+/** One attempt of a blocking read (`Blocked.attempt`). It finds the entries without a pause, as others may want them. */
+export function replyIfFound(context: Context, read: Steps<Found[]>): boolean | Steps<void> {
   const found = finish(read);
-  if (found.length > 0) finish(writeFound(context, found));
-  return found.length > 0;
+  if (found.length === 0) return false;
+  const steps = writeInParts(context.reply, writeFound(context, found));
+  return steps.next().done === true || steps;
 }
 
 function* writeFound({ reply }: Context, found: readonly Found[]): Steps<void> {

@@ -9,6 +9,7 @@
  * value, GET returns it as JSON text.
  */
 import { isUtf8 } from 'node:buffer';
+import { LARGE_BYTES } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { finish, isSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { toStorable } from '../../base/value.js';
@@ -253,8 +254,9 @@ export function* textInSteps(value: unknown): Steps<Text | undefined> {
 export function* textsInSteps(values: readonly unknown[]): Steps<Text[]> {
   const texts: Text[] = [];
   for (const value of values) {
-    texts.push((needsSteps(value) ? yield* textInSteps(value) : textOf(value)) ?? '');
-    if (texts.length % ITEMS_PER_STEP === 0) yield;
+    const text = (needsSteps(value) ? yield* textInSteps(value) : textOf(value)) ?? '';
+    texts.push(text);
+    if (texts.length % ITEMS_PER_STEP === 0 || text.length > LARGE_BYTES) yield;
   }
   return texts;
 }

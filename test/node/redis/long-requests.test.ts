@@ -225,11 +225,15 @@ it.each([
   ['SORT list ALPHA', 16],
   ['LPOP list 16', 16],
   ['XRANGE stream - +', 2],
+  ['XREAD BLOCK 0 STREAMS stream 0', 2],
+  ['SORT names BY nosort GET h*->a', 1],
+  ['SORT names BY h*->a ALPHA', 0],
 ])('no step of %s converts a long JSON value as a whole', async (command, count) => {
   const value = items((i) => i, 20_000);
   node.store.register('json').set(value);
   for (const field of ['a', 'b', 'c']) node.store.map('hash').set(field, value);
   for (let i = 0; i < 16; i++) node.store.list('list').append(value);
+  node.store.list('names').append('ash');
   for (const entry of [{ value }, [['1', value]]]) node.store.stream('stream').append(entry);
   onTestFinished(() => void vi.restoreAllMocks());
   const numbers = vi.spyOn(Reader.prototype, 'int');
@@ -243,7 +247,51 @@ it.each([
   const reply = await client.call(...command.split(' '));
   endStep();
   expect(most).toBeLessThan(2000);
-  expect([reply].flat(3).filter((text) => text === JSON.stringify(value))).toHaveLength(count);
+  expect([reply].flat(5).filter((text) => text === JSON.stringify(value))).toHaveLength(count);
+});
+
+it.each([
+  ['XREAD BLOCK 0 STREAMS stream $', 'Redis'],
+  ['XREADGROUP GROUP group me BLOCK 0 STREAMS stream >', 'Redis'],
+  ['XREAD BLOCK 0 STREAMS stream $', 'the store'],
+])('%s receives a long entry from %s in steps, before the next reply', async (command, writer) => {
+  const other = await RawClient.open(urlOf(node));
+  await other.call('XGROUP', 'CREATE', 'stream', 'group', '$', 'MKSTREAM');
+  const fields = items((i) => [`k${i}`, 'x'.repeat(200)]);
+  client.send(`${command}\r\nPING\r\n`);
+  await expect.poll(() => other.call('INFO', 'clients')).toContain('blocked_clients:1');
+  onTestFinished(() => void vi.restoreAllMocks());
+  const parts = vi.spyOn(ReplyWriter.prototype, 'cut');
+  const id =
+    writer === 'Redis'
+      ? await other.call('XADD', 'stream', '*', ...fields)
+      : node.store.stream('stream').add(Object.fromEntries(keys.map((key) => [key, 'x'.repeat(200)])));
+  expect([await client.reply(), await client.reply()]).toEqual([[['stream', [[id, fields]]]], 'PONG']);
+  expect(parts.mock.calls.length).toBeGreaterThan(3);
+});
+
+it('SORT pauses after each long text, and compares them completely', async () => {
+  const texts = items((i) => `${'x'.repeat(100_000)}${i}`, 10);
+  await client.call('RPUSH', 'list', ...texts.toReversed());
+  onTestFinished(() => void vi.restoreAllMocks());
+  const pauses = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp');
+  expect(await client.call('SORT', 'list', 'ALPHA', 'STORE', 'sorted')).toBe(10);
+  expect(pauses.mock.calls.length).toBeGreaterThan(40);
+  expect(await client.call('LRANGE', 'sorted', '0', '-1')).toEqual(texts);
+});
+
+it('a long reply is not copied in its last step', async () => {
+  const texts = items((i) => `${'x'.repeat(100_000)}${i % 10}`, 20);
+  for (const text of texts) node.store.list('list').append(text);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const copies = vi.spyOn(ReplyWriter.prototype, 'append');
+  client.send('SORT list ALPHA\r\nPING\r\n');
+  expect([await client.reply(), await client.reply(), copies.mock.calls.length]).toEqual([texts.toSorted(), 'PONG', 0]);
+});
+
+it('a long run of digits that is no number is refused without a search through all its divisions', async () => {
+  const digits = `${'1'.repeat(1_000_000)}x`;
+  expect(await client.call('ZADD', 'sorted', digits, 'a')).toEqual(new Error('ERR value is not a valid float'));
 });
 
 it('BLMPOP pops only as many long JSON values as it can convert in one step', async () => {

@@ -8,14 +8,15 @@
  * Cost: all elements are in memory together, with the value by which each is sorted.
  */
 import { compareBytes } from '../../../base/byte-array.js';
-import { forEachInSteps, listInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
+import { LARGE_BYTES } from '../../../base/encoded-items.js';
+import { ITEMS_PER_STEP, listInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
 import { replyTexts } from '../long-replies.js';
 import { bytesOfName, nameOf } from '../names.js';
 import { RedisError, syntaxError, wrongType } from '../redis-error.js';
 import { floatIn, type Request } from '../request.js';
 import { type Limit, NO_LIMIT } from '../sorted-ranges.js';
-import { bytesOf, isString, textOf, textsInSteps, storedValueOf } from '../strings.js';
+import { bytesOf, isString, type Text, textInSteps, textsInSteps, storedValueOf } from '../strings.js';
 
 /** In a pattern, `*` stands for the element, and `->` precedes the name of a field. */
 const [ELEMENT, FIELD] = ['*', '->'];
@@ -25,9 +26,10 @@ const ITSELF = '#';
 const MAX_READ_BYTES = 64 << 20;
 /** Memory for each value that is read through a pattern, besides its length. */
 const VALUE_BYTES = 64;
+const SHORT_BYTES = 64;
 
 /** Returns the value that a pattern names for an element; undefined if there is none. */
-type Reader = (pattern: Buffer, element: Buffer) => Buffer | undefined;
+type Reader = (pattern: Buffer, element: Buffer) => Steps<Buffer | undefined>;
 
 export const SORT: Commands = {
   sort: sort({ isReadOnly: false }),
@@ -72,10 +74,18 @@ function sort({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
       if (target === undefined) return yield* replyTexts(reply, texts, (text) => text);
       yield* strings.deleteInSteps(target);
       const list = store.list(target);
-      yield* forEachInSteps(texts, (text) => list.append(storedValueOf(text ?? Buffer.alloc(0))));
+      for (const [i, text] of texts.entries()) {
+        list.append(storedValueOf(text ?? Buffer.alloc(0)));
+        if (endsStep(i + 1, text)) yield;
+      }
       return reply.integer(texts.length);
     },
   };
+}
+
+/** Whether a pause follows after `count` values, the last of which is `text`. */
+function endsStep(count: number, text: Text | undefined): boolean {
+  return count % ITEMS_PER_STEP === 0 || (text?.length ?? 0) > LARGE_BYTES;
 }
 
 /** For each element, the values of all patterns of GET. */
@@ -83,7 +93,7 @@ function* valuesFor(read: Reader, elements: Buffer[], patterns: readonly Buffer[
   const values: (Buffer | undefined)[] = [];
   for (const element of elements)
     for (const pattern of patterns) {
-      values.push(read(pattern, element));
+      values.push(yield* read(pattern, element));
       yield;
     }
   return values;
@@ -126,7 +136,7 @@ function* elementsOf({ store }: Context, key: string, { by, isReversed }: Option
     const list = store.list(key);
     const elements: Buffer[] = [];
     const texts = yield* textsInSteps(yield* listInSteps(list.valuesInSteps()));
-    yield* forEachInSteps(texts, (text) => elements.push(bytesOf(text)));
+    for (const text of texts) if (endsStep(elements.push(bytesOf(text)), text)) yield;
     return elements;
   }
   if (type === 'set') return yield* mapInSteps(store.set(key).valuesInSteps(), (name) => bytesOf(bytesOfName(name)));
@@ -146,10 +156,11 @@ function keepsOrder(by: Buffer | undefined): boolean {
 function* sorted(read: Reader, elements: Buffer[], { by, isAlphabetic, isReversed }: Options): Steps<Buffer[]> {
   if (keepsOrder(by)) return elements;
   const items: Item[] = [];
-  yield* forEachInSteps(elements, (element) => {
-    const text = by === undefined ? element : read(by, element);
+  for (const element of elements) {
+    const text = by === undefined ? element : yield* read(by, element);
     items.push({ element, text, score: isAlphabetic ? 0 : scoreIn(text) });
-  });
+    if (endsStep(items.length, text) || element.length > LARGE_BYTES) yield;
+  }
   const compare = isAlphabetic ? compareTexts : compareScores;
   const inOrder = yield* sortInSteps(items, isReversed ? (a, b) => compare(b, a) : compare);
   return inOrder.map(({ element }) => element);
@@ -162,21 +173,26 @@ function scoreIn(text: Buffer | undefined): number {
 }
 
 function compareScores(a: Item, b: Item): number {
-  if (a.score === b.score) return compareBytes(a.element, b.element);
+  if (a.score === b.score) return compareValues(a.element, b.element);
   return a.score < b.score ? -1 : 1;
 }
 
 /** Elements without a text come first. */
 function compareTexts(a: Item, b: Item): number {
   if (a.text === undefined || b.text === undefined) return Number(a.text !== undefined) - Number(b.text !== undefined);
-  return compareBytes(a.text, b.text);
+  return compareValues(a.text, b.text);
+}
+
+/** The native comparison is much faster for each byte, but slower for each call. */
+function compareValues(a: Buffer, b: Buffer): number {
+  return a.length > SHORT_BYTES ? Buffer.compare(a, b) : compareBytes(a, b);
 }
 
 /** Like `valueFor`, for one request. Errors: ERR if its values are too large together. */
 function limitedReader(context: Context): Reader {
   let bytes = 0;
-  return (pattern, element) => {
-    const value = valueFor(context, pattern, element);
+  return function* read(pattern, element) {
+    const value = yield* valueFor(context, pattern, element);
     bytes += VALUE_BYTES + (value?.length ?? 0);
     if (bytes <= MAX_READ_BYTES) return value;
     throw new RedisError(`ERR the values of BY and GET take more than ${MAX_READ_BYTES} bytes; sort fewer elements`);
@@ -184,7 +200,7 @@ function limitedReader(context: Context): Reader {
 }
 
 /** The value of the key, or of the field, that a pattern names for an element; undefined if there is none. */
-function valueFor({ store, strings, client }: Context, pattern: Buffer, element: Buffer): Buffer | undefined {
+function* valueFor({ store, strings, client }: Context, pattern: Buffer, element: Buffer): Steps<Buffer | undefined> {
   if (pattern.length === 1 && pattern.toString() === ITSELF) return element;
   const starAt = pattern.indexOf(ELEMENT);
   if (starAt < 0) return undefined;
@@ -196,6 +212,6 @@ function valueFor({ store, strings, client }: Context, pattern: Buffer, element:
   const type = store.type(key);
   if (!hasField) return isString(type) ? strings.bytes(key) : undefined;
   if (type !== 'map') return undefined;
-  const value = textOf(store.map(key).get(nameOf(pattern, arrow + FIELD.length, pattern.length)));
+  const value = yield* textInSteps(store.map(key).getInSteps(nameOf(pattern, arrow + FIELD.length, pattern.length)));
   return value === undefined ? undefined : bytesOf(value);
 }

@@ -144,7 +144,7 @@ function* executeAll({ client, reply, commands, call }: Context, queue: readonly
   }
   if (parts.length === 0) return;
   parts.push(reply.cut(start));
-  for (const part of parts) reply.append(part);
+  reply.appendAll(parts);
 }
 
 /**
