@@ -111,10 +111,13 @@ const VALUE: Operand = {
 const FIELDS: Operand = {
   ...VALUE,
   check(fields, label) {
-    const isEncoded = EncodedValue.is(fields) && fields.isObject;
-    if (!isEncoded && !isPlainObject(fields)) throw wrongArgument(`${label} must be a plain object`, fields);
-    // The encoding would replace lone surrogates, so that different fields would become one.
-    if (!isEncoded) for (const name of Object.keys(fields)) checkElement(name);
+    if (!isPlainObject(fields) && !(EncodedValue.is(fields) && fields.isObject))
+      throw wrongArgument(`${label} must be a plain object`, fields);
+    // The encoding would replace lone surrogates, so different fields, or elements of a set field, would become one.
+    for (const [name, value] of Object.entries(fields)) {
+      checkElement(name);
+      if (Array.isArray(value)) for (const item of value) if (typeof item === 'string') checkName(name, item);
+    }
     return toOperand(fields);
   },
 };

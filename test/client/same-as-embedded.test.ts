@@ -102,8 +102,10 @@ it('a lone surrogate is refused wherever it would select or name other data', as
   const half = '\ud800';
   for (const db of [node.store as unknown as Database, await aClient(urlOf(node))]) {
     const calls = db.collection('calls');
+    await db.map('m').add('tags', 'a');
     const snapshot = await db.snapshot();
     for (const call of [
+      () => db.map('m').assign({ tags: [half, '\ud801'] }),
       () => db.keys(half),
       () => db.keys('', { after: half }),
       () => snapshot.keys(half),
