@@ -214,11 +214,15 @@ export class BackedBucket {
    *   over 60 s    the reader waits for the comparison. If the store fails or is slow, the old record is returned
    *
    * @param purpose with 'read', the first request for an unknown object fetches its bytes as well
+   * @param onUnknown called if the object has no backed record
    */
-  async find(key: string, purpose: Purpose): Promise<BackedRecord | undefined> {
+  async find(key: string, purpose: Purpose, onUnknown?: () => void): Promise<BackedRecord | undefined> {
     const { freshMs } = this.#options;
     const known = this.#backedRecordOf(key);
-    if (known === undefined) return this.#check(key, known, purpose);
+    if (known === undefined) {
+      onUnknown?.();
+      return this.#check(key, known, purpose);
+    }
     // A comparison that finds no difference is noted only here, and not in the replicated record.
     const local = this.#known.use(key);
     const age = ageOf(known, local.checkedAt);
@@ -232,9 +236,9 @@ export class BackedBucket {
     return known;
   }
 
-  /** Whether the cluster has a backed record of an object. */
+  /** Whether the cluster has a record of an object, of either kind. */
   knows(key: string): boolean {
-    return this.#backedRecordOf(key) !== undefined;
+    return (this.#changeOf(key) ?? this.#backedRecordOf(key)) !== undefined;
   }
 
   /** Whether `find` would return this record without asking the store. */

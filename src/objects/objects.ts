@@ -355,21 +355,33 @@ export class Objects implements ObjectStore {
    * the node waits for the records of the others, and looks again. It asks them and the backing store concurrently.
    */
   async open(bucket: string, key: string, purpose: Purpose = 'read'): Promise<ObjectReader | undefined> {
-    const backed = this.#backed.get(bucket);
-    const isKnown = (): boolean => this.#records.object(bucket, key).get() !== undefined || backed?.knows(key) === true;
-    const caughtUp = backed === undefined || isKnown() ? undefined : this.#options.caughtUp();
-    // Prevents an unhandled rejection if the store has the object, so that nobody waits.
-    caughtUp?.catch(() => undefined);
-    const first = this.#openNow(bucket, key, purpose);
-    const reader = await first.catch(() => undefined);
-    if (reader !== undefined) return reader;
+    let caughtUp: Promise<void> | undefined;
+    // The `catch` prevents an unhandled rejection if the store has the object, so that nobody waits.
+    const beginCatchUp = (): void => void (caughtUp = this.#options.caughtUp()).catch(() => undefined);
+    const first = this.#openNow(bucket, key, purpose, beginCatchUp);
+    try {
+      const reader = await first;
+      if (reader !== undefined) return reader;
+    } catch {
+      // The record of the bucket may be on its way too, and a record makes a failed store unnecessary.
+    }
     await (caughtUp ?? this.#options.caughtUp());
+    const backed = this.#backed.get(bucket);
     // Without a new record, the answer or the error of the store holds.
-    return backed === undefined || isKnown() ? this.#openNow(bucket, key, purpose) : first;
+    if (backed !== undefined && !backed.knows(key)) return first;
+    return this.#openNow(bucket, key, purpose);
   }
 
-  /** Opens an object by the records that this node has, or else from the backing store. */
-  async #openNow(bucket: string, key: string, purpose: Purpose): Promise<ObjectReader | undefined> {
+  /**
+   * Opens an object by the records that this node has, or else from the backing store.
+   * @param onUnknown called if the store is asked for an object without a record
+   */
+  async #openNow(
+    bucket: string,
+    key: string,
+    purpose: Purpose,
+    onUnknown?: () => void,
+  ): Promise<ObjectReader | undefined> {
     this.#checkBucket(bucket);
     const register = this.#records.object(bucket, key);
     const change = register.get();
@@ -377,7 +389,7 @@ export class Objects implements ObjectStore {
     // `get` returns the identical JavaScript object until the value changes, or leaves the cache of recent values.
     if (change !== undefined)
       return isDeletion(change) ? undefined : this.#readerOf(key, change, backed, () => register.get() === change);
-    const record = await backed?.find(key, purpose);
+    const record = await backed?.find(key, purpose, onUnknown);
     if (backed === undefined || record === undefined) return undefined;
     return this.#readerOf(key, record, backed, () => register.get() === undefined && backed.isFresh(key, record));
   }
