@@ -17,6 +17,8 @@ import { flagsOf, PARENT_IS_NAMED } from './doc-operations.js';
 /** Numbers, values and operations, or bytes, that are written in one step. */
 const WRITES_PER_STEP = 256;
 const BYTES_PER_STEP = 16_384;
+/** How often an encoding adds the operations that have arrived meanwhile. */
+const MAX_ROUNDS = 8;
 
 type Struct = Y.Item | Y.GC;
 
@@ -57,7 +59,7 @@ export function rootOf(doc: Y.Doc, name: string): Y.Item['parent'] {
 }
 
 /**
- * Encodes a document, as `Y.encodeStateAsUpdate` does. Operations that are added between two steps may be missing.
+ * Encodes a document, as `Y.encodeStateAsUpdate` does. Changes between two steps may be missing.
  * Errors: BAD_ARGUMENT for an invalid state vector.
  */
 export function* encodeInSteps(doc: Y.Doc, stateVector?: Uint8Array): Steps<Uint8Array> {
@@ -65,7 +67,16 @@ export function* encodeInSteps(doc: Y.Doc, stateVector?: Uint8Array): Steps<Uint
   const states = yield* statesOf(doc, doc.store.clients.keys());
   const writer = new UpdateWriter();
   yield* writer.operations(doc, states, knownClocks);
-  yield* writer.deletions(yield* deletionsOf(doc, states));
+  const deletions = yield* deletionsOf(doc, states);
+  // A field that was overwritten meanwhile may be written as deleted. It would vanish without its new value.
+  for (let round = 0; round < MAX_ROUNDS; round++) {
+    const grown = [...doc.store.clients.keys()].filter(
+      (client) => Y.getState(doc.store, client) > writer.nextClock(client, knownClocks),
+    );
+    if (grown.length === 0) break;
+    yield* writer.operations(doc, yield* statesOf(doc, grown), knownClocks);
+  }
+  yield* writer.deletions(deletions);
   return yield* writer.finish();
 }
 
@@ -150,36 +161,46 @@ function* operationsOf(
   }
 }
 
+/** The consecutive operations of one client in an update. */
+interface Section extends Range {
+  count: number;
+  readonly chunks: Uint8Array[];
+}
+
 /** Writes the operations and then the deletions of an update. */
 class UpdateWriter {
-  /** The bytes that precede those of `#encoder`. */
-  readonly #chunks: Uint8Array[] = [];
+  readonly #sections = new Map<number, Section>();
+  /** The bytes that precede those of `#encoder`, in the present section or in the deletions. */
+  #chunks: Uint8Array[] = [];
   #encoder = new Y.UpdateEncoderV1();
   #writes = 0;
 
+  /** The clock at which `operations` would continue for a client. */
+  nextClock(client: number, starts: ReadonlyMap<number, number>): number {
+    return this.#sections.get(client)?.end ?? starts.get(client) ?? 0;
+  }
+
   /** Writes the operations of clients from their clocks in `starts`, or from their first ones, up to their states. */
   *operations(doc: Y.Doc, states: readonly State[], starts: ReadonlyMap<number, number>): Steps<void> {
-    const clientsAt = this.#leaveGap();
-    let clients = 0;
     for (const [client, end] of states) {
-      const start = starts.get(client) ?? 0;
+      const start = this.nextClock(client, starts);
       if (this.#isStepFull()) yield* this.#pause();
       if (start >= end) continue;
-      const headAt = this.#leaveGap();
-      let count = 0;
+      const section = this.#sections.get(client) ?? { clock: start, end: start, count: 0, chunks: [] };
+      this.#sections.set(client, section);
+      this.#continueIn(section.chunks);
       for (const { struct, clock } of operationsOf(doc, client, start, end)) {
+        section.end = struct.id.clock + struct.length;
+        section.count++;
         if (struct instanceof Y.Item) yield* this.#item(struct, clock - struct.id.clock);
         else struct.write(this.#encoder, clock - struct.id.clock);
-        count++;
         if (this.#isStepFull()) yield* this.#pause();
       }
-      this.#chunks[headAt] = encodeNumbers(count, client, start);
-      clients++;
     }
-    this.#chunks[clientsAt] = encodeNumbers(clients);
   }
 
   *deletions(byClient: ReadonlyMap<number, readonly Range[]>): Steps<void> {
+    this.#continueIn([]);
     writeNumbers(this.#encoder.restEncoder, byClient.size);
     for (const [client, ranges] of byClient) {
       writeNumbers(this.#encoder.restEncoder, client, ranges.length);
@@ -190,9 +211,19 @@ class UpdateWriter {
     }
   }
 
-  finish(): Steps<Uint8Array> {
+  *finish(): Steps<Uint8Array> {
     this.#flush();
-    return joinInSteps(this.#chunks);
+    const all = [encodeNumbers(this.#sections.size)];
+    yield* forEachInSteps(this.#sections, ([client, { clock, count, chunks }]) => {
+      all.push(encodeNumbers(count, client, clock));
+      for (const chunk of chunks) all.push(chunk);
+    });
+    return yield* joinInSteps(all.concat(this.#chunks));
+  }
+
+  #continueIn(chunks: Uint8Array[]): void {
+    this.#flush();
+    this.#chunks = chunks;
   }
 
   /** Writes an item without its first units. Yjs replaces the text or array of an item, and never changes it. */

@@ -262,6 +262,20 @@ describe('plain data that is read in steps', () => {
   });
 });
 
+it('an update that is encoded in steps keeps the fields that are overwritten meanwhile', () => {
+  const [editor, other, copy] = [new Y.Doc(), new Y.Doc(), new Y.Doc()];
+  for (let i = 0; i < 1000; i++) editor.getMap().set(`${i}`, i);
+  Y.applyUpdate(other, Y.encodeStateAsUpdate(editor));
+  const doc = docWith(Y.encodeStateAsUpdate(editor));
+  for (const writer of [editor, other]) writer.on('update', (update: Uint8Array) => doc.apply(update));
+  const steps = doc.updateInSteps();
+  steps.next();
+  editor.getMap().set('900', 'new');
+  other.getMap().set('901', 'new');
+  Y.applyUpdate(copy, finish(steps));
+  expect({ '': copy.getMap().toJSON() }).toEqual(doc.toJSON());
+});
+
 describe('a large document', () => {
   function storeWithDoc(): Engine {
     const db = store();
