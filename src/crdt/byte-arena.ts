@@ -112,14 +112,16 @@ export class ByteArena {
   }
 
   /**
-   * Replaces the string in a block by a part of `bytes`. Returns the new reference. A string of about the same length
-   * stays in the block.
+   * Replaces a string by a part of `bytes`. Returns the new reference. A string of about the same length stays in its
+   * block.
    */
   replace(reference: number, bytes: Uint8Array, start: number, length: number, owner: number): number {
     const address = reference >>> 0;
-    const segment = this.#segmentOf(address);
+    const segment = isBlock(reference) ? this.#segmentOf(address) : undefined;
     const fitsBlock =
-      length <= MAX_BLOCK_BYTES && segment.sizeClass === this.#classes[classIndexOf(blockWordsFor(length))];
+      segment !== undefined &&
+      length <= MAX_BLOCK_BYTES &&
+      segment.sizeClass === this.#classes[classIndexOf(blockWordsFor(length))];
     if (!fitsBlock) {
       this.release(reference);
       return this.store(bytes, start, length, owner);
