@@ -142,9 +142,14 @@ it('Redis clients that read a large list at the same time do not fill the heap',
   atTheEnd(() => cluster.stop());
   const clients = await Promise.all(Array.from({ length: 8 }, () => RawClient.open(cluster.region('us').url)));
   const [first] = clients as [RawClient];
-  for (let i = 0; i < 40; i++) await first.call('RPUSH', 'list', TEXT.repeat(5));
+  // With so small a heap, the node can refuse writes for a second because of garbage. The list must not stay shorter.
+  const growTo = async (length: number): Promise<void> => {
+    for (let n = Number(await first.call('LLEN', 'list')) + 1; n <= length; n++)
+      await expect.poll(() => first.call('RPUSH', 'list', TEXT.repeat(5))).toBe(n);
+  };
+  await growTo(40);
   expect(await Promise.all(clients.map((client) => client.call('LPOS', 'list', 'a')))).toEqual(clients.map(() => null));
-  for (let i = 0; i < 25; i++) await first.call('RPUSH', 'list', TEXT.repeat(5));
+  await growTo(65);
   expect(String(await first.call('LRANGE', 'list', '0', '-1'))).toContain('read the key in parts');
 });
 
