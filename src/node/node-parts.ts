@@ -25,7 +25,7 @@ import { ClusterAdmin } from './cluster.js';
 import { checkName, type ListenAddress } from './config.js';
 import { Departure } from './departure.js';
 import { Digests } from './digests.js';
-import { CatchUp } from './catch-up.js';
+import { SharedFreshWait } from './shared-fresh-wait.js';
 import { Driver } from './driver.js';
 import { Endpoints } from './endpoints.js';
 import { History } from './history.js';
@@ -266,7 +266,7 @@ export class NodeParts {
       addressesOf: (name) => this.#addressesOf(name),
       access: this.access,
     });
-    const catchUp = new CatchUp({ fresh: (options) => this.waits.fresh(options) });
+    const freshWait = new SharedFreshWait({ fresh: (options) => this.waits.fresh(options) });
     return new Objects({
       store: this.engine,
       ...storage,
@@ -275,7 +275,7 @@ export class NodeParts {
       now: Date.now,
       saved: () => this.#waitUntilSaved(),
       hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
-      caughtUp: () => catchUp.wait(),
+      caughtUp: () => freshWait.wait(),
     });
   }
 

@@ -16,7 +16,7 @@ const TIMEOUT_MS = 2_000;
 /** How long the next wait is put off while the present one continues. */
 const PAUSE_MS = 10;
 
-export class CatchUp {
+export class SharedFreshWait {
   readonly #waits: Pick<Waits, 'fresh'>;
   /** Resolves when the next wait may begin. */
   #pause: Promise<unknown> = Promise.resolve();
