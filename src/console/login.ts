@@ -1,14 +1,17 @@
-/** Shows a form for the access token if the node requires one. The browser keeps the token until its tab is closed. */
+/**
+ * The login form of the console. It appears if the node requires an access token, and the browser has no valid token.
+ * The browser stores the token until the tab is closed.
+ */
 import { h, setText } from './dom.js';
 import { accessToken, keepToken } from './status.js';
 
 /**
- * The part of the page that the token permits: everything (`cluster`) with the permission `admin` or `monitor`, or only
- * the keys that it may read (`keys`).
+ * The view that the user may see. `cluster` is the whole console, and requires the permission `admin` or `monitor`.
+ * `keys` shows only the keys that the token may read.
  */
 export type Permitted = 'cluster' | 'keys';
 
-/** Resolves once the node accepts the token, or cannot be reached, which the page then shows. */
+/** Shows the form, if necessary, until the user has entered a valid token. Resolves with the permitted view. */
 export async function logIn(root: Element): Promise<Permitted> {
   const permitted = await readPermission();
   if (permitted !== undefined) return permitted;
@@ -48,7 +51,7 @@ export async function logIn(root: Element): Promise<Permitted> {
   return answer;
 }
 
-/** Asks the node what the present token permits. Returns undefined if the token is missing or not accepted. */
+/** Tests the stored token with a request for the status. Returns undefined if the node requires another token. */
 async function readPermission(): Promise<Permitted | undefined> {
   const token = accessToken();
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
@@ -57,6 +60,7 @@ async function readPermission(): Promise<Permitted | undefined> {
     if (status === 401) return undefined;
     return status === 403 ? 'keys' : 'cluster';
   } catch {
+    // The node is unreachable. The view of the cluster reports that.
     return 'cluster';
   }
 }

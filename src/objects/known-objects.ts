@@ -1,23 +1,23 @@
 /**
- * Limits the number of backed records: the records that describe objects in a backing store (backed-bucket.ts). Clients
- * can read more objects than there is memory for records. The next reader of an object whose record was deleted asks
- * the store again.
+ * Limits the memory for the metadata of objects in a backing store (backed-bucket.ts). The cluster creates a record for
+ * each object that a client reads, and a store can hold more objects than fit into memory. So a node that exceeds the
+ * limit deletes the records that its readers have used least. The next read of such an object fetches its metadata
+ * from the store again.
  *
- * Each node deletes the records that its own readers have used least. The deletions replicate, so the node with the
- * least memory sets the limit for all.
+ * The deletions replicate, so the node with the lowest limit determines the number of records on all nodes.
  *
- * Cost: some 200 bytes per object, besides its record.
+ * Cost: about 200 bytes per object, in addition to its record.
  */
 import { SliceTable } from './slices/slice-table.js';
 
-/** What only this node knows of an object. */
+/** The local state of an object, which is not replicated. */
 interface Known {
   /** When this node last compared the record with the store, in milliseconds since 1970; 0 for never. */
   checkedAt: number;
 }
 
 export class KnownObjects {
-  /** By the key of the object. The table of slices serves here only for its order of eviction. */
+  /** The entries by object key. A `SliceTable` provides the order of eviction; it holds no slices here. */
   readonly #table: SliceTable<Known>;
   readonly #forget: (key: string) => void;
 
@@ -27,17 +27,17 @@ export class KnownObjects {
     this.#forget = forget;
   }
 
-  /** The entry of an object that a reader needs. */
+  /** Counts a read of the object, and returns its entry. Creates a missing entry. */
   use(key: string): Known {
     return this.#table.use(key) ?? this.#insert(key);
   }
 
-  /** Must be called when an object has received a record. */
+  /** Tracks an object. Call it after a record was created. */
   add(key: string): void {
     if (!this.#table.has(key)) this.#insert(key);
   }
 
-  /** Must be called when the record of an object has gone. */
+  /** Stops tracking an object. Call it after its record was deleted. */
   delete(key: string): void {
     this.#table.delete(key);
   }

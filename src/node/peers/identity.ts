@@ -1,11 +1,11 @@
 /**
- * Creates the identity of this process: a pair of Ed25519 keys that exists only in its memory. With it, other nodes
- * tell this process from another one with the same name.
+ * Implements `Identity` (sync/wire/identity.ts) with an Ed25519 key pair. Each process generates a new pair and never
+ * stores it, so peers can distinguish two processes that use the same node name.
  */
 import { createPublicKey, generateKeyPairSync, type KeyObject, randomBytes, sign, verify } from 'node:crypto';
 import type { Identity } from '../../sync/wire/identity.js';
 
-/** The form of a public key: 32 bytes in base64url. */
+/** Matches a public key: 32 bytes, written as 43 characters of base64url. */
 const KEY = /^[\w-]{43}$/;
 
 export function newIdentity(): Identity {
@@ -21,6 +21,7 @@ export function newIdentity(): Identity {
   };
 }
 
+/** Parses the public key of a peer. Returns undefined if the key is malformed. */
 function publicKeyOf(key: string): KeyObject | undefined {
   if (!KEY.test(key)) return undefined;
   try {

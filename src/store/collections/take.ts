@@ -1,9 +1,10 @@
 /**
- * Finds the document that `Collection.take` hands out. A node may hand out only the documents whose *home* it is
- * (homes.ts), so that no two regions take the same one.
+ * Chooses the document that `Collection.take` returns. Each document has one *home*, the only node that may hand it out
+ * (homes.ts), so two regions never take the same document. The *candidates* are the documents that match the query.
  *
- * Example: the calls 17 and 18 are queued, and an agent in `eu` takes one. If `eu` is the home of 18, the agent gets 18
- * at once. If `us` is the home of both, `eu` requests 17 and refuses the call, which the agent repeats.
+ * Example: the calls 17 and 18 are queued, and an agent in `eu` calls `take`. If `eu` is the home of 18, the agent gets
+ * 18 at once. If `us` is the home of both, `eu` requests 17 from `us`, and `take` fails with INSUFFICIENT_RIGHTS. The
+ * agent's client retries until `eu` has become the home of 17.
  */
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
@@ -13,10 +14,10 @@ import { type ClusterView, MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-vi
 import { type Catalog, catalogOf } from './catalog.js';
 import type { CheckedQuery } from './query.js';
 
-/** The limits of the successive searches: few documents at first, because the first one can usually be taken. */
+/** The result limits of successive searches. The first is small, because an early candidate is usually available. */
 const LIMITS = [4, 256, Number.POSITIVE_INFINITY];
 
-/** The cells of the matching documents, in their order. Each further search repeats the results of the previous one. */
+/** Yields the candidates in the query's order. Each search starts from the beginning, so candidates can repeat. */
 export function* candidatesFor(catalog: Catalog, collection: string, query: CheckedQuery): Generator<number> {
   for (const limit of LIMITS) {
     const found = catalog.search(collection, { ...query, limit }).find();
@@ -26,8 +27,8 @@ export function* candidatesFor(catalog: Catalog, collection: string, query: Chec
 }
 
 /**
- * Like `candidatesFor`, in steps. All of them still match in the last step.
- * @param search finds the first documents that match
+ * Like `candidatesFor`, but pauses for other work. The returned candidates match the query during the last step.
+ * @param search returns the first `limit` documents that match
  */
 export function* candidatesInSteps(
   access: Access,
@@ -43,7 +44,7 @@ export function* candidatesInSteps(
     const dropped = replica.watchDrops();
     try {
       const found = yield* search(limit);
-      // Other callers may have taken documents during a pause. If they have taken all, the search is repeated.
+      // Other callers can take candidates during a pause. If no candidate is left, the loop searches again.
       const left = found.filter((document) => !dropped.cells.has(document) && documents.matches(document, filters));
       const isComplete = found.length < limit && (left.length > 0 || found.length === 0);
       if (isComplete || left.some(mayTake)) return left;
@@ -54,8 +55,8 @@ export function* candidatesInSteps(
 }
 
 /**
- * The first candidate whose home is this node, or with `atLeastOnce` the very first; NO_CELL if there are none. Errors:
- * INSUFFICIENT_RIGHTS if all have other homes.
+ * Returns the first candidate whose home is this node, or NO_CELL if there are no candidates. `atLeastOnce` ignores
+ * homes. Errors: INSUFFICIENT_RIGHTS if other nodes are the homes of all candidates.
  */
 export function chooseToTake(
   access: Access,
@@ -72,14 +73,17 @@ export function chooseToTake(
     if (atLeastOnce || homes.isHere(key)) return document;
     const { node, isRunning } = homes.homeOf(key);
     otherHomes.add(node);
-    // Each call requests one document, so that as many documents arrive as there are callers.
+    // A caller needs one document, so each call requests at most one.
     if (isRunning && !hasRequested) hasRequested = homes.request(key);
   }
   if (otherHomes.size === 0) return NO_CELL;
   throw refusal(cluster, collection, otherHomes);
 }
 
-/** @param homes of the matching documents; an empty name for documents that have no home yet */
+/**
+ * Creates the error for candidates that this node may not hand out.
+ * @param homes the names of their homes; the empty name stands for a document without a home
+ */
 function refusal(cluster: ClusterView, collection: string, homes: ReadonlySet<string>): MerganserError {
   const nodes = [...homes].filter((node) => node !== '');
   const unreachable = cluster.unreachable().filter((node) => nodes.includes(node));

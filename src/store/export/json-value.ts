@@ -1,7 +1,8 @@
 /**
- * Converts stored values to and from JSON, for exports and HTTP. JSON has no bytes, so bytes become {"$bytes":
- * base64url}. A user's object whose only field is `$bytes` or `$object` would be misread, so it is wrapped in
- * {"$object": …}.
+ * Converts stored values to and from JSON, for exports and HTTP. The JSON has two special forms:
+ *
+ *   {"$bytes": "AQI"}             bytes in base64url, because JSON has no type for bytes
+ *   {"$object": {"$bytes": 1}}    an escaped object, which would otherwise be mistaken for a special form
  */
 import { isPlainObject, withoutUndefined, wrongArgument } from '../../base/argument.js';
 import { fromBase64url, toBase64url } from '../../base/base64url.js';
@@ -21,7 +22,10 @@ export function toJson(value: unknown): unknown {
   return isAmbiguous(Object.keys(copy)) ? { [OBJECT]: copy } : copy;
 }
 
-/** A large value in exported data. It stays encoded if the data are only imported again, as when a key is copied. */
+/**
+ * Wraps a large encoded value in an export, and decodes it only for JSON text. Copying a key exports and imports its
+ * values, and so never decodes them.
+ */
 export class EncodedJson {
   readonly value: EncodedValue;
 
@@ -34,12 +38,12 @@ export class EncodedJson {
   }
 }
 
-/** Like `toJson`, but converts an encoded value only when `JSON.stringify` reaches it. */
+/** Like `toJson`, but postpones the decoding of an encoded value until it is written as text. */
 export function toLazyJson(value: unknown): unknown {
   return EncodedValue.is(value) ? new EncodedJson(value) : toJson(value);
 }
 
-/** Like `JSON.stringify`, for a result of `toJson` or `toLazyJson`, but keeps the sign of −0. */
+/** Writes a result of `toJson` or `toLazyJson` as text. Unlike `JSON.stringify`, it keeps the sign of −0. */
 export function stringify(json: unknown): string {
   if (json instanceof EncodedJson) return stringify(json.toJSON());
   if (!mayHaveNegativeZero(json)) return JSON.stringify(json);
@@ -54,14 +58,14 @@ function mayHaveNegativeZero(json: unknown): boolean {
   return json instanceof EncodedJson || (Array.isArray(json) ? json : Object.values(json)).some(mayHaveNegativeZero);
 }
 
-/** Whether an object with these fields would be misread as a special form. */
+/** Whether an object with these field names looks like a special form, and so must be escaped. */
 export function isAmbiguous(names: readonly string[]): boolean {
   return names.length === 1 && (names[0] === BYTES || names[0] === OBJECT);
 }
 
-/** Errors: BAD_ARGUMENT. */
+/** Reverses `toJson`. Errors: BAD_ARGUMENT for a malformed special form. */
 export function fromJson(value: unknown, depth = 0): unknown {
-  // A value that is too deep is left as it is: the store refuses it later, with a better message.
+  // The recursion stops at the depth limit. The store refuses such a value later, with a clearer message.
   if (typeof value !== 'object' || value === null || depth > MAX_VALUE_DEPTH) return value;
   if (value instanceof EncodedJson) return value.value;
   if (Array.isArray(value)) return value.map((item) => fromJson(item, depth + 1));
@@ -73,7 +77,7 @@ export function fromJson(value: unknown, depth = 0): unknown {
   return Object.fromEntries(plainFields.map(([field, item]) => [field, fromJson(item, depth + 1)]));
 }
 
-/** Errors: BAD_ARGUMENT. */
+/** Decodes a base64url text. Errors: BAD_ARGUMENT. */
 export function bytesIn(value: unknown): Uint8Array {
   const bytes = typeof value === 'string' ? fromBase64url(value) : undefined;
   if (bytes !== undefined) return bytes;

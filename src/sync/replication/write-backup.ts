@@ -1,12 +1,13 @@
 /**
- * Determines whether a write of this node would survive the loss of the node. Another member must have it, and so must
- * the disk of this node, if there is one, in case all nodes crash.
+ * Decides whether a write of this node is *backed up*, which means that it would survive the loss of the node. A write
+ * is identified by its dot, and needs two copies:
  *
- * Normally, all connected members must have the write. A slow member is waited for between BACKUP_WAIT_MS and twice
- * that time. After that, any one member is enough.
+ * 1. On other members. At first, all connected members must acknowledge the write. After one to two times
+ *    BACKUP_WAIT_MS the write is *overdue*, and one member is enough, so a slow member delays it only briefly.
+ * 2. On the disk of this node, if it has one. This copy survives when all nodes crash.
  *
- * Example: `us` and `ap` are connected. `us` acknowledges the write 7 at once, but `ap` is busy. The write counts as
- * backed up when `ap` has it too, or half a second to a second after it was made.
+ * Example: `us` and `ap` are connected. `us` acknowledges write 7 at once, but `ap` is busy. The write is backed up
+ * when `ap` acknowledges it too, or half a second to a second after it was made.
  */
 import type { Replica } from '../../store/replica.js';
 import { isLinked } from '../membership/member.js';
@@ -20,14 +21,16 @@ export class WriteBackup {
   readonly #membership: Membership;
   readonly #disk: DiskPort;
 
-  // Each of these dots is the number of a write of this node.
-
-  /** The newest write that lacks only the disk, and the newest one that the disk was asked to save. */
+  /** The newest write that enough members have acknowledged, and that still waits for the disk. */
   #dotNeededOnDisk = 0;
+  /** The newest write for which `tick` has requested a sync of the disk. */
   #dotRequestedOnDisk = 0;
-  /** Writes up to this one are older than BACKUP_WAIT_MS, so slow members are no longer waited for. */
+  /** The newest overdue write. */
   #overdueDot = 0;
-  /** The newest write at the last sample, and when that was. It becomes `#overdueDot` at the next sample. */
+  /**
+   * The newest write at the time `#sampledAt`. This write becomes overdue at the next sample, so no write needs a
+   * timestamp of its own.
+   */
   #sampledDot = 0;
   #sampledAt = Number.NEGATIVE_INFINITY;
 
@@ -37,7 +40,7 @@ export class WriteBackup {
     this.#disk = disk;
   }
 
-  /** Takes a sample every BACKUP_WAIT_MS, and asks the disk to save the writes that `ensure` waits for. */
+  /** Marks old writes as overdue, and requests a sync of the disk if a write waits for one. */
   tick(now: number): void {
     if (now - this.#sampledAt >= BACKUP_WAIT_MS) {
       this.#overdueDot = this.#sampledDot;
@@ -50,12 +53,12 @@ export class WriteBackup {
   }
 
   /**
-   * Whether this node's write `dot` is backed up, or there is no other member. If only the disk lacks the write, the
-   * next tick asks the disk to save it.
+   * Returns whether the write `dot` is backed up; always true for a node that is certainly alone. If only the copy on
+   * disk is missing, the next `tick` requests a sync.
    */
   ensure(dot: number): boolean {
     const { members, own } = this.#membership;
-    // A node without members is certainly alone only if it is complete: its table names every node that has written.
+    // An empty member table proves that the node is alone only if the table is complete (completeness.ts).
     if (members.isEmpty) return own.complete;
     if (!this.#isOnEnoughMembers(dot)) return false;
     if (!this.#disk.isPending(dot)) return true;
@@ -63,7 +66,7 @@ export class WriteBackup {
     return false;
   }
 
-  /** Whether one member has the write and, unless it is overdue, all connected members have it. */
+  /** An overdue write needs one member. A newer write also needs every connected member. */
   #isOnEnoughMembers(dot: number): boolean {
     const isOverdue = dot <= this.#overdueDot;
     let isOnAnyMember = false;

@@ -1,6 +1,6 @@
 /**
- * Plays the operator who runs `merganser bootstrap` to declare a cluster new. The declaration is made once, at the
- * first process that knows all nodes; the other processes learn of it from that process.
+ * Simulates the operator who runs `merganser bootstrap` to confirm that a cluster is new. The operator runs the command
+ * once, at the *founder*: the first process whose member table lists all nodes. Replication informs the other processes.
  */
 import type { Process } from './process.js';
 
@@ -12,7 +12,7 @@ export class Bootstrap {
     this.#nodes = nodes;
   }
 
-  /** Whether the cluster was declared new at this process. */
+  /** Returns whether the process is the founder. Chooses it as the founder if it is the first to qualify. */
   readonly isFirst = (process: Process): boolean => {
     if (process.replicator.membership.table.size >= this.#nodes) this.#founder ??= process;
     return this.#founder === process;

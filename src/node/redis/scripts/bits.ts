@@ -1,4 +1,7 @@
-/** The library `bit` of scripts (Lua BitOp): operations on signed integers with 32 bits. */
+/**
+ * Implements the library `bit` (Lua BitOp), which Redis offers to Lua scripts. Its functions convert their operands to
+ * signed 32-bit integers.
+ */
 
 type Operation = (...values: number[]) => number | string;
 
@@ -18,7 +21,7 @@ export const BIT_OPERATIONS: Readonly<Record<string, Operation>> = {
     bytes.writeInt32LE(toBits(n));
     return bytes.readInt32BE();
   },
-  // The lowest `digits` hexadecimal digits. A negative number of digits asks for capitals.
+  // Returns the last `digits` hexadecimal digits, in upper case if `digits` is negative.
   tohex: (n = 0, digits = 8) => {
     const allDigits = (toBits(n) >>> 0).toString(16).padStart(8, '0');
     const text = allDigits.slice(-Math.min(8, Math.abs(digits)));
@@ -26,12 +29,12 @@ export const BIT_OPERATIONS: Readonly<Record<string, Operation>> = {
   },
 };
 
-/** Rounds a number, and keeps its lowest 32 bits. */
+/** Rounds a number and wraps it to a signed 32-bit integer. NaN and the infinities become 0. */
 function toBits(n: number): number {
   return Number(BigInt.asIntN(32, BigInt(Number.isFinite(n) ? Math.round(n) : 0)));
 }
 
-/** Rotates to the left. Shifts count modulo 32, so `-count` means 32 - `count`. */
+/** Rotates the bits to the left. JavaScript shifts modulo 32, so `>>> -count` shifts by 32 - `count`. */
 function rotate(n: number, count: number): number {
   return (n << count) | (n >>> -count);
 }
