@@ -12,7 +12,7 @@ type Callable = (...operands: readonly unknown[]) => unknown;
 
 /** Methods of the engine, and those that are protected. `toJSON` is called by JSON.stringify, with a key. */
 const INTERNAL =
-  /InSteps$|^(constructor|toJSON|start|newShare|page|incrementUnits|isLive|expiring|readableCell|writableCell|elementCell|writableElementCell|removeElement|mergedContainer|sortedIndex|cellsIn|valueIn|writeValue|newUniqueNumber|readAfter|history|setHistory|rankOf|countBefore|rangeOf|valuesOf|removeCell|nextEntries|removeRange|writeTrace|observeShared|tooLarge)$/;
+  /InSteps$|^(constructor|toJSON|start|newShare|page|incrementUnits|isLive|expiring|readableCell|writableCell|elementCell|writableElementCell|removeElement|mergedContainer|sortedIndex|cellsIn|valueIn|writeValue|newUniqueNumber|readAfter|history|setHistory|rankOf|countBefore|rangeOf|valuesOf|removeCell|nextEntries|removeRange|writeTrace|observeShared|handle|promised|keyOf|write|document|tooLarge)$/;
 
 function methodsOf(object: object): Map<string, Callable> {
   const methods = new Map<string, Callable>();
@@ -23,29 +23,54 @@ function methodsOf(object: object): Map<string, Callable> {
   return methods;
 }
 
-/** The names of a method's parameters, from its source. */
-function parametersOf(method: Callable, methodName: string): string[] {
-  const source = method.toString();
-  const list = /\((?<list>.*?)\) \{/s.exec(source)?.groups?.list ?? '';
-  // The SDK makes or wraps these methods, so only the number of their parameters is known.
-  const first = list.startsWith('listener')
-    ? 'listener'
-    : methodName.endsWith('crement') && method.length === 2
-      ? 'n'
-      : 'k';
-  if (list.endsWith('...given')) return Array.from({ length: method.length }, (_, i) => (i === 0 ? first : 'k'));
-  return list.split(',').map((parameter) => /\w*/.exec(parameter.trim())?.[0] ?? '');
+const listener = (): void => undefined;
+/** Operands by the name of their parameter; all others are texts. */
+const OPERANDS: Readonly<Record<string, unknown>> = { type: 'register', listener, n: 1 };
+/** The first operands of the SDK's methods, by their names. The SDK makes or wraps them, which hides their parameters. */
+const SDK_OPERANDS: readonly [name: RegExp, ...operands: unknown[]][] = [
+  [/^subscribe/, listener],
+  [/^open$/, 'register'],
+  [/^on$/, 'error', listener],
+];
+const COLLECTION_OPERANDS: typeof SDK_OPERANDS = [
+  [/^(set|update)$/, 'k', { a: 1 }],
+  [/^(add|find|take|count|explain|configure)$/, {}],
+  [/^keys$/, 'k', {}],
+  [/^watch$/, {}, listener],
+  [/^subscribe$/, listener, {}],
+];
+
+/** The arguments of a method before its options, which are its last parameter. */
+function operandsFor(object: object, method: Callable, methodName: string): unknown[] {
+  const list = /\((?<list>.*?)\) \{/s.exec(method.toString())?.groups?.list ?? '';
+  if (!list.endsWith('...given')) {
+    const names = list.split(',').map((parameter) => /\w*/.exec(parameter.trim())?.[0] ?? '');
+    return names.slice(0, -1).map((name) => OPERANDS[name] ?? 'k');
+  }
+  if (methodName.endsWith('crement') && method.length === 2) return [1];
+  const table = 'explain' in object ? [...COLLECTION_OPERANDS, ...SDK_OPERANDS] : SDK_OPERANDS;
+  const [, ...first] = table.find(([name]) => name.test(methodName)) ?? [];
+  return Array.from({ length: method.length - 1 }, (_, i) => first[i] ?? 'k');
 }
 
-const OPERANDS: Readonly<Record<string, unknown>> = { type: 'register', listener: () => undefined, n: 1 };
+/** Arguments in the place of the options, and the beginning of the error for them. */
+interface Mistake {
+  readonly options: readonly object[];
+  readonly error: string;
+}
 
-/** The message with which the method refuses an unknown option in the place of its last parameter. */
-async function refusal(object: object, method: Callable, methodName = ''): Promise<string> {
-  const operands = parametersOf(method, methodName)
-    .slice(0, -1)
-    .map((name) => OPERANDS[name] ?? 'k');
+const UNKNOWN_OPTION = { options: [{ consistency: 1 }], error: 'BAD_ARGUMENT there is no option "consistency"' };
+const SECOND_OPTIONS = { options: [{}, { durable: 1 }], error: 'BAD_ARGUMENT one argument too many' };
+
+/** The message with which the method refuses the mistake. */
+async function refusal(
+  object: object,
+  method: Callable,
+  name = '',
+  mistake: Mistake = UNKNOWN_OPTION,
+): Promise<string> {
   try {
-    await method.call(object, ...operands, { consistency: 1 });
+    await method.call(object, ...operandsFor(object, method, name), ...mistake.options);
     return 'none';
   } catch (error) {
     const { code, message } = error as { code?: string; message: string };
@@ -53,11 +78,11 @@ async function refusal(object: object, method: Callable, methodName = ''): Promi
   }
 }
 
-async function accepting(object: object): Promise<string[]> {
+async function accepting(object: object, mistake: Mistake = UNKNOWN_OPTION): Promise<string[]> {
   const accepted: string[] = [];
   for (const [name, method] of methodsOf(object)) {
-    const message = await refusal(object, method, name);
-    if (!message.startsWith('BAD_ARGUMENT there is no option "consistency"')) accepted.push(`${name}: ${message}`);
+    const message = await refusal(object, method, name, mistake);
+    if (!message.startsWith(mistake.error)) accepted.push(`${name}: ${message}`);
   }
   return accepted;
 }
@@ -78,15 +103,32 @@ it.each(TYPE_NAMES)('of an embedded %s', async (type) => {
   expect(store.keys()).toEqual([]);
 });
 
-it('of the SDK', async () => {
-  const node = await aNode();
-  const db = await aClient(urlOf(node));
-  await expect(connect(urlOf(node), { consistency: 1 } as never)).rejects.toThrow('there is no option "consistency"');
-  expect(await accepting(db)).toEqual([]);
-  for (const type of TYPE_NAMES) {
-    const open = (db as unknown as Record<string, (key: string) => object>)[type]?.bind(db);
-    expect([type, await accepting(open?.('k') ?? {})]).toEqual([type, []]);
-  }
+it('of connect', async () => {
+  const url = urlOf(await aNode());
+  await expect(connect(url, { consistency: 1 } as never)).rejects.toThrow('there is no option "consistency"');
+});
+
+it.each([
+  ['an unknown option', UNKNOWN_OPTION],
+  ['a second object of options', SECOND_OPTIONS],
+])('of the SDK, for %s', async (_, mistake) => {
+  const db = await aClient(urlOf(await aNode()));
+  expect(await accepting(db, mistake)).toEqual([]);
+  expect(await accepting(db.collection('calls'), mistake)).toEqual([]);
+  expect(await accepting(await db.snapshot(), mistake)).toEqual([]);
+  for (const type of TYPE_NAMES) expect([type, await accepting(db.open(type, 'k'), mistake)]).toEqual([type, []]);
+  expect(await db.keys()).toEqual([]);
+});
+
+it('of a collection in a transaction of the SDK', async () => {
+  const db = await aClient(urlOf(await aNode()));
+  const declaring = db.transaction((tx) => void (tx.collection as Callable).call(tx, 'calls', { ttl: 1000 }));
+  await expect(declaring).rejects.toThrow('a transaction cannot declare a policy');
+  const twoObjects = db.transaction((tx) => {
+    const calls = tx.collection('calls');
+    (calls.set as Callable).call(calls, '1', { a: 1 }, ...SECOND_OPTIONS.options);
+  });
+  await expect(twoObjects).rejects.toThrow('one argument too many');
 });
 
 it('of collections and their snapshots', async () => {

@@ -13,6 +13,7 @@ import {
 import { isBytes } from '../base/byte-array.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../base/collection-name.js';
 import { checkElement } from '../base/element.js';
+import { MerganserError } from '../base/error.js';
 import { checkKnown } from '../base/known-options.js';
 import { withoutInfiniteLimit } from '../base/query-options.js';
 import { toOperand } from '../base/value.js';
@@ -235,6 +236,11 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
    * Documents that left have no `doc`. After a reconnect, also to another region, `changed` receives the differences.
    */
   watch(query: Query<T>, changed: (changes: readonly Change<T>[]) => void, options?: CallOptions): Unsubscribe {
+    if (!IN_PAGE && typeof query === 'function')
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        'the query comes first: call watch(query, listener), with {} for all documents',
+      );
     checkFunction('a watcher', changed);
     let before: ReadonlyMap<string, Readonly<T>> | undefined;
     const received = (entries: readonly Entry<T>[]): void => {
@@ -250,6 +256,11 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   /** Delivers the whole result of a query, in its order, now and after every change. */
   subscribe(listener: (entries: Entry<T>[]) => void, query?: Query<T>, options?: CallOptions): Unsubscribe {
     return withCallerErrors(() => {
+      if (!IN_PAGE && typeof query === 'function')
+        throw new MerganserError(
+          'BAD_ARGUMENT',
+          'the listener comes first: call subscribe(listener, query), or watch(query, listener) for the changes',
+        );
       const operand = { name: this.name, query: toSentQuery(query) };
       return this.calls.subscribe(Op.store.find, listener, options, operand);
     });
@@ -313,7 +324,25 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
 
 if (!IN_PAGE) {
   refuseSecondOptions(CollectionWrites.prototype, { set: 2, update: 2, delete: 1 });
-  refuseSecondOptions(Collection.prototype, { set: 2, update: 2, add: 1, take: 1, find: 1, count: 1 });
+  refuseSecondOptions(Collection.prototype, {
+    get: 1,
+    set: 2,
+    update: 2,
+    add: 1,
+    find: 1,
+    take: 1,
+    count: 1,
+    keys: 2,
+    explain: 1,
+    save: 1,
+    fresh: 1,
+    load: 0,
+    policy: 0,
+    configure: 1,
+    watch: 2,
+    subscribe: 2,
+    subscribeDocument: 2,
+  });
 }
 
 /** The names and values of a document's fields, which nodes list in no particular order. */

@@ -344,4 +344,18 @@ export async function connect(url: string | readonly string[], options: ConnectO
   return database;
 }
 
-if (!IN_PAGE) refuseSecondOptions(Database.prototype, { transaction: 1, keys: 1 });
+if (!IN_PAGE)
+  refuseSecondOptions(Database.prototype, {
+    ttl: 1,
+    token: 0,
+    waitFor: 1,
+    fresh: 0,
+    version: 1,
+    transaction: 1,
+    collection: 1,
+    keys: 1,
+    snapshot: 0,
+    on: 2,
+    status: 0,
+    close: 0,
+  });

@@ -2,11 +2,13 @@
  * The methods that return the handle of a key, such as `counter('calls')`: for the database, transactions and
  * snapshots.
  */
+import { IN_PAGE } from '../base/in-page.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { TYPE_NAMES } from '../crdt/schema.js';
 import { type HandleOptions, tagOf } from '../protocol/key-target.js';
 import type { Handle } from './handle.js';
 import type { HandleMethods } from './handles.js';
+import { refuseSecondOptions, withOneObjectOfOptions } from './second-options.js';
 
 /** A handle whose methods TypeScript does not know. */
 export type OpenHandle = Readonly<Record<string, (...given: unknown[]) => Promise<unknown>>>;
@@ -26,7 +28,9 @@ export abstract class HandleSource extends Methods {
       const value = function open(this: HandleSource, key: string, options?: object): Handle {
         return this.handle(type, key, options);
       };
-      Object.defineProperty(HandleSource.prototype, type, { value });
+      Object.defineProperty(HandleSource.prototype, type, {
+        value: IN_PAGE ? value : withOneObjectOfOptions(value, 1),
+      });
     }
   }
 
@@ -40,3 +44,5 @@ export abstract class HandleSource extends Methods {
     return this.handle(type, key, options) as H;
   }
 }
+
+if (!IN_PAGE) refuseSecondOptions(HandleSource.prototype, { open: 2 });

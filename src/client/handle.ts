@@ -55,7 +55,7 @@ export class Handle {
       const { code, takes = 'none' } = reads[readName] as Method;
       const { length: operandCount } = SHAPES[takes];
       defineMethod(name, operandCount + 2, function subscribe(listener, ...given) {
-        const options = given[operandCount] as CallOptions;
+        const options = (IN_PAGE ? given[operandCount] : optionsAt(given, operandCount)) as CallOptions;
         return this.calls.subscribe(code, listener as () => void, options, ...given.slice(0, operandCount));
       });
     }

@@ -208,9 +208,10 @@ const HANDWRITTEN_CLASSES: {
 if (!IN_PAGE) {
   refuseSecondOptions(CounterHandle.prototype, { increment: 1, decrement: 1 });
   refuseSecondOptions(BoundedHandle.prototype, { increment: 1, decrement: 1 });
-  refuseSecondOptions(LogHandle.prototype, { append: 1 });
+  refuseSecondOptions(LogHandle.prototype, { append: 1, subscribeSince: 2 });
   refuseSecondOptions(WindowHandle.prototype, { add: 1 });
-  refuseSecondOptions(PresenceHandle.prototype, { members: 0 });
+  refuseSecondOptions(PresenceHandle.prototype, { members: 0, subscribe: 1 });
+  refuseSecondOptions(MapHandle.prototype, { fields: 0, entries: 0, value: 0, subscribe: 1 });
 }
 
 /** The classes of the types that were used so far. */

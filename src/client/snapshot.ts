@@ -3,6 +3,7 @@
  * subscriptions are refused.
  */
 import { MerganserError } from '../base/error.js';
+import { IN_PAGE } from '../base/in-page.js';
 import { checkKnown, type NoOptions } from '../base/known-options.js';
 import type { AnyDocument } from '../store/collections/collection.js';
 import type { TypeName } from '../crdt/crdt.js';
@@ -17,6 +18,7 @@ import { operationOf } from '../protocol/operation-codec.js';
 import { HandleSource } from './handle-source.js';
 import { newHandle } from './handles.js';
 import { type KeysOptions, listKeys } from './keys.js';
+import { refuseSecondOptions } from './second-options.js';
 import { newTarget, STORE_TARGET, type Target } from './target.js';
 
 /** Sends the reads of one snapshot through the session. */
@@ -98,3 +100,5 @@ export class Snapshot extends HandleSource {
     return newHandle(this.#reads, newTarget(type, key, options));
   }
 }
+
+if (!IN_PAGE) refuseSecondOptions(Snapshot.prototype, { keys: 1, collection: 1, version: 1, ttl: 1, close: 0 });

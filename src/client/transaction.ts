@@ -9,6 +9,7 @@
  */
 import { checkFunction } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
+import { IN_PAGE } from '../base/in-page.js';
 import { checkVersions, type VersionCondition, type Versions } from '../base/transaction-conditions.js';
 import type { AnyDocument } from '../store/collections/collection.js';
 import type { TypeName } from '../crdt/crdt.js';
@@ -141,7 +142,12 @@ class CollectingHandles extends KeyWrites {
     this.calls = new CollectedCalls(collector);
   }
 
-  collection<T extends object>(name: string): CollectionWrites<T> {
+  collection<T extends object>(name: string, ...surplus: unknown[]): CollectionWrites<T> {
+    if (!IN_PAGE && surplus[0] !== undefined)
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        'a transaction cannot declare a policy or a schema; call tx.collection(name)',
+      );
     return new CollectionWrites<T>(this.calls, name);
   }
 

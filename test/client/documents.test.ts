@@ -425,3 +425,10 @@ describe('a document that has grown larger than a value', () => {
     expect(partsAt(eu)).toEqual([]);
   });
 });
+
+it('a live query with swapped arguments names their order', async () => {
+  const calls = (await aClient(urlOf(await aNode()))).collection('calls');
+  const [query, listener] = [{ state: 'queued' } as never, (() => undefined) as never];
+  expect(() => calls.subscribe(query, listener)).toThrow('the listener comes first: call subscribe(listener, query)');
+  expect(() => calls.watch(listener, query)).toThrow('the query comes first: call watch(query, listener)');
+});

@@ -219,33 +219,6 @@ describe('connecting and closing', () => {
 });
 
 describe('an option that does not exist', () => {
-  it('is refused if it is in a second object', async () => {
-    const db = await aClient(urlOf(await aNode()));
-    const jobs = db.collection('jobs');
-    const calls: [source: object, method: string, ...operands: unknown[]][] = [
-      [db.counter('c'), 'increment', 1],
-      [db.bounded('b', { min: 0 }), 'increment', 1],
-      [db.register('r'), 'set', 1],
-      [db.map('m'), 'set', 'field', 1],
-      [db.log('l'), 'append', 1],
-      [db.window('w'), 'add', 1],
-      [db, 'expire', 'c', 1000],
-      [db, 'transaction', () => undefined],
-      [jobs, 'set', '1', { a: 1 }],
-      [jobs, 'update', '1', { a: 1 }],
-      [jobs, 'add', { a: 1 }],
-      [jobs, 'take', {}],
-    ];
-    const withTwo = ([source, method, ...operands]: (typeof calls)[number]): Promise<unknown> =>
-      Reflect.apply(Reflect.get(source, method) as () => Promise<unknown>, source, [...operands, {}, { durable: 1 }]);
-    const inTransaction = db.transaction((tx) => void withTwo([tx.collection('jobs'), 'set', '1', { a: 1 }]));
-    const errors = await Promise.all([inTransaction, ...calls.map(withTwo)].map((call) => failed(call)));
-    expect(new Set(errors.map(({ message }) => message))).toEqual(
-      new Set(['one argument too many: put all options into one object']),
-    );
-    expect(await db.keys()).toEqual([]);
-  });
-
   it('is refused with the most similar name, in every kind of call', async () => {
     const db = await aClient(urlOf(await aNode()));
     const wrong = (call: () => unknown): Promise<MerganserError> => failed(new Promise((resolve) => resolve(call())));
