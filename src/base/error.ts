@@ -9,7 +9,7 @@ export const ERRORS = {
     'The key is empty, not a string, starts with the reserved character U+0000, or contains a lone surrogate. Choose another key.',
   KEY_TOO_LONG: 'The key or element is longer than its limit in bytes. Shorten it, or hash the long part.',
   BAD_VALUE:
-    'The value is not JSON-like (null, boolean, number, string, array, plain object, Uint8Array). Convert it first.',
+    'A value is not valid, for the reason in the message. Correct or convert it. A stored value must be JSON-like: null, boolean, number, string, array, plain object or Uint8Array.',
   VALUE_TOO_LARGE: 'The encoded value is over its limit. Split it, or store the data elsewhere and a reference here.',
   BAD_ARGUMENT:
     'An argument is missing, has the wrong type or is out of range. Correct it: the message names it, and what is allowed.',
@@ -118,7 +118,7 @@ export const ERRORS = {
     'The disk does not accept data; the message has the cause. Free space, or replace the disk. A node goes on in memory meanwhile and tries again every few seconds.',
   NO_DATA_FOLDER:
     'The write was to be kept on disk, and the node keeps its data in memory only. Start it with --data DIR, or use a number of regions.',
-  NOT_FOUND: 'Nothing exists at this address.',
+  NOT_FOUND: 'Nothing has this name or address. Check its spelling.',
   BAD_RANGE: 'The requested range of bytes begins after the end of the object. Request an earlier one.',
   BUCKET_NOT_EMPTY: 'The bucket still contains objects. Delete these first.',
   OBJECT_UNAVAILABLE:

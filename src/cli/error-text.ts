@@ -6,8 +6,8 @@ import { nearestTo } from '../base/known-options.js';
 import { printableLines } from '../base/printable.js';
 import { withoutSecrets } from './without-secrets.js';
 
-/** Codes of errors whose messages need no general remedy. All others are followed by the general remedy for their code. */
-const WITH_REMEDY: ReadonlySet<ErrorCode> = new Set(['BAD_ARGUMENT', 'BAD_CONFIG', 'BAD_VALUE', 'NOT_FOUND']);
+/** Codes of errors whose messages contain the remedy. All others are followed by the general remedy for their code. */
+const WITH_REMEDY: ReadonlySet<ErrorCode> = new Set(['BAD_ARGUMENT', 'BAD_CONFIG']);
 
 export function errorText({ code, message }: MerganserError): string {
   const cause = `${styleText('red', code)} ${printableLines(withoutSecrets(message))}\n`;

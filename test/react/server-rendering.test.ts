@@ -24,3 +24,10 @@ it('a server renders components without a connection', async () => {
   expect(node.status().clients.connections).toBe(1);
   await db.close();
 });
+
+it('a hook without a handle names what it takes', () => {
+  const Page = (): ReactElement => createElement('p', null, String(useValue('calls' as never)));
+  expect(() => renderToString(createElement(Page))).toThrow(
+    "a hook takes a handle or a collection, as in useValue(db.counter('calls')), not calls",
+  );
+});

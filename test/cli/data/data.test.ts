@@ -67,7 +67,13 @@ describe('the commands for data', () => {
   it('name the mistake in a command, and exit with 1', async () => {
     const merganser = await aCommandLine();
     for (const [args, message] of [
-      [['get', 'nothing'], 'NOT_FOUND there is no key "nothing"'],
+      [
+        ['get', 'nothing'],
+        'NOT_FOUND there is no key "nothing"\nNothing has this name or address. Check its spelling.',
+      ],
+      [['set', 'r', '12345678901234567890'], 'send it as a text\nA value is not valid, for the reason in the message.'],
+      [['watch', 'nothing'], 'there is no key "nothing"; to wait for it, name its type, as in --type counter'],
+      [['find', 'calls', 'state==queued'], 'BAD_ARGUMENT "state==queued" has two equals signs'],
       [['call', 'conter', 'c', 'value'], 'BAD_ARGUMENT there is no type "conter"; did you mean counter?'],
       [['call', 'counter', 'c', 'valeu'], 'BAD_ARGUMENT a counter has no method "valeu"; did you mean value?'],
       [['call', 'map', 'm', 'set'], 'BAD_ARGUMENT a word is missing; the form is set ELEMENT VALUE'],

@@ -4,7 +4,10 @@ import { aNode, urlOf } from '../../nodes.js';
 import { httpTo } from './http.js';
 
 type PathItem = Readonly<
-  Record<string, { readonly parameters?: readonly { readonly name: string; readonly required?: boolean }[] }>
+  Record<
+    string,
+    { readonly parameters?: readonly { readonly name?: string; readonly $ref?: string; readonly required?: boolean }[] }
+  >
 >;
 
 it('every node describes its interface in valid OpenAPI', async () => {
@@ -26,4 +29,16 @@ it('every node describes its interface in valid OpenAPI', async () => {
     }
   }
   expect(refused).toEqual([]);
+});
+
+it('the description has the options of queries and the status 304, and no expiry for DELETE', async () => {
+  const { json } = await httpTo(urlOf(await aNode()))('GET /openapi.json');
+  const { paths } = json as { readonly paths: Readonly<Record<string, PathItem>> };
+  const parametersOf = (path: string, method: string): unknown[] =>
+    (paths[path]?.[method]?.parameters ?? []).map(({ name, $ref }) => name ?? $ref?.split('/').at(-1));
+  const [query, document] = ['/v1/collections/{name}', '/v1/collections/{name}/{id}'];
+  expect(parametersOf(query, 'get')).toEqual(expect.arrayContaining(['order', 'limit', 'after', 'scan']));
+  expect(paths[document]).toHaveProperty('get.responses.304');
+  expect(parametersOf(document, 'put')).toEqual(expect.arrayContaining(['durable', 'ttl', 'expireAt']));
+  expect(parametersOf(document, 'delete')).toEqual(['durable', 'ifMatch', 'ifNew', 'idempotencyKey']);
 });
