@@ -7,6 +7,7 @@
  */
 import { describeValue, wrongArgument } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
+import { checkKnown } from '../../../base/known-options.js';
 
 /** The beginning of the paths of data. */
 export const DATA_PATH = '/v1/';
@@ -88,4 +89,14 @@ export function parametersIn(query: string): Parameters {
     parameters.set(name, value);
   }
   return parameters;
+}
+
+/**
+ * Refuses the parameters that remain after the known ones were removed. Errors: BAD_ARGUMENT.
+ * @param known the parameters that the request can have, for the error
+ */
+export function refuseParameters(parameters: Parameters, known: readonly string[]): void {
+  // A remaining parameter is wrong here even if its name is known, such as an operand that was given twice.
+  const others = known.filter((name) => !parameters.has(name));
+  checkKnown(Object.fromEntries(parameters), Object.fromEntries(others.map((name) => [name, true])), 'parameter');
 }

@@ -25,10 +25,10 @@ import type { Condition, Scalar } from '../../../store/collections/query.js';
 import type { Engine } from '../../../store/engine.js';
 import { fromJson } from '../../../store/export/json-value.js';
 import { Target } from '../../clients/target.js';
-import { type Address, type Parameters, takeSwitch } from './address.js';
+import { type Address, type Parameters, refuseParameters, takeSwitch } from './address.js';
 import { withoutInfiniteLimit } from '../../../base/query-options.js';
 import { toSentQuery } from '../../../protocol/query-codec.js';
-import { type Command, expiryIn, parameterOf } from './command.js';
+import { type Command, expiryIn, parameterOf, READ_PARAMETERS, WRITE_PARAMETERS } from './command.js';
 import { type PageOptions, readPlace } from './pages.js';
 import { MethodRefused, type Verb } from './resources.js';
 
@@ -44,9 +44,11 @@ const PAGE_PARAMETERS = { after: true, before: true, match: true, limit: true };
 const POLICY_FIELDS = { indexes: true, ttl: true, backing: true };
 /** The name of a parameter such as `at:gte`: a field and a comparison. */
 const COMPARISON = /^(.+):(gt|gte|lt|lte|in|startsWith)$/s;
-/** A comparison as other databases write it: `at:ne`, `at:GTE`, `at[gte]`, or the `at>` of `at>=5`. */
-const FOREIGN_COMPARISON =
-  /(?::|\[\$?)(?:[gl]te?|[gl]e|n?eq|ne|n?in|not|like|contains|exists|(?:starts|ends)With)\]?$|[<>!]/i;
+/**
+ * The name of a field that needs no comparison. Any other character may belong to a comparison of another database, as
+ * in `at:ne`, `at[gte]` or the `at>` of `at>=5`.
+ */
+const PLAIN_FIELD = /^(?:[\p{L}\p{M}\p{N}_.@-]|\[\])*$/u;
 /** A number as in JSON. */
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 const CONSTANTS: ReadonlyMap<string, Scalar> = new Map([
@@ -72,7 +74,7 @@ export function readCollection({ key = '', element, parameters }: Address): Comm
   const [read, otherRead] = Object.keys(READS).filter((candidate) => takeMethod(parameters, candidate));
   if (otherRead !== undefined)
     throw new MerganserError('BAD_ARGUMENT', `a request has ${read} or ${otherRead}, not both`);
-  if (read === 'policy') refuseParameters(parameters);
+  if (read === 'policy') refuseParameters(parameters, []);
   const query = queryIn(parameters);
   const operand = { name, query: toSentQuery(query) };
   if (read !== undefined) return collectionCommand(READS[read] as number, operand);
@@ -82,7 +84,7 @@ export function readCollection({ key = '', element, parameters }: Address): Comm
 }
 
 function readDocument(name: string, id: string, parameters: Parameters): Command {
-  refuseParameters(parameters);
+  refuseParameters(parameters, READ_PARAMETERS);
   const { target, operation } = documentCommand(Op.map.entries, name, id, []);
   // Opened once, because the command is kept for further requests of the document (recent-reads.ts).
   let collection: Collection | undefined;
@@ -103,7 +105,7 @@ export function writeCollection(verb: Verb, address: Address, body: unknown, sto
   }
   if (verb !== 'PUT' || !takeMethod(parameters, 'policy'))
     throw new MethodRefused(verb, ['GET', 'POST'], 'send a document with POST to add it, or a policy with PUT ?policy');
-  refuseParameters(parameters);
+  refuseParameters(parameters, ['durable']);
   const operand = { ...checkKnown(objectIn(body), POLICY_FIELDS), name, replaces: true };
   return collectionCommand(Op.store.declareCollection, encodedLikeBody(body, operand));
 }
@@ -118,7 +120,7 @@ function takeDocument(name: string, parameters: Parameters, body: unknown): Comm
 
 function writeDocument(verb: Verb, name: string, id: string, parameters: Parameters, body: unknown): Command {
   const expiry = verb === 'DELETE' ? undefined : expiryIn(parameters);
-  refuseParameters(parameters);
+  refuseParameters(parameters, verb === 'DELETE' ? ['durable'] : WRITE_PARAMETERS);
   if (verb === 'DELETE') {
     if (body !== undefined) throw wrongArgument('DELETE takes no body', body);
     return documentCommand(Op.store.delete, name, id, []);
@@ -201,9 +203,9 @@ function queryIn(parameters: Parameters): object {
   };
 }
 
-/** Errors: BAD_ARGUMENT if the name contains a comparison, because the query would silently find nothing. */
+/** Errors: BAD_ARGUMENT if the name may contain an unknown comparison, because the query would silently find nothing. */
 function checkPlainField(name: string): string {
-  if (!FOREIGN_COMPARISON.test(name)) return name;
+  if (PLAIN_FIELD.test(name)) return name;
   throw new MerganserError(
     'BAD_ARGUMENT',
     `${describeValue(name)} has an unknown comparison; write FIELD:gte=VALUE, with gt, gte, lt, lte, in or startsWith. If a field really has this name, add :in`,
@@ -270,11 +272,6 @@ function takeParameter(parameters: Parameters, name: string): string | undefined
   const text = parameters.get(name);
   parameters.delete(name);
   return text;
-}
-
-/** Errors: BAD_ARGUMENT. */
-function refuseParameters(parameters: Parameters): void {
-  checkKnown(Object.fromEntries(parameters), {}, 'parameter');
 }
 
 /** Errors: BAD_ARGUMENT. */

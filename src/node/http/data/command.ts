@@ -29,7 +29,7 @@ import { type Operation, type ShapeName, SHAPES } from '../../../protocol/operan
 import type { Engine } from '../../../store/engine.js';
 import { bytesIn, fromJson } from '../../../store/export/json-value.js';
 import { Target } from '../../clients/target.js';
-import type { Address } from './address.js';
+import { type Address, refuseParameters } from './address.js';
 import type { PageOptions } from './pages.js';
 import { MethodRefused, type TypeResource, typeAt, type Verb, type Verbs, verbsAt } from './resources.js';
 
@@ -105,8 +105,8 @@ export function readCommand(address: Address): Command {
   const type = typeAt(address.resource);
   const { parameters, element } = address;
   const reads = type.methods.reads ?? {};
-  const name =
-    [...parameters.keys()].find((parameter) => Object.hasOwn(reads, parameter)) ?? verbsOf(type, element).GET;
+  const namedRead = (): string | undefined => [...parameters.keys()].find((name) => Object.hasOwn(reads, name));
+  const name = namedRead() ?? verbsOf(type, element).GET;
   if (name === undefined)
     throw new MethodRefused('GET', verbsAt(type, element), `name a read: ?${Object.keys(reads).join(', ?')}`);
   const unnamed = parameters.get(name);
@@ -118,6 +118,9 @@ export function readCommand(address: Address): Command {
     named: parameters,
     convert: (text, kind) => parameterOf(text as string, kind),
   });
+  const otherRead = namedRead();
+  if (otherRead !== undefined)
+    throw new MerganserError('BAD_ARGUMENT', `a request has ${name} or ${otherRead}, not both`);
   const defaults = DEFAULT_OPERANDS[`${type.type} ${name}`] ?? [];
   const withDefaults = operands.map((operand, i) => operand ?? defaults[i]);
   return commandOf(type, address, method, withDefaults);
@@ -198,7 +201,7 @@ function operandsOf(method: Method, { element, unnamed, named, convert }: Reques
 /** Makes the command. The remaining parameters are the expiry and the settings of the key. */
 function commandOf(type: TypeResource, { key, parameters }: Address, method: Method, operands: unknown[]): Command {
   const expiry = expiryIn(parameters);
-  const settings = settingsIn(type, parameters, method.code);
+  const settings = settingsIn(type, parameters, method);
   const operation = operationOf(method.code, protocolOperands(method, operands, settings));
   if (expiry !== undefined) {
     checkMayExpire(method.code);
@@ -218,13 +221,21 @@ function protocolOperands(method: Method, operands: unknown[], settings: HandleO
 }
 
 /** The settings of the key, which are all remaining parameters. Errors: BAD_ARGUMENT. */
-function settingsIn({ type, resource }: TypeResource, parameters: Address['parameters'], code: number): HandleOptions {
+function settingsIn(
+  { type, resource, methods }: TypeResource,
+  parameters: Address['parameters'],
+  method: Method,
+): HandleOptions {
   if (parameters.size === 0) return NO_OPTIONS;
   const settings = Object.fromEntries([...parameters].map(([name, text]) => [name, parameterOf(text, 'number')]));
   // A type that the application has registered checks its settings itself.
   if (!isBuiltIn(type)) return settings;
-  const known = [...(resource.settings ?? []), ...(isWrite(code) ? WRITE_PARAMETERS : READ_PARAMETERS)];
-  return checkKnown(settings, Object.fromEntries(known.map((name) => [name, true])), 'parameter');
+  const { settings: names = [] } = resource;
+  const others = isWrite(method.code)
+    ? WRITE_PARAMETERS
+    : [...Object.keys(methods.reads ?? {}), ...namesOf(method).slice(1), ...READ_PARAMETERS];
+  refuseParameters(new Map([...parameters].filter(([name]) => !names.includes(name))), [...others, ...names]);
+  return settings;
 }
 
 /** Removes the parameters of an expiry, and returns them as options. Errors: BAD_ARGUMENT. */

@@ -15,7 +15,7 @@ import type { Operation } from '../../../protocol/operands.js';
 import { TransactionWriter } from '../../../protocol/transaction.js';
 import type { Engine } from '../../../store/engine.js';
 import { Target } from '../../clients/target.js';
-import { type Address, addressIn, isDataUrl } from './address.js';
+import { type Address, addressIn, isDataUrl, refuseParameters } from './address.js';
 import { readCollection, writeCollection } from './collections.js';
 import { type Command, parameterOf, readCommand, writeCommand } from './command.js';
 import { type ConditionContext, preconditionOf } from './preconditions.js';
@@ -55,7 +55,7 @@ function readKeys({ key, element, parameters }: Address): Command {
 /** Translates a POST or DELETE of `/v1/keys/KEY`. Errors: BAD_ARGUMENT. */
 function writeKey(verb: string, { key = '', element, parameters }: Address, body: unknown): Command {
   refuseElement(element);
-  checkKnown(Object.fromEntries(parameters), {}, 'parameter');
+  refuseParameters(parameters, ['durable']);
   if (verb === 'DELETE' && body === undefined) return storeCommand(key, Op.store.delete, []);
   const fields = openValue(body);
   const { expire, expireAt, persist } = checkKnown(

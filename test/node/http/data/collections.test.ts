@@ -60,13 +60,14 @@ describe('collections over HTTP', () => {
     expect(answers.map(({ json }) => json)).toEqual([1, ['c1'], 1, { id: 'c1', doc: { at: 1 } }]);
   });
 
-  it('refuses comparisons as other databases write them, but not other fields with a colon', async () => {
+  it('refuses comparisons as other databases write them, and finds fields with unusual names through in', async () => {
     const { http } = await aServer();
     const statusFor = async (condition: string): Promise<number> =>
       (await http(`GET /v1/collections/calls?${condition}`)).status;
     const foreign = ['at:ne=1', 'at:GTE=1', 'state:startswith=q', 'at[gte]=2', 'at[$lt]=2', 'at%3E=2', 'state!=up'];
+    foreign.push('at:between=1,2', 'from:regex=a', 'at[after]=1', 'from~=a', 'at.$gt=1', 'state+=+up', '$limit=1');
     expect(await Promise.all(foreign.map(statusFor))).toEqual(foreign.map(() => 400));
-    const valid = ['og:title=a', 'at:ne:in=1', 'skills[]=a', 'a:line=1'];
+    const valid = ['og:title:in=a', 'at:ne:in=1', 'skills[]=a', 'v%C3%A1ros.zip_code-2=1', '@type=a'];
     expect(await Promise.all(valid.map(statusFor))).toEqual(valid.map(() => 200));
   });
 

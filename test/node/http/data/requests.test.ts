@@ -238,6 +238,22 @@ describe('data over HTTP', () => {
     expect(shown(await http('POST /v1/transaction?ttl=60000', '[]'))[2]).toContain('there is no parameter "ttl"');
   });
 
+  it('names the parameters that a request can have', async () => {
+    const { http } = await aServer();
+    for (const [request, detail] of [
+      ['GET /v1/counters/n?valeu', 'did you mean value?'],
+      ['GET /v1/sets/s?valeus', 'did you mean values?'],
+      ['GET /v1/sets/s?everything', 'the parameters are has, values, size, watch'],
+      ['GET /v1/sets/s?size&values', 'a request has size or values, not both'],
+      ['GET /v1/windows/w?sum=0&too=1', 'did you mean to?'],
+      ['GET /v1/collections/c/1?wach', 'did you mean watch?'],
+      ['PUT /v1/collections/c/1?lifetime=1', 'the parameters are ttl, expireAt, durable'],
+      ['DELETE /v1/collections/c/1?ttl=1', 'the parameters are durable'],
+      ['DELETE /v1/keys/k?durabel=1', 'did you mean durable?'],
+    ] as const)
+      expect(shown(await http(request))).toEqual([400, 'BAD_ARGUMENT', expect.stringContaining(detail)]);
+  });
+
   it('answers HEAD as GET, without the value', async () => {
     const { http } = await aServer();
     await http('PUT /v1/registers/a', '"text"');
