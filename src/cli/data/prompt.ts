@@ -4,6 +4,7 @@
  */
 import { createInterface } from 'node:readline/promises';
 import { Command, CommanderError } from 'commander';
+import { readDocumentKey } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { printable } from '../../base/printable.js';
 import { TYPE_NAMES } from '../../crdt/schema.js';
@@ -23,6 +24,8 @@ export interface PromptFlags {
 const END_COMMANDS: ReadonlySet<string> = new Set(['exit', 'quit']);
 /** The number of keys that one completion offers. */
 const MAX_OFFERED_KEYS = 100;
+/** The most pages of keys that one completion searches for collections. */
+const MAX_PAGES = 20;
 
 /** Errors: those of the connection. */
 export async function prompt({ at = DEFAULT_ADDRESS }: PromptFlags): Promise<void> {
@@ -92,14 +95,17 @@ async function complete(line: string, at: string): Promise<[words: string[], las
   const last = words.pop() ?? '';
   try {
     const possible = await wordsAfter(words, last, at);
-    return [possible.filter((word) => word.startsWith(last)).map((word) => `${word} `), last];
+    // Control characters in a name would change the terminal.
+    const offered = possible.filter((word) => word.startsWith(last) && printable(word) === word);
+    return [offered.map((word) => `${word} `), last];
   } catch {
     return [[], last];
   }
 }
 
 /**
- * The candidates for the word that is being typed. The forms of a line are `COMMAND KEY` and `call TYPE KEY METHOD`.
+ * The candidates for the word that is being typed. The forms of a line are `COMMAND KEY`, `find COLLECTION` and
+ * `call TYPE KEY METHOD`.
  * @param last the beginning of that word; the first argument has the finished words before it
  */
 async function wordsAfter(
@@ -108,13 +114,28 @@ async function wordsAfter(
   at: string,
 ): Promise<readonly string[]> {
   if (command === undefined) return [...addDataCommands(new Command()).map((one) => one.name()), 'help', 'exit'];
-  // Without keys that contain control characters, which would change the terminal.
-  const keys = async (): Promise<string[]> =>
-    (await keysAfter('', last, MAX_OFFERED_KEYS, { at })).filter((key) => printable(key) === key);
+  const keys = (): Promise<string[]> => keysAfter('', last, MAX_OFFERED_KEYS, { at });
+  if (command === 'find') return firstArgument === undefined ? collectionNames(last, at) : [];
   if (command !== 'call') return firstArgument === undefined ? keys() : [];
   const type = firstArgument;
   if (type === undefined) return TYPE_NAMES;
   if (others.length === 0) return keys();
   const { reads, writes } = others.length === 1 && isBuiltIn(type) ? methodsOf(type) : {};
   return Object.keys({ ...reads, ...writes });
+}
+
+/** The collections whose names begin with `prefix`. They are found by the keys of their documents, `NAME:ID`. */
+async function collectionNames(prefix: string, at: string): Promise<string[]> {
+  const names = new Set<string>();
+  for (let [after, page] = ['', 0]; page < MAX_PAGES; page++) {
+    const keys = await keysAfter(after, prefix, MAX_OFFERED_KEYS, { at });
+    for (const key of keys) {
+      const [name] = readDocumentKey(key) ?? [];
+      if (name !== undefined) names.add(name);
+      // The semicolon follows the colon, so the next page skips the other documents of the collection.
+      after = name === undefined ? key : `${name};`;
+    }
+    if (keys.length < MAX_OFFERED_KEYS) break;
+  }
+  return [...names];
 }

@@ -150,10 +150,13 @@ describe('merganser prompt', () => {
     expect(node.store.keys()).toEqual(['b']);
   });
 
-  it('completes commands, types, methods and keys on a terminal', async () => {
+  it('completes commands, types, methods, keys and collections on a terminal', async () => {
     const node = await aNode();
     node.store.register('customer/7').set('Ann');
     node.store.sorted('scores').set('ann', 250);
+    // More than a page of other keys comes before the documents.
+    for (let i = 0; i < 150; i++) node.store.increment(`call/${i}`, 1);
+    for (const at of [7, 8]) node.store.collection('calls').set(`c${at}`, { at });
     const line = `"${process.execPath}" "${COMMAND}" prompt --at ${urlOf(node)}`;
     const terminal = spawn('script', ['--quiet', '--command', line, '/dev/null'], {
       env: { ...process.env, TERM: 'xterm' },
@@ -188,6 +191,11 @@ describe('merganser prompt', () => {
     await shows('top ');
     terminal.stdin.write('--json\r');
     await shows('[{"member":"ann","score":250}]');
+    await shows('local> ');
+    terminal.stdin.write('find ca\t');
+    await shows('lls ');
+    terminal.stdin.write('at=7 --json\r');
+    await shows('[{"id":"c7","doc":{"at":7}}]');
     terminal.stdin.write('exit\r');
     expect(await new Promise((resolve) => void terminal.once('close', resolve))).toBe(0);
   });
