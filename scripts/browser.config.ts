@@ -20,11 +20,11 @@ const INTERNAL_NAMES = `
   closeSnapshot closingError conditions confirm connectionProblem declareCollection defaultOperand define deliver
   detach document done emit encoded end endTurn events expiry failed failures field finish flush flushSoon
   flushWhenRoom found handle ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty
-  isInternal isKnown isNested isObject isResumed keyOf kind label lastProblem listener mayBeDone newBatch noteCall
+  isInternal isKnown isNested isObject isResumed keep keyOf kind label lastProblem listener mayBeDone newBatch noteCall
   noteCalled noteExecuted noteReceived noteRefused numberOf operandNames operation pause ping pong position problem
   problems promise promised readDone readFailed readOfKey readToken ready received refuse refused release
   removeAbortListener repeatShare repeatShares request rest restart result resume scheduleSearch sendBye sent
-  setDocument settle silent sink snapshotRead stateSum stop string subscriptionInterrupted subscriptionRefused
+  setDocument settle silent sink snapshotRead start stateSum stop string subscriptionInterrupted subscriptionRefused
   subscriptionValue takes target targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom
   welcome welcomed whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone writesShares`;
 

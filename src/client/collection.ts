@@ -16,6 +16,7 @@ import { checkElement } from '../base/element.js';
 import { MerganserError } from '../base/error.js';
 import { checkKnown } from '../base/known-options.js';
 import { withoutInfiniteLimit } from '../base/query-options.js';
+import { isSame } from './same.js';
 import { toOperand } from '../base/value.js';
 import type { FieldValue } from '../store/handles/map.js';
 import type { AnyDocument, Change, CollectionOptions, Entry, TakeOptions } from '../store/collections/collection.js';
@@ -145,9 +146,8 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
     const schema = this.#schema;
     if (schema === undefined) return super.update(id, changes, options);
     return this.promised(async () => {
-      // Copied, because the caller may change its objects while the document is read.
       const checked = checkWriteOptions(options, KEY_WRITE_OPTIONS);
-      const given = withCallerErrors(() => mapLeaves(checkOptions(changes), copyIfBytes)) as Partial<T>;
+      const given = copyOf(changes);
       // A validator needs the whole document.
       const document = await this.get(id, { timeout: checked?.timeout, signal: checked?.signal });
       if (document === undefined) return false;
@@ -175,6 +175,11 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
    * waits for `timeoutMs`, 2,000 by default, and then rejects with INSUFFICIENT_RIGHTS.
    */
   take(query?: Query<T>, options: TakeCallOptions<T> = {}): Promise<Entry<T> | undefined> {
+    // The client for web pages has no room for the validation.
+    if (!IN_PAGE && this.#schema !== undefined) {
+      const [schema, unchecked] = [this.#schema, new Collection<T>(this.calls, this.name, {})];
+      return this.promised(() => takeValid(unchecked, schema, query, options));
+    }
     return this.promised(() => {
       const { set, atLeastOnce, timeoutMs, ...writeOptions } = checkWriteOptions(options, TAKE_OPTIONS) ?? {};
       const changes = set === undefined ? {} : setAndRemoved(set);
@@ -345,6 +350,26 @@ if (!IN_PAGE) {
   });
 }
 
+/**
+ * Like `take`, but validates the changes in `set`. A validator needs a whole document, so they are applied to the first
+ * one that could be taken. @param collection has no schema
+ */
+async function takeValid<T extends object>(
+  collection: Collection<T>,
+  schema: StandardSchema<T>,
+  query: Query<T> | undefined,
+  options: TakeCallOptions<T>,
+): Promise<Entry<T> | undefined> {
+  const checked = withCallerErrors(() => checkWriteOptions(options, TAKE_OPTIONS)) ?? {};
+  const { set, timeout, signal } = checked;
+  if (set === undefined) return collection.take(query, checked);
+  const [conditions, given] = [copyOf(query ?? {}) as Query<T>, copyOf(set)];
+  const [first] = await collection.find({ ...conditions, limit: 1 }, { timeout, signal });
+  if (first === undefined) return undefined;
+  const valid = validateChanges(schema, documentKey(documentPrefix(collection.name), first.id), first.doc, given);
+  return collection.take(conditions, { ...checked, set: { ...given, ...valid } });
+}
+
 /** The names and values of a document's fields, which nodes list in no particular order. */
 type Fields = [string, FieldValue][];
 
@@ -372,17 +397,9 @@ function differences<T>(before: ReadonlyMap<string, T>, now: ReadonlyMap<string,
   return changes;
 }
 
-/** Deep equality of two received values. Fields are compared by position, because they arrive in the same order. */
-function isSame(a: unknown, b: unknown): boolean {
-  if (Object.is(a, b)) return true;
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  const [fieldsOfA, fieldsOfB] = [Object.entries(a), Object.entries(b)];
-  return (
-    fieldsOfA.length === fieldsOfB.length &&
-    fieldsOfA.every(([name, value], i) => fieldsOfB[i]?.[0] === name && isSame(value, fieldsOfB[i]?.[1]))
-  );
-}
-
-function copyIfBytes(value: unknown): unknown {
-  return isBytes(value) ? new Uint8Array(value) : value;
+/** Copies an argument that is used after a read, because the caller may change it meanwhile. Errors: BAD_ARGUMENT. */
+function copyOf<O extends object>(fields: O): O {
+  return withCallerErrors(() =>
+    mapLeaves(checkOptions(fields), (leaf) => (isBytes(leaf) ? new Uint8Array(leaf) : leaf)),
+  ) as O;
 }

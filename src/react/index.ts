@@ -10,11 +10,13 @@ import type {
   CallOptions,
   ClientHandle,
   Collection,
+  Entry,
   Member,
   MembersOptions,
   MerganserError,
   Unsubscribe,
 } from '../client/index.js';
+import { isSame } from '../client/same.js';
 import { type Current, sharedValue, type Subscribe } from './live-value.js';
 import { countComponent } from './present-members.js';
 import { useStableName } from './stable-name.js';
@@ -40,7 +42,24 @@ export function useQuery<T extends object>(
   query?: Parameters<Collection<T>['find']>[0],
   ...options: [options?: CallOptions]
 ): Awaited<ReturnType<Collection<T>['find']>> | undefined {
-  return useValue(collection, query, ...options);
+  return useShared(
+    collection,
+    `query ${JSON.stringify([query, ...options], markNonJson)}`,
+    (listener: (entries: Entry<T>[]) => void) => collection.subscribe(keepingUnchanged(listener), query, ...options),
+  );
+}
+
+/** Passes on each result with the previous objects of its unchanged documents, so that `memo` skips their components. */
+function keepingUnchanged<T>(listener: (entries: Entry<T>[]) => void): (entries: Entry<T>[]) => void {
+  let previous = new Map<string, Entry<T>>();
+  return (received) => {
+    const entries = received.map((entry) => {
+      const known = previous.get(entry.id);
+      return known !== undefined && isSame(known.doc, entry.doc) ? known : entry;
+    });
+    previous = new Map(entries.map((entry) => [entry.id, entry]));
+    listener(entries);
+  };
 }
 
 /** A document of a collection. */

@@ -237,3 +237,25 @@ it('the last argument of each hook is the options of its subscription', async ()
   await tab.close();
   page.close();
 });
+
+it('a change of one document of a query draws only its own row again', async () => {
+  const rows = db.collection('rows');
+  await Promise.all([rows.set('a', { n: 1, tags: ['x'] }), rows.set('b', { n: 2, tags: ['y'] })]);
+  const page = await pageWith(`
+    import { memo, useRef } from 'react';
+    import { createRoot } from 'react-dom/client';
+    import { createClient } from 'merganser/client';
+    import { useQuery } from 'merganser/react';
+    const rows = createClient('${String(node.url)}').collection('rows');
+    const Row = memo(({ doc }) => <li>{doc.n}, drawn {++useRef(0).current}</li>);
+    const App = () => useQuery(rows, { order: 'n' })?.map(({ id, doc }) => <Row key={id} doc={doc} />);
+    createRoot(document.getElementById('root')).render(<App />);`);
+  const tab = await chromium.context.newPage();
+  await tab.goto(page.url);
+  const shown = (): Promise<string[]> => tab.locator('li').allTextContents();
+  await expect.poll(shown).toEqual(['1, drawn 1', '2, drawn 1']);
+  await rows.update('a', { n: 3 });
+  await expect.poll(shown).toEqual(['2, drawn 1', '3, drawn 2']);
+  await tab.close();
+  page.close();
+});

@@ -331,6 +331,25 @@ describe('a schema of the SDK', () => {
     await expect(calls.update('c1', {}, { signal: AbortSignal.abort('enough') })).rejects.toBe('enough');
   });
 
+  it('checks and converts the changes of `take`, as in the embedded store', async () => {
+    const validate = (value: unknown): { value: Call } | { issues: { message: string }[] } => {
+      const { state, at } = value as Call;
+      if (typeof state !== 'string' || at === undefined) return { issues: [{ message: 'a field is wrong' }] };
+      return { value: { ...(value as Call), state: state.trim() } };
+    };
+    const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+    const node = await aNode();
+    const db = await aClient(urlOf(node));
+    for (const calls of [node.store.collection('embedded', { schema }), db.collection('calls', { schema })]) {
+      const take = async (set: object): Promise<unknown> => calls.take({ state: 'queued' }, { set });
+      await calls.set('c1', { state: 'queued', at: 1, note: 'new' } as Call);
+      await expect(take({ state: 5 })).rejects.toEqual(code('BAD_VALUE'));
+      await expect(take({ state: 'up', at: undefined })).rejects.toEqual(code('BAD_VALUE'));
+      expect(await take({ state: ' up ', note: undefined })).toEqual({ id: 'c1', doc: { state: 'up', at: 1 } });
+      expect(await take({ state: 'up' })).toBeUndefined();
+    }
+  });
+
   it('checks documents before they are sent', async () => {
     const validate = (value: unknown): { value: Call } | { issues: { message: string }[] } => {
       const { state } = value as Call;
