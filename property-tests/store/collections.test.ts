@@ -15,7 +15,8 @@ import { Random } from '../../src/testing/random.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';
 
 const IDS = ['a', 'b', 'c', 'a:b', 'd/1', 'd/2', 'ü', '𝄞'];
-const FIELDS = ['state', 'at', 'tags', 'place'];
+/** Indexes recognise a changed field by the first four bytes of its name, which two of these share. */
+const FIELDS = ['state', 'status', 'at', 'tags', 'place'];
 const VALUES = [0, 1, -2.5, 1e12, '', 'up', 'upper', 'uppermost', 'üp', '𝄞', '\uffee', true, false, null];
 const INDEXES = [
   'state',
@@ -24,6 +25,7 @@ const INDEXES = [
   'place.city',
   ['state', 'at'],
   ['at', 'state'],
+  ['status', 'state'],
   ['tags[]', 'at'],
   ['state', 'at', 'place.city'],
 ];
@@ -186,7 +188,7 @@ class World {
   /** Compares a random query with a search in all documents. */
   #check(collection: Pick<Collection, 'count' | 'find'>, documents: readonly Found[], where = 'a snapshot'): void {
     const random = this.#random;
-    const names = ['state', 'at', 'tags[]', 'place.city', 'none'].filter(() => random.chance(40));
+    const names = ['state', 'status', 'at', 'tags[]', 'place.city', 'none'].filter(() => random.chance(40));
     const conditions = names.map((name): [string, unknown, Test] => [name, ...this.#condition()]);
     const order = random.chance(50) ? random.pick(['state', 'at', 'place.city', 'none']) : undefined;
     const isDescending = random.chance(50);

@@ -176,7 +176,8 @@ export function isPlainObject(value: unknown): value is Readonly<Record<string, 
   if (typeof value !== 'object' || value === null) return false;
   try {
     const prototype: unknown = Object.getPrototypeOf(value);
-    return prototype === null || (Object.getPrototypeOf(prototype) === null && !Array.isArray(value));
+    if (prototype === null) return true;
+    return (prototype === Object.prototype || Object.getPrototypeOf(prototype) === null) && !Array.isArray(value);
   } catch {
     return false;
   }

@@ -15,11 +15,12 @@ import {
   ANY_STRING,
   ANY_TRUE,
   DOUBLE,
-  DOUBLE_BYTES,
   FLOAT,
-  FLOAT_BYTES,
 } from './bytes.js';
-import { fromUtf8 } from './text.js';
+import { charCodeAt, fromUtf8 } from './text.js';
+
+const DOUBLE_WORDS = new Int32Array(DOUBLE.buffer);
+const FLOAT_WORDS = new Int32Array(FLOAT.buffer);
 
 export class EncodedPrimitive {
   /** The first byte of the encoding, such as ANY_STRING. */
@@ -67,13 +68,20 @@ export class EncodedPrimitive {
 
 /** Reverses the bytes, because messages have the highest byte first, and memory the lowest. */
 function float64At(bytes: Uint8Array, start: number): number {
-  for (let i = 0; i < 8; i++) DOUBLE_BYTES[7 - i] = bytes[start + i] as number;
+  DOUBLE_WORDS[1] = wordAt(bytes, start);
+  DOUBLE_WORDS[0] = wordAt(bytes, start + 4);
   return DOUBLE[0] as number;
 }
 
 function float32At(bytes: Uint8Array, start: number): number {
-  for (let i = 0; i < 4; i++) FLOAT_BYTES[3 - i] = bytes[start + i] as number;
+  FLOAT_WORDS[0] = wordAt(bytes, start);
   return FLOAT[0] as number;
+}
+
+/** Four bytes, the highest first. */
+function wordAt(bytes: Uint8Array, at: number): number {
+  const high = ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
+  return (high << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
 }
 
 /** An integer of up to 31 bits. The first byte has the sign and six bits, the others have seven bits each. */
@@ -81,6 +89,68 @@ function integerAt(bytes: Uint8Array, start: number): number {
   const first = bytes[start] as number;
   let size = first & 63;
   let at = start;
-  for (let shift = 6; (bytes[at] as number) > 127; shift += 7) size += ((bytes[++at] as number) & 127) * 2 ** shift;
+  for (let shift = 6; (bytes[at] as number) > 127; shift += 7) size |= ((bytes[++at] as number) & 127) << shift;
   return (first & 64) === 0 ? size : -size;
+}
+
+/** The longest string whose length takes one byte. */
+const MAX_SHORT_CHARACTERS = 127;
+/** The most that `writeShortPrimitive` writes. */
+export const MAX_PRIMITIVE_BYTES: number = 2 + MAX_SHORT_CHARACTERS;
+export const NOT_WRITTEN: number = 0;
+
+/**
+ * Writes a finite number, a boolean, null or a short string in ASCII, exactly as `Writer.any` does. Returns the position
+ * after it, or NOT_WRITTEN for any other value.
+ */
+export function writeShortPrimitive(view: DataView, at: number, value: unknown): number {
+  if (typeof value === 'string') return writeAscii(view, at, value);
+  if (typeof value === 'number') return writeNumber(view, at, value);
+  if (value !== null && typeof value !== 'boolean') return NOT_WRITTEN;
+  view.setUint8(at, value === null ? ANY_NULL : value ? ANY_TRUE : ANY_FALSE);
+  return at + 1;
+}
+
+function writeAscii(view: DataView, at: number, text: string): number {
+  const { length } = text;
+  if (length > MAX_SHORT_CHARACTERS) return NOT_WRITTEN;
+  view.setUint16(at, ANY_STRING | (length << 8), true);
+  let bits = 0;
+  let i = 0;
+  for (; i + 3 < length; i += 4) {
+    const a = charCodeAt.call(text, i);
+    const b = charCodeAt.call(text, i + 1);
+    const c = charCodeAt.call(text, i + 2);
+    const d = charCodeAt.call(text, i + 3);
+    bits |= a | b | c | d;
+    view.setInt32(at + 2 + i, a | (b << 8) | (c << 16) | (d << 24), true);
+  }
+  for (; i < length; i++) {
+    const code = charCodeAt.call(text, i);
+    bits |= code;
+    view.setUint8(at + 2 + i, code);
+  }
+  return bits > 127 ? NOT_WRITTEN : at + 2 + length;
+}
+
+function writeNumber(view: DataView, at: number, n: number): number {
+  const size = Math.abs(n);
+  if ((size | 0) === size) {
+    view.setUint8(at, ANY_INTEGER);
+    let end = at + 1;
+    // −0 has a sign as well.
+    let byte = (size & 63) | (1 / n < 0 ? 64 : 0);
+    for (let rest = size >>> 6; rest > 0; rest >>>= 7) {
+      view.setUint8(end++, byte | 128);
+      byte = rest & 127;
+    }
+    view.setUint8(end, byte);
+    return end + 1;
+  }
+  if (!Number.isFinite(n)) return NOT_WRITTEN;
+  const isFloat32 = Math.fround(n) === n;
+  view.setUint8(at, isFloat32 ? ANY_FLOAT32 : ANY_FLOAT64);
+  if (isFloat32) view.setFloat32(at + 1, n);
+  else view.setFloat64(at + 1, n);
+  return at + (isFloat32 ? 5 : 9);
 }

@@ -117,7 +117,7 @@ export class ByteArena {
    */
   replace(reference: number, bytes: Uint8Array, start: number, length: number, owner: number): number {
     const address = reference >>> 0;
-    const segment = isBlock(reference) ? this.#segmentOf(address) : undefined;
+    const segment = isBlock(reference) ? this.segmentOf(address) : undefined;
     const fitsBlock =
       segment !== undefined &&
       length <= MAX_BLOCK_BYTES &&
@@ -132,7 +132,7 @@ export class ByteArena {
 
   /** Loads a block into the processor's cache. */
   prefetch(reference: number): void {
-    this.prefetched ^= this.#segmentOf(reference).words[(reference & OFFSET_MASK) + HEADER_WORDS] as number;
+    this.prefetched ^= this.segmentOf(reference).words[(reference & OFFSET_MASK) + HEADER_WORDS] as number;
   }
 
   /** Copies a string of any arena into this one. */
@@ -149,7 +149,7 @@ export class ByteArena {
   release(reference: number): void {
     if (SpilledBytes.isReference(reference)) return (this.#disk as SpilledBytes).release(reference);
     if (!isBlock(reference)) return this.#long.release(reference);
-    const segment = this.#segmentOf(reference);
+    const segment = this.segmentOf(reference);
     const { sizeClass } = segment;
     const wasFull = segment.live === segment.capacity;
     releaseBlock(segment, reference & OFFSET_MASK);
@@ -160,7 +160,7 @@ export class ByteArena {
 
   /** The buffer that contains a string that is not on disk. The string begins there at `startOf`. */
   bufferOf(reference: number): Uint8Array {
-    return isBlock(reference) ? this.#segmentOf(reference).bytes : this.#long.get(reference);
+    return isBlock(reference) ? this.segmentOf(reference).bytes : this.#long.get(reference);
   }
 
   /** Where a string begins in `bufferOf`. */
@@ -185,7 +185,7 @@ export class ByteArena {
     if (!isBlock(reference)) return w.rest(this.view(reference));
     const length = this.lengthOf(reference);
     const to = w.extend(length);
-    copyBytes(this.#segmentOf(reference).bytes, this.startOf(reference), length, w.buffer, to);
+    copyBytes(this.segmentOf(reference).bytes, this.startOf(reference), length, w.buffer, to);
   }
 
   /** Memory of a string; 0 if it is on disk. */
@@ -197,7 +197,7 @@ export class ByteArena {
   owner(reference: number): number {
     if (SpilledBytes.isReference(reference)) return (this.#disk as SpilledBytes).owner(reference);
     if (!isBlock(reference)) return this.#long.owner(reference);
-    return this.#segmentOf(reference).words[reference & OFFSET_MASK] as number;
+    return this.segmentOf(reference).words[reference & OFFSET_MASK] as number;
   }
 
   /** Whether `compact` has work to do. */
@@ -292,7 +292,8 @@ export class ByteArena {
     return (this.#classes[index] = newSizeClass(index));
   }
 
-  #segmentOf(reference: number): Segment {
+  /** The segment with a block. @param reference its reference, or its address */
+  segmentOf(reference: number): Segment {
     return this.#segments[(reference >>> OFFSET_BITS) & (MAX_SEGMENTS - 1)] as Segment;
   }
 

@@ -63,8 +63,9 @@ export function valueOnce(slots: Slots, head: number): LazyValue | undefined {
 export function readPrimitive(slots: Slots, head: number, into: EncodedPrimitive): boolean {
   const reference = onlyWriteInBlock(slots, head);
   if (reference === NO_BLOCK) return false;
-  const bytes = slots.arena.bufferOf(reference);
-  const valueStart = plainValueAt(bytes, slots.arena.startOf(reference));
+  const { arena } = slots;
+  const { bytes } = arena.segmentOf(reference);
+  const valueStart = plainValueAt(bytes, arena.startOf(reference));
   return valueStart !== NOT_PLAIN && into.read(bytes, valueStart);
 }
 

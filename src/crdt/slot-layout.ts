@@ -52,6 +52,11 @@ export const HOME_WORD = 3;
 /** The value of the home slot in a record, counted in Float64. */
 export const HOME_VALUE = 3;
 
+/** The index of the first word of a cell's record in its segment. */
+export function recordAt(cell: number): number {
+  return FRONT_WORDS + (cell & RECORDS_MASK) * RECORD_WORDS;
+}
+
 // The pool.
 
 /** A segment has 2^POOL_BITS slots. */
@@ -79,5 +84,5 @@ export function wordIndex(slot: number): number {
 /** The first slot of a cell's state, from the cell's record. */
 export function headIn(records: CellRecords, cell: number): number {
   const segment = records.words[cell >>> RECORDS_BITS] as Int32Array;
-  return segment[FRONT_WORDS + (cell & RECORDS_MASK) * RECORD_WORDS + HEAD] as number;
+  return segment[recordAt(cell) + HEAD] as number;
 }

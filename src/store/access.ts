@@ -36,6 +36,7 @@ import { PARENT_BYTES } from './name-buffer.js';
 import type { DefaultExpiry } from './expiry/default-expiry.js';
 import { usesExpiryCell } from './expiry/expiry-index.js';
 import { hashBytes } from './indexes/key-index.js';
+import { PlainFields } from './plain-fields.js';
 import { RegisterFields } from './register-fields.js';
 import type { Replica } from './replica.js';
 import { Rights } from './escrow/rights.js';
@@ -53,6 +54,7 @@ export class Access {
   /** The background tasks of bounded counters. */
   readonly rights: Rights;
   readonly registerFields: RegisterFields;
+  readonly plainFields: PlainFields;
   /** Removes the remains of an expired key, before a key with its name is created. Set by `ExpiryCleanup`. */
   removeExpired: (key: string) => void = () => undefined;
   /** The expiry of keys that are created without one. */
@@ -68,6 +70,7 @@ export class Access {
     this.guard = new WriteGuard(replica);
     this.rights = new Rights(replica, this);
     this.registerFields = new RegisterFields(replica, this.guard, this);
+    this.plainFields = new PlainFields(replica, this.guard);
     this.#watch = new Watch(replica);
   }
 
@@ -114,6 +117,18 @@ export class Access {
     const named = this.#examineForType(tag, key, length, NO_PARENT);
     const examined = cellOfType(this.replica, named, tag);
     return hasExpired(this.replica, named, examined) && !this.showsExpired ? NO_CELL : examined;
+  }
+
+  /**
+   * The cell of a key that readers see, and that has no other cell of its name, such as an expiry. NO_CELL in all other
+   * cases. Errors: BAD_KEY, KEY_TOO_LONG.
+   * @param fields the number of children that the caller is about to use
+   */
+  plainCell(tag: number, key: string, fields: number): number {
+    const { cells, overlay } = this.replica;
+    this.guard.checkReadable();
+    const cell = cells.findSole(tag, this.#encodeKey(key), fields);
+    return overlay === undefined && (cells.flags(cell) & (CHECKED | LIVE)) === LIVE ? cell : NO_CELL;
   }
 
   /**

@@ -30,7 +30,7 @@
  */
 import { assert } from '../base/assert.js';
 import type { Writer } from '../base/bytes.js';
-import { charCodeAt, fromUtf8 } from '../base/text.js';
+import { fromUtf8 } from '../base/text.js';
 import { MAX_CELLS } from '../base/limits.js';
 import {
   ACTOR,
@@ -43,10 +43,12 @@ import {
   HOME_WORD,
   NEXT,
   RECORD_WORDS,
+  recordAt,
   RECORDS_BITS,
   VACANT,
 } from '../crdt/slot-layout.js';
 import { NO_SLOT } from '../crdt/slots.js';
+import type { ChildName } from './child-name.js';
 import { NameBuffer, PARENT_BYTES } from './name-buffer.js';
 import { KeyArena } from './indexes/key-arena.js';
 import { beginHash, finishHash, FREE_ENTRY, hashWord, KeyIndex } from './indexes/key-index.js';
@@ -78,7 +80,7 @@ export const EXPIRED = 128;
 export const CHECKED: number = CONTESTED | EXPIRES;
 
 /** Fields of a record, in Int32 words. META contains the key length, the tag and the flags. */
-const META = 0;
+export const META = 0;
 const FEED_ENTRY = 1;
 const KEY = 8;
 /** Key words that fit into a record. For longer keys the last of them, TAIL, refers to the key arena. */
@@ -87,7 +89,6 @@ const TAIL = KEY + INLINE - 1;
 /** Records are allocated in segments of SEGMENT_CELLS. The first segment begins with FIRST_CELLS, and grows. */
 const SEGMENT_CELLS = 1 << RECORDS_BITS;
 const FIRST_CELLS = 32;
-const MASK = SEGMENT_CELLS - 1;
 /** The places of the length and the tag in META. */
 const LENGTH_SHIFT = 16;
 const TAG_SHIFT = 8;
@@ -213,36 +214,51 @@ export class Cells {
    * The cell of a child with this type, or NO_CELL. Sets `rival`. First tries the cell `guess`, which can be any number:
    * a right guess saves encoding the name and reading the index.
    */
-  findChild(guess: number, tag: number, name: string, parent: number): number {
-    const isCell = guess > 0 && guess < this.#end;
-    if (!isCell || !this.#isChildNamed(guess, tag, name, parent))
-      return this.find(tag, this.encode(name, parent), parent);
-    this.rival = NO_CELL;
-    return guess;
-  }
-
-  /** Also returns false if the name is not ASCII, or does not fit into the record. */
-  #isChildNamed(cell: number, tag: number, name: string, parent: number): boolean {
-    const length = PARENT_BYTES + name.length;
-    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
-    const base = recordAt(cell);
-    const expected = (length << LENGTH_SHIFT) | (tag << TAG_SHIFT) | CHILD;
-    if (length > INLINE * 4 || ((segment[base + META] as number) & (NAME_BITS | TAG_BITS)) !== expected) return false;
-    let differences = (segment[base + KEY] as number) ^ parent;
-    let word = 0;
-    for (let i = 0; i < name.length; i++, word >>>= 8) {
-      if ((i & 3) === 0) word = segment[base + KEY + 1 + (i >>> 2)] as number;
-      const code = charCodeAt.call(name, i);
-      differences |= (code ^ (word & 0xff)) | (code >>> 7);
+  findChild(guess: number, tag: number, name: ChildName, parent: number): number {
+    const { length, words } = name;
+    if (guess > 0 && guess < this.#end && length <= INLINE * 4) {
+      const segment = this.#segments[guess >>> RECORDS_BITS] as Int32Array;
+      const base = recordAt(guess);
+      const expected = (length << LENGTH_SHIFT) | (tag << TAG_SHIFT) | CHILD;
+      let differences = ((segment[base + META] as number) & (NAME_BITS | TAG_BITS)) ^ expected;
+      differences |= (segment[base + KEY] as number) ^ parent;
+      for (let i = 0; i < words.length; i++)
+        differences |= (segment[base + KEY + 1 + i] as number) ^ (words[i] as number);
+      this.rival = NO_CELL;
+      if (differences === 0) return guess;
     }
-    return differences === 0;
+    return this.find(tag, this.encode(name.text, parent), parent);
   }
 
-  /** Loads the records of `count` cells from `first` on into the processor's cache. Ignores unused numbers. */
-  prefetchRange(first: number, count: number): void {
-    const end = Math.min(first + count, this.#end);
+  /**
+   * The cell of the encoded key if it has this type and certainly shares its name with no other cell, otherwise NO_CELL.
+   * Also loads the following records into the processor's cache, so that it waits once for a map and its fields.
+   */
+  findSole(tag: number, length: number, following: number): number {
+    const hash = this.#name.hash;
+    const entries = this.#index.table(hash);
+    const fingerprint = KeyIndex.fingerprint(hash);
+    const nameBits = nameBitsOf(length, NO_PARENT);
+    const capacity = entries.length;
+    let sole = NO_CELL;
+    for (let at = KeyIndex.startOf(hash, capacity); ; at = KeyIndex.after(at, capacity)) {
+      const entry = entries[at] as number;
+      if (entry === FREE_ENTRY) return sole;
+      if (!KeyIndex.matches(entry, fingerprint)) continue;
+      const cell = KeyIndex.cellOf(entry);
+      this.#prefetchRecords(cell, 1 + following);
+      const tagOfName = this.#tagIfNamed(cell, nameBits);
+      if (tagOfName === tag) sole = cell;
+      else if (tagOfName !== NO_TAG) return NO_CELL;
+    }
+  }
+
+  /** Loads `count` records from that of `first` on, as far as they are in the same segment. */
+  #prefetchRecords(first: number, count: number): void {
+    const segment = this.#segments[first >>> RECORDS_BITS] as Int32Array;
+    const end = Math.min(recordAt(first) + count * RECORD_WORDS, segment.length);
     let sum = 0;
-    for (let cell = first; cell < end; cell++) sum ^= this.#meta(cell);
+    for (let at = recordAt(first); at < end; at += RECORD_WORDS) sum ^= segment[at] as number;
     this.prefetchedKeys = sum;
   }
 
@@ -371,7 +387,9 @@ export class Cells {
 
   /** The parent cell, or NO_PARENT. */
   parent(cell: number): number {
-    return this.isChild(cell) ? this.#get(cell, KEY) : NO_PARENT;
+    const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(cell);
+    return ((segment[base + META] as number) & CHILD) === 0 ? NO_PARENT : (segment[base + KEY] as number);
   }
 
   /** Four bytes of the key, parent number included, first byte lowest. */
@@ -541,9 +559,4 @@ function wordsOf(length: number): number {
 /** How many of a key's words are in the record; the others are in the key arena. */
 function inlineWords(size: number): number {
   return size > INLINE ? INLINE - 1 : size;
-}
-
-/** Offset of a cell's record in its segment. */
-function recordAt(cell: number): number {
-  return FRONT_WORDS + (cell & MASK) * RECORD_WORDS;
 }

@@ -22,11 +22,13 @@ const OFFSET_BITS = 16;
 /** The capacity of a full segment, and the capacity with which a segment begins. */
 const SEGMENT_ENTRIES = 1 << OFFSET_BITS;
 const FIRST_ENTRIES = 16;
+/** Allocating an array takes as long as a hundred changes, so the open segment grows in few steps. */
+const GROWTH = 16;
 /**
  * A merge writes to the record of each cell, which is usually a cache miss. So segments wait until this many can be
  * merged together, unless two of them have only FEW_ENTRIES.
  */
-const MERGED_AT_ONCE = 8;
+const MERGED_AT_ONCE = 16;
 const FEW_ENTRIES = 128;
 
 interface Segment {
@@ -75,11 +77,19 @@ export class Changes {
 
   /** Records a change of the cell: moves it to the end. */
   touch(cell: number): void {
-    if (this.#feedEntries.feedEntry(cell) >>> OFFSET_BITS === this.#open.index) return;
-    if (this.#open.used === SEGMENT_ENTRIES) this.seal();
     const entry = this.#feedEntries.feedEntry(cell);
+    if (entry >>> OFFSET_BITS !== this.#open.index) this.#move(cell, entry);
+  }
+
+  #move(cell: number, entry: number): void {
     if (entry !== 0) this.#clearEntry(entry);
-    this.#append(cell);
+    if (this.#open.used === this.#open.entries.length) this.#makeRoom();
+    const open = this.#open;
+    const offset = open.used++;
+    open.live++;
+    open.entries[offset] = cell;
+    this.#feedEntries.setFeedEntry(cell, entryNumber(open.index, offset));
+    if (offset === 0) this.onFirstChange?.();
     this.onMove?.(cell);
   }
 
@@ -160,17 +170,13 @@ export class Changes {
     return this.#segments.reduce((sum, segment) => sum + segment.entries.byteLength, 0);
   }
 
-  #append(cell: number): void {
+  /** Enlarges the open segment, or opens another one if it has its full size. */
+  #makeRoom(): void {
     const open = this.#open;
-    if (open.used === open.entries.length) {
-      const longer = new Int32Array(Math.min(open.used * 2, SEGMENT_ENTRIES));
-      longer.set(open.entries);
-      open.entries = longer;
-    }
-    open.entries[open.used] = cell;
-    this.#feedEntries.setFeedEntry(cell, entryNumber(open.index, open.used));
-    open.live++;
-    if (open.used++ === 0) this.onFirstChange?.();
+    if (open.used === SEGMENT_ENTRIES) return void this.seal();
+    const longer = new Int32Array(Math.min(open.used * GROWTH, SEGMENT_ENTRIES));
+    longer.set(open.entries);
+    open.entries = longer;
   }
 
   #clearEntry(entry: number): void {

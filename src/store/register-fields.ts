@@ -18,6 +18,7 @@ import * as registers from '../crdt/register.js';
 import { NO_BLOCK } from '../crdt/slots.js';
 import type { CellWriter } from './cell-writer.js';
 import { CONTESTED, LIVE, NO_CELL } from './cells.js';
+import { childName } from './child-name.js';
 import { overwriteLiveRegister } from './register-overwrite.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
@@ -63,7 +64,6 @@ export class RegisterFields {
     const { cells, slots } = replica;
     if (replica.overlay !== undefined || cells.room < names.length + OTHER_CELLS) return false;
 
-    cells.prefetchRange(mapCell + 1, names.length);
     // The values are read first, because a getter in `fields` could use the store and change the shared buffers.
     const values = names.map((name) => toStorable(fields[name], name));
     this.#guard.checkWritable();
@@ -95,7 +95,8 @@ export class RegisterFields {
     for (let i = 0; i < names.length; i++) {
       const name = names[i] as string;
       // Fields that were created together usually have consecutive cell numbers.
-      const cell = mapCell === NO_CELL ? NO_CELL : cells.findChild(previousCell + 1, REGISTER, name, mapCell);
+      const cell =
+        mapCell === NO_CELL ? NO_CELL : cells.findChild(previousCell + 1, REGISTER, childName(name), mapCell);
       if (cell === NO_CELL) checkField(name);
       else previousCell = cell;
       const hasOtherType = mapCell !== NO_CELL && (cells.rival !== NO_CELL || cells.hasFlag(cell, CONTESTED));

@@ -123,6 +123,11 @@ export class WriteGuard {
     if (--this.#admittedWrites < 0) this.#admittedWrites = this.#admitWrites();
   }
 
+  /** Whether so many writes need no `beforeChange`, and `checkMemory` does nothing for them but count them. */
+  admitsAtOnce(writes: number): boolean {
+    return !this.isActive && this.#admittedWrites >= writes;
+  }
+
   /** Runs writes whose memory was checked before, so that they cannot fail halfway. */
   withReservedMemory(work: () => void): void {
     const admitted = this.#admittedWrites;

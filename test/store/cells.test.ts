@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
 import { Cells, CONTESTED, LIVE } from '../../src/store/cells.js';
+import { childName } from '../../src/store/child-name.js';
 
 const COUNTER = 1;
 const REGISTER = 3;
@@ -30,7 +31,7 @@ describe('cells', () => {
     const guesses = [field, parent, field + 1, field + 2, 0, -1, -100_000, 100_000_000];
     const found = guesses.map((guess) => cells.findNear(guess, REGISTER, cells.encode('state', parent), parent));
     expect(found).toEqual(guesses.map(() => field));
-    expect(guesses.map((guess) => cells.findChild(guess, REGISTER, 'state', parent))).toEqual(found);
+    expect(guesses.map((guess) => cells.findChild(guess, REGISTER, childName('state'), parent))).toEqual(found);
   });
 
   it('are not mistaken for a similar cell that the caller expects', () => {
@@ -54,10 +55,12 @@ describe('cells', () => {
       names.map((name) => ({ parent, name, cell: make(cells, name, REGISTER, parent) })),
     );
     for (const { cell: guess } of all) {
-      expect(all.map(({ name, parent }) => cells.findChild(guess, REGISTER, name, parent))).toEqual(
+      expect(all.map(({ name, parent }) => cells.findChild(guess, REGISTER, childName(name), parent))).toEqual(
         all.map(({ cell }) => cell),
       );
-      expect(all.filter(({ name, parent }) => cells.findChild(guess, REGISTER + 1, name, parent) !== 0)).toEqual([]);
+      expect(
+        all.filter(({ name, parent }) => cells.findChild(guess, REGISTER + 1, childName(name), parent) !== 0),
+      ).toEqual([]);
     }
   });
 

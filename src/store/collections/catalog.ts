@@ -9,17 +9,18 @@
  *
  * A new collection or index begins with a visit to all cells of the replica (`#visitCells`), in the background, a few
  * milliseconds per step. Queries do not use an index before it is complete. From then on, the catalog examines only
- * documents that have changed (`#examineChanges`). Example: the first query of `orders` visits a million cells. Then
- * one order changes, and the next query examines this document.
+ * what has changed (`#examineChanges`). Example: the first query of `orders` visits a million cells. Then the state of
+ * one order changes, and the next query updates this document in the indexes that have the field `state`.
  *
  * Invariants: after `#bringUpToDate`, a collection lists exactly the documents that readers see, and each index has
  * their present values; cells that were released are in none of them.
  */
 import { documentPrefix, readDocumentKey } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
+import { finish, type Steps } from '../../base/steps.js';
 import { map } from '../../crdt/map.js';
 import type { Access } from '../access.js';
-import { CONTESTED, NO_CELL } from '../cells.js';
+import { CONTESTED, NO_CELL, NO_PARENT } from '../cells.js';
 import { ChangesReader } from '../changes-reader.js';
 import { Documents } from './documents.js';
 import { parseField } from './field.js';
@@ -28,9 +29,9 @@ import type { CheckedQuery } from './query.js';
 import { LiveQueries, type Report } from './live-queries.js';
 import { type ListedCollection, ListedCollections } from './listed-collections.js';
 import { Memberships } from './memberships.js';
-import { Search, WAIT_OR_BUILD } from './search.js';
+import { MAX_SKIPPED, Search, WAIT_OR_BUILD } from './search.js';
 import { POLICY_PREFIX, readPolicy, type StoredPolicy } from './policy.js';
-import { ValueIndex } from './value-index.js';
+import { NO_FIELD, ValueIndex } from './value-index.js';
 
 /** The first four bytes of all reserved names for collections, `\0col`, as stored in a record. */
 const RESERVED_WORD = 0x6c6f6300;
@@ -88,6 +89,27 @@ export class Catalog {
     }
     this.#completeVisit();
     return collection;
+  }
+
+  /**
+   * Lists a collection for a query that cannot wait for the background. Visiting the cells of other keys is fast, so it
+   * gives up only if the collection itself is large.
+   */
+  *listIfSmall(name: string): Steps<void> {
+    for (;;) {
+      const collection = this.#use(name);
+      if (collection.isComplete || collection.size > MAX_SKIPPED) return;
+      if (this.#access.replica.overlay !== undefined) return;
+      this.#visitCells(CELLS_PER_STEP);
+      yield;
+    }
+  }
+
+  /** Like `listIfSmall`, at once. */
+  listNowIfSmall(name: string): void {
+    if (this.#use(name).isComplete) return;
+    this.#access.replica.finishMerging();
+    finish(this.listIfSmall(name));
   }
 
   /** Lists the documents of a collection and completes its indexes, however long that takes. */
@@ -293,18 +315,49 @@ export class Catalog {
   #examineChanges(maxCells: number): boolean {
     for (const document of this.#toExamineAgain) this.#examineChanged(document);
     this.#toExamineAgain.clear();
-    let last = NO_CELL;
+    const { cells } = this.#access.replica;
+    // The fields of a document usually follow each other, so the results for the last cell are kept.
+    let lastParent = NO_PARENT;
+    let listedIn: ListedCollection | undefined;
+    let examined = NO_CELL;
     const { extraReads } = this.documents;
     for (let done = 0; done + this.documents.extraReads - extraReads < maxCells; done++) {
       const cell = this.#changedCells.next();
       if (cell === undefined) return false;
       if (done % CELLS_PER_PREFETCH === 0) this.#prefetch(this.#changedCells.peek(CELLS_PER_PREFETCH));
-      const document = this.#access.replica.keyOf(cell);
-      // The fields of a document usually follow each other.
-      if (document !== last) this.#examineChanged(document);
-      last = document;
+      const parent = cells.parent(cell);
+      if (parent !== lastParent) {
+        lastParent = parent;
+        listedIn = this.#stillListedIn(parent);
+        if (listedIn?.hasLiveQueries === true) listedIn.live?.note(parent);
+      }
+      if (listedIn !== undefined) this.#putField(parent, cell, listedIn);
+      else {
+        const key = this.#access.replica.keyOf(cell);
+        if (key !== examined) this.#examineChanged(key);
+        examined = key;
+      }
     }
     return true;
+  }
+
+  /** The collection in which a cell is listed as a document, if readers still see it. */
+  #stillListedIn(cell: number): ListedCollection | undefined {
+    const collection = this.#memberships.listedIn(cell);
+    return collection !== undefined && this.documents.isShown(cell) ? collection : undefined;
+  }
+
+  /** Updates the indexes that have this field of a listed document. */
+  #putField(document: number, fieldCell: number, { allIndexes }: ListedCollection): void {
+    // Word 0 is the number of the document's cell.
+    const nameStart = this.#access.replica.cells.keyWord(fieldCell, 1);
+    for (let i = 0; i < allIndexes.length; i++) {
+      const index = allIndexes[i] as ValueIndex;
+      const field = index.firstFieldWith(nameStart);
+      if (field === NO_FIELD) continue;
+      index.putFrom(document, field, this.documents);
+      if (index.isUnfinished) this.#unfinished.add(index);
+    }
   }
 
   /**
@@ -313,13 +366,15 @@ export class Catalog {
    */
   #prefetch(cells: Int32Array): void {
     if (cells.length < MIN_PREFETCHED_CELLS) return;
+    const table = this.#access.replica.cells;
     const documents: number[] = [];
     let last = NO_CELL;
     for (let i = 0; i < cells.length; i++) {
-      const document = this.#access.replica.keyOf(cells[i] as number);
+      const document = table.parent(cells[i] as number);
       if (document !== last) documents.push(document);
       last = document;
     }
+    if (documents.length === 0) return;
     this.#memberships.prefetch(documents);
     for (const index of this.#memberships.collectionOf(documents[0] as number)?.allIndexes ?? [])
       index.prefetch(documents);

@@ -175,14 +175,19 @@ export class Collection<T extends object = AnyDocument> {
   set(id: string, doc: T, options: ExpiryOptions = NO_OPTIONS): void {
     const key = documentKey(this.#prefix, id);
     const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
-    const names = namesOf(fields);
-    if (names.length === 0) throw new MerganserError('BAD_ARGUMENT', 'a document needs at least one field');
+    const { names, values } = listFields(fields);
     const access = this.#access;
     const { ttl } = this.#catalog.policyOf(this.name);
     const time = requestedExpiry(access, options === NO_OPTIONS && ttl !== undefined ? { ttl } : options);
-    const found = access.readableCell(map.tag, key);
+    const plain = access.plainCell(map.tag, key, names.length);
+    const found = plain === NO_CELL ? access.readableCell(map.tag, key) : plain;
+    // The fast paths, for documents whose fields are all registers. They cannot fail halfway, and need no rollback.
+    if (found !== NO_CELL && access.plainFields.overwrite(found, names, values)) {
+      // A plain document has no expiry that must be removed.
+      if (plain === NO_CELL || time !== undefined) this.#replaceExpiry(key, time);
+      return;
+    }
     if (access.registerFields.prepare(found, fields, names)) {
-      // The fast path, for documents whose fields are all registers. It cannot fail, and needs no rollback.
       const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
       access.registerFields.write(document);
       if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
@@ -337,6 +342,7 @@ export class Collection<T extends object = AnyDocument> {
    */
   take(query?: Query<T>, options: TakeOptions<T> = NO_OPTIONS): Entry<T> | undefined {
     const checked = this.#checkTake(query, options);
+    this.#catalog.listNowIfSmall(this.name);
     return this.#takeFirst(checked, options, candidatesFor(this.#catalog, this.name, checked), 'decoded');
   }
 
@@ -396,7 +402,7 @@ export class Collection<T extends object = AnyDocument> {
   /** Number of documents that fulfil all conditions. Errors: those of `find`. */
   count(query?: Query<T>, options?: NoOptions): number {
     refuseOptions(options);
-    return this.#searchFor(checkCountQuery(query)).count();
+    return this.#searchNow(checkCountQuery(query)).count();
   }
 
   /**
@@ -441,6 +447,7 @@ export class Collection<T extends object = AnyDocument> {
     refuseOptions(options);
     checkFunction('a watcher', changed);
     this.#access.guard.checkReadable();
+    this.#catalog.listNowIfSmall(this.name);
     return this.#catalog.watch(this.name, checkQuery(query), (changes) => changed(changes as readonly Change<T>[]));
   }
 
@@ -459,7 +466,13 @@ export class Collection<T extends object = AnyDocument> {
   }
 
   #search(query: object = NO_OPTIONS): Search {
-    return this.#searchFor(checkQuery(query));
+    return this.#searchNow(checkQuery(query));
+  }
+
+  /** For a caller that cannot wait until the documents are listed. */
+  #searchNow(query: CheckedQuery): Search {
+    this.#catalog.listNowIfSmall(this.name);
+    return this.#searchFor(query);
   }
 
   #searchFor(query: CheckedQuery): Search {
@@ -479,11 +492,20 @@ function checkDocument(doc: object): Readonly<Record<string, unknown>> {
   throw wrongArgument('a document must be a plain object', doc);
 }
 
-/** The names of the fields that have a value. Errors: BAD_ARGUMENT. */
-function namesOf(fields: Readonly<Record<string, unknown>>): string[] {
-  const names = Object.keys(fields);
+/** The fields that have a value, each value at the index of its name. Errors: BAD_ARGUMENT. */
+function listFields(fields: Readonly<Record<string, unknown>>): { names: string[]; values: unknown[] } {
+  const names: string[] = [];
+  const values: unknown[] = [];
+  // Only in a loop of this form does V8 read the values without searching for each name.
+  for (const name in fields) {
+    const value = Object.prototype.hasOwnProperty.call(fields, name) ? fields[name] : undefined;
+    if (value === undefined) continue;
+    names.push(name);
+    values.push(value);
+  }
   checkFieldCount(names.length);
-  return Object.values(fields).includes(undefined) ? names.filter((name) => fields[name] !== undefined) : names;
+  if (names.length === 0) throw new MerganserError('BAD_ARGUMENT', 'a document needs at least one field');
+  return { names, values };
 }
 
 /** The fields that have a value. Refuses paths as in queries, which would become fields that no query finds. */

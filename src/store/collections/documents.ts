@@ -198,7 +198,7 @@ export class Documents {
     const { cells } = this.#access.replica;
 
     // Documents of one collection usually have a field at the same distance from their own cell.
-    const cell = cells.findChild(document + field.distance, REGISTER, field.path[0], document);
+    const cell = cells.findChild(document + field.distance, REGISTER, field.cellName, document);
     if (cell !== NO_CELL) field.distance = cell - document;
     return cells.rival === NO_CELL && !cells.hasFlag(cell, CONTESTED) ? cell : undefined;
   }

@@ -8,12 +8,15 @@ import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
 import type { LazyValue, Value } from '../../base/value.js';
+import { type ChildName, childName } from '../child-name.js';
 
 export interface Field {
   /** As given. */
   readonly name: string;
   /** The field of the document, followed by the names within its value. */
   readonly path: readonly [field: string, ...within: string[]];
+  /** The first part of `path`, as the name of its cell. */
+  readonly cellName: ChildName;
   /** Whether the name ends in `[]`. */
   readonly isList: boolean;
   /** A hint for the next look-up (documents.ts): the number of the field's last cell minus that of its document. */
@@ -53,7 +56,7 @@ function parse(name: string): Field {
       'BAD_ARGUMENT',
       `${describeValue(name)} leads into the elements of an array, which queries cannot; keep these values in an array of their own`,
     );
-  return { name, path: [field, ...within], isList, distance: 1 };
+  return { name, path: [field, ...within], cellName: childName(field), isList, distance: 1 };
 }
 
 /** Stands for an object, an array or bytes that a query need not decode: these have no order, and equal nothing. */

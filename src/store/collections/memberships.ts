@@ -27,6 +27,12 @@ export class Memberships {
     return membership > 0 ? this.#collections.numbered(membership >>> 1) : undefined;
   }
 
+  /** The collection in which the cell is listed as a document. */
+  listedIn(cell: number): ListedCollection | undefined {
+    const membership = this.#table.get(cell);
+    return membership > 0 && (membership & 1) === 1 ? this.#collections.numbered(membership >>> 1) : undefined;
+  }
+
   /** Loads the memberships of these keys into the processor's cache. */
   prefetch(keys: readonly number[]): void {
     this.#table.prefetch(keys);

@@ -79,6 +79,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     try {
       for (;;) {
         while (replica.overlay !== undefined) yield LATER;
+        yield* catalogOf(this.#view.present).listIfSmall(this.name);
         this.#view.noteChanges();
         // Changed documents are dropped from this search's result, so its limit is raised by their number.
         const limit = checked.limit + this.#view.changes;

@@ -31,6 +31,7 @@ import type { Field } from './field.js';
 import { CONSTANT, type Kind, kindOf, NUMBER, rankOfConstant, type STRING, UNORDERED } from './value-order.js';
 import { ASCENDING, type IndexedValue, NO_PLACE, ValuePlaces } from './value-places.js';
 
+export const NO_FIELD = -1;
 const NOT_LISTED = 0;
 const DESCENDING: readonly Kind[] = ASCENDING.toReversed();
 /** Larger than every byte of UTF-8. A prefix followed by this byte sorts after all strings with that prefix. */
@@ -72,6 +73,8 @@ export type Visit = (document: number) => boolean;
 export class ValueIndex {
   readonly fields: readonly Field[];
 
+  /** The first four bytes of the name of each field. */
+  readonly #nameStarts: readonly number[];
   readonly #tree = new ValuePlaces();
   readonly #documents = new DocumentsByPlace();
   /** Documents whose last field is a number, in the order of these numbers, by the place above them. */
@@ -87,6 +90,7 @@ export class ValueIndex {
 
   constructor(fields: readonly Field[]) {
     this.fields = fields;
+    this.#nameStarts = fields.map(({ cellName }) => cellName.words[0] as number);
     if (fields.some(({ isList }) => isList)) this.#listPlaces = new Map();
   }
 
@@ -110,9 +114,34 @@ export class ValueIndex {
     let above = this.#tree.root;
     for (let i = 0; i < last; i++)
       above = this.#tree.findOrCreate(above, source.indexedValueOf(document, this.fields[i] as Field), guess);
-    const value = source.indexedValueOf(document, this.fields[last] as Field);
+    this.#putLast(document, before, above, source);
+  }
+
+  /**
+   * The first of `fields` whose name begins with these four bytes (child-name.ts); NO_FIELD if there is none. A change of
+   * a field with such a name affects at most that one and those after it.
+   */
+  firstFieldWith(nameStart: number): number {
+    const nameStarts = this.#nameStarts;
+    for (let i = 0; i < nameStarts.length; i++) if (nameStarts[i] === nameStart) return i;
+    return NO_FIELD;
+  }
+
+  /** Like `put`, for a document in which the fields before this one have not changed. */
+  putFrom(document: number, field: number, source: Fields): void {
+    const before = field === this.fields.length - 1 ? this.#positions.get(document) : NOT_LISTED;
+    if (before === NOT_LISTED) return this.put(document, source);
+    this.#putLast(document, before, isInNumbers(before) ? placeOf(before) : this.#tree.above(before), source);
+  }
+
+  /**
+   * Lists a document under the value of the last field.
+   * @param before its position @param above the place of the values of the other fields
+   */
+  #putLast(document: number, before: number, above: number, source: Fields): void {
+    const value = source.indexedValueOf(document, this.fields[this.fields.length - 1] as Field);
     const isNumber = typeof value === 'number';
-    const position = isNumber ? inNumbersOf(above) : this.#tree.findOrCreate(above, value, guess);
+    const position = isNumber ? inNumbersOf(above) : this.#tree.findOrCreate(above, value, placeOf(before));
     if (position === before) {
       if (isNumber) this.#numbers.update(above, document, value);
       return;

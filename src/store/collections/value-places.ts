@@ -61,6 +61,10 @@ export class ValuePlaces {
     return place;
   }
 
+  above(place: number): number {
+    return this.#cells.parent(place);
+  }
+
   /** Removes a place that has none below it. Returns the place above it. */
   remove(place: number): number {
     const above = this.#cells.parent(place);

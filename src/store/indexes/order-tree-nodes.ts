@@ -48,6 +48,8 @@ const HEADER = 4;
 /** The Int32 words of the entries in a full-size leaf, and of a cache line. */
 const LEAF_WORDS = (LEAF_CAPACITY * MEMBER_BYTES) / 4;
 const WORDS_PER_LINE = 16;
+/** For so few numbers, a loop is faster than `copyWithin`. */
+const MAX_SHIFTED_IN_LOOP = 6;
 
 export class OrderTreeNodes {
   /** Depends on all words that `prefetch` reads, so that the compiler does not remove the reads. */
@@ -335,8 +337,9 @@ function countsAt(inner: number): number {
   return (inner & MASK) * 4 + HEADER + INNER_CAPACITY * 3;
 }
 
-/** Shifts the numbers in [from, to) by one. For so few elements a loop is faster than `copyWithin`. */
+/** Shifts the numbers in [from, to) by one. */
 function shift(array: Int32Array | Float64Array, from: number, to: number, by: 1 | -1): void {
-  if (by < 0) for (let i = from; i < to; i++) array[i - 1] = array[i] as number;
+  if (to - from > MAX_SHIFTED_IN_LOOP) array.copyWithin(from + by, from, to);
+  else if (by < 0) for (let i = from; i < to; i++) array[i - 1] = array[i] as number;
   else for (let i = to; i > from; i--) array[i] = array[i - 1] as number;
 }

@@ -275,16 +275,31 @@ describe('a query', () => {
 
   it('names an index that is still being built, which buildIndexes completes', () => {
     const db = store();
-    for (let n = 0; n < 20_000; n++) db.map(`numbers:${n}`).set('n', n);
+    for (let n = 0; n < 30_000; n++) db.map(`numbers:${n}`).set('n', n);
     const numbers = db.collection('numbers');
     expect(() => numbers.count()).toThrow(/being listed .* buildIndexes/);
     numbers.buildIndexes();
-    expect(numbers.count()).toBe(20_000);
+    expect(numbers.count()).toBe(30_000);
     numbers.configure({ indexes: ['n'] });
     expect(() => numbers.find({ n: 1 })).toThrow("the index 'n' of numbers is still being built");
     expect(() => numbers.find({ m: 1 })).toThrow("declare the index 'm'");
     numbers.buildIndexes();
     expect(ids(numbers.find({ n: 1 }))).toEqual(['1']);
+  });
+
+  it('finds the documents of a small collection at once, however many other keys there are', () => {
+    const db = store();
+    for (let n = 0; n < 40_000; n++) db.counter(`visits:${n}`).increment();
+    const filled = (name: string): Collection => {
+      db.collection(name, { indexes: ['n'] }).set('a', { n: 1 });
+      return db.collection(name);
+    };
+    expect(ids(filled('found').find({ n: 1 }))).toEqual(['a']);
+    expect(filled('counted').count()).toBe(1);
+    expect(filled('taken').take({}, { atLeastOnce: true })?.id).toBe('a');
+    filled('watched').watch({}, () => undefined);
+    filled('old');
+    expect(db.snapshot().collection('old').count()).toBe(1);
   });
 
   it('is refused if it would read too many documents, with the index that it lacks', () => {
