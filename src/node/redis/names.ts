@@ -14,13 +14,13 @@
  * Cost: names in ASCII are copied; an escaped byte takes four bytes in the store.
  */
 import { withoutMark } from '../../base/databases.js';
+import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE } from '../../base/escaped-bytes.js';
+import { compareText } from '../../base/text-order.js';
 import { fromUtf8, isUtf8, utf8 } from '../../base/text.js';
 
-/** The escape of the byte 0. */
-const FIRST_ESCAPE = 0x10fe00;
-const EMPTY: string = String.fromCodePoint(FIRST_ESCAPE + 256);
 /** The first UTF-16 unit of all these private characters. A text without this unit contains none of them. */
 const PRIVATE_SURROGATE = '\udbff';
+const SURROGATE = /[\ud800-\udfff]/;
 const ESCAPE = /[\u{10fe00}-\u{10feff}]/u;
 const PRIVATE_CHARACTER = /[\u{10fe00}-\u{10ff0f}]/u;
 
@@ -28,7 +28,7 @@ const UNDERSCORE = 0x5f;
 
 /** The name of a key, an element or a field in the store. */
 export function nameOf(bytes: Buffer, start: number, end: number): string {
-  if (start === end) return EMPTY;
+  if (start === end) return EMPTY_NAME;
   let allBits = 0;
   for (let i = start; i < end; i++) allBits |= bytes[i] as number;
   const isAscii = allBits < 128;
@@ -52,13 +52,20 @@ export function isPlainName(bytes: Uint8Array, start: number, end: number): bool
 export function bytesOfName(storedName: string): string | Uint8Array {
   if (!storedName.includes(PRIVATE_SURROGATE)) return storedName;
   const name = withoutMark(storedName);
-  if (name === EMPTY) return '';
+  if (name === EMPTY_NAME) return '';
   const bytes: number[] = [];
   for (const character of name) {
     if (ESCAPE.test(character)) bytes.push((character.codePointAt(0) as number) - FIRST_ESCAPE);
     else bytes.push(...utf8(character));
   }
   return Uint8Array.from(bytes);
+}
+
+/** Orders names by the bytes that Redis clients see. */
+export function compareAsBytes(a: string, b: string): number {
+  // Without surrogates, UTF-16 has the order of UTF-8.
+  if (!SURROGATE.test(a) && !SURROGATE.test(b)) return compareText(a, b);
+  return compareUnescaped(Buffer.from(a), Buffer.from(b));
 }
 
 /** The text of these bytes; undefined if any of them must be escaped as invalid UTF-8 or as a private character. */

@@ -1,7 +1,7 @@
 /**
  * Sorted set: members ordered by score. If a score is set and added to concurrently, both changes count
  * (crdt/sorted.ts). Ranks come from a local index (store/indexes/order-tree.ts). Members with equal scores are ordered
- * by the bytes of their names.
+ * by the bytes of their names (store/indexes/name-order.ts).
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkNumber, checkWhole, wrongArgument } from '../../base/argument.js';

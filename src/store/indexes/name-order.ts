@@ -3,7 +3,11 @@
  * record stores a name in words of four bytes, the first byte lowest, and pads the last word with zeros (cells.ts).
  *
  * Example: "abc" and "abd" are the words 0x00636261 and 0x00646261. The lowest byte that differs is the third.
+ *
+ * In the members of sorted sets, an escape counts as the byte for which it stands (base/escaped-bytes.ts).
  */
+import { compareUnescaped, ESCAPE_LEAD } from '../../base/escaped-bytes.js';
+import { sorted } from '../../crdt/sorted.js';
 import type { Cells } from '../cells.js';
 
 /** Negative if the name of `a` comes first. */
@@ -18,7 +22,21 @@ export function compareNames(cells: Cells, a: number, b: number): number {
     const differentBits = wordA ^ wordB;
     const lowestBit = 31 - Math.clz32(differentBits & -differentBits);
     const startOfByte = lowestBit & ~7;
-    return ((wordA >>> startOfByte) & 0xff) - ((wordB >>> startOfByte) & 0xff);
+    const [byteA, byteB] = [(wordA >>> startOfByte) & 0xff, (wordB >>> startOfByte) & 0xff];
+    const isAscii = (byteA | byteB) < 0x80;
+    if (isAscii || firstWord === 0 || cells.tag(a) !== sorted.tag) return byteA - byteB;
+    const at = 4 * i + startOfByte / 8;
+    const mayBeEscape = leadByte(cells, a, at) === ESCAPE_LEAD || leadByte(cells, b, at) === ESCAPE_LEAD;
+    return mayBeEscape ? compareUnescaped(cells.keyBytes(a), cells.keyBytes(b)) : byteA - byteB;
   }
   return lengthA - lengthB;
+}
+
+/** The first byte of the character that includes this position of a cell's key. */
+function leadByte(cells: Cells, cell: number, position: number): number {
+  for (let at = position; ; at--) {
+    const byte = (cells.keyWord(cell, at >>> 2) >>> (8 * (at & 3))) & 0xff;
+    const isContinuation = (byte & 0xc0) === 0x80;
+    if (!isContinuation) return byte;
+  }
 }

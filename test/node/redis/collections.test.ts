@@ -64,6 +64,21 @@ it('ranges of sorted sets include or exclude their bounds', async () => {
   expect(await client.call('ZLEXCOUNT', 'names', '-', '(c')).toBe(2);
 });
 
+it('members with equal scores are ordered by their bytes, also those that are no text', async () => {
+  const { client } = await aNodeWithClient();
+  const texts = ['', '\0', 'a', '_', '__proto__', 'é', '\uffff', '🦆', '\u{10fe00}', '\u{10ffff}', 'long'.repeat(8)];
+  const parts = [...texts, [0x80], [0xc3], [0xf4], [0xff]].map((part) => Buffer.from(part));
+  const pairs = parts.flatMap((first) => parts.map((second) => Buffer.concat([first, second])));
+  const members = [...new Map(pairs.map((member) => [member.toString('hex'), member])).values()];
+  await client.call('ZADD', 'z', ...members.flatMap((member) => ['0', member]));
+  members.sort((a, b) => a.compare(b));
+  for (const [rank, member] of members.entries()) {
+    expect(await client.call('ZRANK', 'z', member)).toBe(rank);
+    expect(await client.call('ZLEXCOUNT', 'z', '-', Buffer.concat([Buffer.from('('), member]))).toBe(rank);
+  }
+  expect(await client.call('ZUNION', '1', 'z')).toEqual(members.map(String));
+});
+
 it('BZPOPMIN waits for a member, also from the SDK, and ends after its time', async () => {
   const node = await aNode();
   const { store } = node;

@@ -5,6 +5,7 @@ import { atLeast, type Command, type Commands, type Context, countedKeys, endOfC
 import { checkOpenedKeys } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
+import { compareAsBytes } from '../names.js';
 import { membersIn } from '../sorted-ranges.js';
 import { countCommon } from './sets.js';
 import { replaceMembers, replyMembers } from './sorted-sets.js';
@@ -138,7 +139,7 @@ function zeroIfNaN(n: number): number {
 }
 
 function byScoreThenName(a: Scored, b: Scored): number {
-  return a.score - b.score || (a.member < b.member ? -1 : 1);
+  return a.score - b.score || compareAsBytes(a.member, b.member);
 }
 
 function replyResult(operation: Operation): Command {

@@ -5,7 +5,6 @@
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../../base/limits.js';
 import { forEachInSteps, LATER, listInSteps, type Batches, type Steps } from '../../../base/steps.js';
-import { compareText } from '../../../base/text-order.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
 import type { StreamEntry } from '../../../store/handles/stream-cells.js';
 import type { PendingEntry, StreamGroup } from '../../../store/handles/stream-group.js';
@@ -23,7 +22,7 @@ import {
   withSubcommands,
 } from '../command.js';
 import { ITEMS_AT_ONCE, replyInParts, writeInParts, writeItems } from '../long-replies.js';
-import { bytesOfName } from '../names.js';
+import { bytesOfName, compareAsBytes } from '../names.js';
 import { blockOnKeys } from '../pops.js';
 import { checkArgumentCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
@@ -304,7 +303,7 @@ function* summarize(group: StreamGroup, reply: ReplyWriter): Steps<void> {
   reply.bulk(pending[0]?.id);
   reply.bulk(pending.at(-1)?.id);
   if (pending.length === 0) return reply.nullArray();
-  const byName = [...counts].sort(([a], [b]) => compareText(a, b));
+  const byName = [...counts].sort(([a], [b]) => compareAsBytes(a, b));
   reply.array(byName.length);
   for (const [name, count] of byName) reply.bulks([bytesOfName(name), `${count}`]);
   return undefined;
