@@ -489,6 +489,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       assign: [ENTRY, ELEMENT, optional(FINITE), optional(COUNT)],
       consumers: [],
       noteConsumer: [ofGroup('ann')],
+      setConsumer: [ELEMENT, FINITE, optional(FINITE)],
       progress: [],
     },
   },

@@ -14,6 +14,7 @@ import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
 import type { Server } from './server.js';
 import type { Strings } from './strings.js';
+import type { Wait } from './waiting-clients.js';
 
 /** Everything that a command can use. Each connection has one context. */
 export interface Context {
@@ -157,8 +158,7 @@ export function acceptsCount({ arity }: Command, count: number): boolean {
 }
 
 /** A command that waits until another client has changed something, such as BZPOPMIN. */
-export interface Blocked {
-  readonly keys: readonly string[];
+export interface Blocked extends Wait {
   /** In milliseconds; 0: without a limit. */
   readonly timeoutMs: number;
   /** If the command can be completed now: writes the reply and returns true, or returns steps that write a long one. */

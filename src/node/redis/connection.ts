@@ -423,7 +423,7 @@ export class RedisConnection implements ClientConnection {
     const cancelTimer =
       timeoutMs > 0 ? access.timers.after(timeoutMs, () => tryReplyAndResume(replyTimeout)) : undefined;
     const unwatch = command.watch(() => turns.add(() => tryReplyAndResume()));
-    const stopWaiting = server.waiting.add(command.keys, () => {
+    const stopWaiting = server.waiting.add(command, () => {
       // The writing client is being served now, so this client's next requests follow in a later turn.
       if (tryReply()) turns.add(() => this.#resume());
     });

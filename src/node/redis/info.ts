@@ -15,7 +15,12 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     uptime_in_seconds: Math.floor((Date.now() - startedAt) / 1000),
     uptime_in_days: Math.floor((Date.now() - startedAt) / 86_400_000),
   }),
-  Clients: ({ clients, waiting }) => ({ connected_clients: clients.size, blocked_clients: waiting.count }),
+  Clients: ({ clients, waiting }) => ({
+    connected_clients: clients.size,
+    blocked_clients: waiting.count,
+    total_blocking_keys: waiting.keyCount,
+    total_blocking_keys_on_nokey: waiting.neededKeyCount,
+  }),
   Memory: ({ gateway, scripts }) => ({
     used_memory: gateway.store.bytes,
     used_memory_rss: process.memoryUsage.rss(),

@@ -10,6 +10,12 @@
 /** No further client is served at once if those before it wait for so many keys together. */
 const KEYS_AT_ONCE = 5000;
 
+export interface Wait {
+  readonly keys: readonly string[];
+  /** Whether the wait ends with an error if one of the keys is removed. */
+  readonly endsWithKey?: boolean;
+}
+
 interface Waiter {
   readonly keys: readonly string[];
   /** Tries to complete the waiting command. */
@@ -19,6 +25,8 @@ interface Waiter {
 export class WaitingClients {
   /** By key. */
   readonly #waiters = new Map<string, Set<Waiter>>();
+  /** By key, the number of waits that end if it is removed. */
+  readonly #neededKeys = new Map<string, number>();
   /** Those whose keys have changed since the last `serve`, and the number of all their keys. */
   readonly #ready = new Set<Waiter>();
   #readyKeys = 0;
@@ -30,20 +38,40 @@ export class WaitingClients {
     return this.#readyKeys > 0;
   }
 
-  /** Adds a client that waits for any of these keys. Returns a function that ends the wait. */
-  add(keys: readonly string[], attempt: () => void): () => void {
+  /** Number of keys for which clients wait. */
+  get keyCount(): number {
+    return this.#waiters.size;
+  }
+
+  /** Number of keys whose removal would end a wait. */
+  get neededKeyCount(): number {
+    return this.#neededKeys.size;
+  }
+
+  /** Adds a client that waits for any of the command's keys. Returns a function that ends the wait. */
+  add({ keys, endsWithKey }: Wait, attempt: () => void): () => void {
     this.count++;
     const waiter = { keys, attempt };
+    if (endsWithKey === true) this.#countNeeded(keys, 1);
     for (const key of keys) this.#waiters.set(key, (this.#waiters.get(key) ?? new Set()).add(waiter));
     return () => {
       this.count--;
       this.#ready.delete(waiter);
+      if (endsWithKey === true) this.#countNeeded(keys, -1);
       for (const key of keys) {
         const waiters = this.#waiters.get(key);
         waiters?.delete(waiter);
         if (waiters?.size === 0) this.#waiters.delete(key);
       }
     };
+  }
+
+  #countNeeded(keys: readonly string[], change: 1 | -1): void {
+    for (const key of keys) {
+      const count = (this.#neededKeys.get(key) ?? 0) + change;
+      if (count === 0) this.#neededKeys.delete(key);
+      else this.#neededKeys.set(key, count);
+    }
   }
 
   /** Records that a command has changed a key. */

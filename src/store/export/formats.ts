@@ -112,7 +112,7 @@ export const listFormat: KeyFormat<List> = {
  *   { last, deleted, removed }   what the stream remembers of removed entries
  *   { group, after, read }       a consumer group, which has delivered all entries up to the identifier `after`; `read`
  *                                is their number, which Redis clients show
- *   { group, consumer }          a consumer of the group
+ *   { group, consumer, … }       a consumer of the group, with the times `seenAt` and `activeAt` if they are known
  *   { group, id, consumer, … }   a pending entry of the group
  */
 export const streamFormat: KeyFormat<Stream> = {
@@ -130,7 +130,8 @@ export const streamFormat: KeyFormat<Stream> = {
       const progress = group.progress() as Progress;
       const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, true);
       value.push({ group: name, after, ...(read !== undefined && { read }) });
-      for (const consumer of group.consumers()) value.push({ group: name, consumer: consumer.name });
+      for (const { name: consumer, seenAt, activeAt } of group.consumers())
+        value.push({ group: name, consumer, seenAt, ...(activeAt !== undefined && { activeAt }) });
       yield* mapInSteps(group.pendingInSteps(), (pending) => value.push({ group: name, ...pending }));
     }
     return { value };
@@ -141,7 +142,9 @@ export const streamFormat: KeyFormat<Stream> = {
 };
 
 const STREAM_FIELDS = Object.fromEntries(
-  'last deleted removed group after read consumer id deliveredAt deliveries'.split(' ').map((name) => [name, true]),
+  'last deleted removed group after read consumer seenAt activeAt id deliveredAt deliveries'
+    .split(' ')
+    .map((name) => [name, true]),
 );
 
 function writeStreamElement(stream: Stream, element: unknown): void {
@@ -161,7 +164,8 @@ function writeStreamElement(stream: Stream, element: unknown): void {
   else if ('id' in rest) {
     const { id, consumer, deliveredAt, deliveries } = rest as unknown as PendingEntry;
     group.assign(id, consumer, deliveredAt, deliveries);
-  } else group.noteConsumer(rest.consumer as string);
+  } else if (rest.seenAt === undefined) group.noteConsumer(rest.consumer as string);
+  else group.setConsumer(rest.consumer as string, rest.seenAt as number, rest.activeAt as number | undefined);
 }
 
 /** A list of pairs: the time of an entry, and its value. */

@@ -209,9 +209,16 @@ export class StreamGroup<T = unknown> extends StreamCells {
     refuseOptions(options);
     this.#requireProgress();
     const [known] = this.valuesOf(this.#consumerCellName(name)) as unknown as readonly StoredConsumer[];
-    const activeAt = known?.[1] ?? null;
-    this.#writeConsumer(name, activeAt);
+    this.setConsumer(name, this.access.replica.clock.wall, known?.[1] ?? undefined);
     return known === undefined;
+  }
+
+  /** Adds a consumer with the times that `consumers` returns, or changes them. Errors: BAD_ARGUMENT. */
+  setConsumer(name: string, seenAt: number, activeAt?: number): void {
+    const cellName = this.#consumerCellName(name);
+    checkFinite('seenAt', seenAt);
+    if (activeAt !== undefined) checkFinite('activeAt', activeAt);
+    this.writeValue(cellName, toStorable([seenAt, activeAt ?? null]));
   }
 
   /** Removes a consumer and its pending entries. Returns their number. */
@@ -283,10 +290,6 @@ export class StreamGroup<T = unknown> extends StreamCells {
     return { id: idOfSortKey(sortKey), consumer, deliveredAt, deliveries };
   }
 
-  #writeConsumer(name: string, activeAt: number | null): void {
-    this.writeValue(this.#consumerCellName(name), toStorable([this.access.replica.clock.wall, activeAt]));
-  }
-
   /**
    * Where this node's next read begins; undefined if the stream is empty. The bookmark is removed with the cell of the
    * group, and begins anew when `since` changes.
@@ -332,7 +335,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
       const deliveredAt = clock.wall;
       // The progress is written last. If an earlier write fails for lack of memory, the entries are delivered again.
       if (needsAck) for (const { id } of added) this.assign(id, consumer, deliveredAt);
-      this.#writeConsumer(consumer, deliveredAt);
+      this.setConsumer(consumer, deliveredAt, deliveredAt);
       const last = laterOf(newest.id, progress.last);
       const cursor = writeCursor(delivered, this.key, actors);
       this.writeValue(this.#groupCellName, toStorable([since, start, last, progress.read ?? null, cursor]));

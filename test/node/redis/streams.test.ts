@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aNode, urlOf } from '../nodes.js';
-import { RawClient, type Reply } from './raw-client.js';
+import { RawClient, type Reply, requestOf } from './raw-client.js';
 import { twoRegions } from './regions.js';
 
 async function aNodeWithClient() {
@@ -75,6 +75,34 @@ it('pending entries of a consumer that has failed go to another one', async () =
   expect(await client.call('XACK', 's', 'g', '1-0', '2-0', '3-0')).toBe(2);
   expect(await client.call('XGROUP', 'DELCONSUMER', 's', 'g', 'ann')).toBe(0);
   expect(String(await client.call('XREADGROUP', 'GROUP', 'none', 'ann', 'STREAMS', 's', '>'))).toMatch('NOGROUP');
+});
+
+it('a copied or restored group keeps the times of its consumers', async () => {
+  const { store, client } = await aNodeWithClient();
+  await client.call('XADD', 'jobs', '1', 'n', '1');
+  await client.call('XGROUP', 'CREATE', 'jobs', 'workers', '$');
+  const group = (key: string) => store.stream(key).group('workers');
+  group('jobs').setConsumer('ann', 2000, 1000);
+  await client.call('COPY', 'jobs', 'copy');
+  expect(group('copy').consumers()).toEqual([{ name: 'ann', seenAt: 2000, activeAt: 1000 }]);
+  await client.call('EVAL', `redis.call('RESTORE', 'restored', 0, redis.call('DUMP', 'jobs'))`, '0');
+  // The format of DUMP has one time for each consumer, and no number of read entries.
+  expect(group('restored').consumers()).toEqual([{ name: 'ann', seenAt: 2000, activeAt: 2000 }]);
+  expect(group('restored').progress()?.read).toBe(1);
+});
+
+it('INFO counts the keys for which clients wait', async () => {
+  const url = urlOf(await aNode());
+  const [client, popper, reader] = [await RawClient.open(url), await RawClient.open(url), await RawClient.open(url)];
+  const info = async (): Promise<string> => String(await client.call('INFO', 'clients'));
+  await client.call('XGROUP', 'CREATE', 'jobs', 'workers', '$', 'MKSTREAM');
+  popper.send(requestOf(['BLPOP', 'a', 'b', '0']));
+  const reading = reader.call('XREADGROUP', 'GROUP', 'workers', 'ann', 'BLOCK', '0', 'STREAMS', 'jobs', '>');
+  while (!(await info()).includes('blocked_clients:2'));
+  expect(await info()).toMatch('total_blocking_keys:3\r\ntotal_blocking_keys_on_nokey:1');
+  await client.call('DEL', 'jobs');
+  await reading;
+  expect(await info()).toMatch('total_blocking_keys:2\r\ntotal_blocking_keys_on_nokey:0');
 });
 
 it('a deleted stream keeps the entries that the DEL had not seen', async () => {

@@ -90,9 +90,9 @@ function* streamElements({ entries, last, deleted, removed, groups }: StreamCont
   for (const { name, after, read, consumers } of groups) {
     const group = storedName(name);
     yield { group, after, read };
-    for (const { name: bytes, pending } of consumers) {
+    for (const { name: bytes, pending, ...times } of consumers) {
       const consumer = storedName(bytes);
-      yield { group, consumer };
+      yield { group, consumer, ...times };
       for (const entry of pending) yield { group, consumer, ...entry };
     }
   }

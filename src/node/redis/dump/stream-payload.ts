@@ -14,7 +14,7 @@
  * elsewhere. Sources: rdb.c and t_stream.c in Valkey.
  */
 import { collectInSteps, forEachInSteps, type Steps } from '../../../base/steps.js';
-import { FIRST_ID } from '../../../crdt/stream-id.js';
+import { FIRST_ID, isAfter } from '../../../crdt/stream-id.js';
 import { integerIn } from '../request.js';
 import { listpackItems, listpackOf } from './packed-lists.js';
 import { lengthBytes, type PayloadReader } from './payload-reader.js';
@@ -48,7 +48,7 @@ export interface GroupContent {
   readonly name: Buffer;
   /** The last ID that was delivered. */
   readonly after: string;
-  /** The number of entries that were read, if the payload has it. */
+  /** The number of entries that were read, if it is known. */
   readonly read?: number;
   readonly consumers: readonly ConsumerContent[];
 }
@@ -57,6 +57,8 @@ interface ConsumerContent {
   readonly name: Buffer;
   /** When the consumer last asked for entries, in milliseconds since 1970. */
   readonly seenAt: number;
+  /** When it last received some; absent if it never has. */
+  readonly activeAt?: number;
   readonly pending: readonly PendingContent[];
 }
 
@@ -89,7 +91,7 @@ export function* readStream(reader: PayloadReader, version: Version): Steps<Stre
     removed = Math.max(0, entriesAdded - size);
   }
   const groups: GroupContent[] = [];
-  for (let left = reader.readLength(); left > 0; left--) groups.push(yield* readGroup(reader, version));
+  for (let left = reader.readLength(); left > 0; left--) groups.push(yield* readGroup(reader, version, entries));
   return { type: 'stream', entries, last, deleted, removed, groups };
 }
 
@@ -126,11 +128,11 @@ function* entriesIn(items: readonly Buffer[], baseId: Buffer): Generator<Entry, 
   }
 }
 
-function* readGroup(reader: PayloadReader, version: Version): Steps<GroupContent> {
+function* readGroup(reader: PayloadReader, version: Version, entries: readonly Entry[]): Steps<GroupContent> {
   yield;
   const [name, after] = [reader.readString(), readId(reader)];
-  // Redis writes an unknown number as -1, which is the largest unsigned one.
-  const read = version >= 2 ? Number(reader.readUint64()) : undefined;
+  // Redis writes an unknown number as -1, which is the largest unsigned one. Version 1 knows no removed entries.
+  const read = version >= 2 ? Number(reader.readUint64()) : countUpTo(entries, after);
   const allPending = new Map<string, PendingContent>();
   for (let left = reader.readLength(); left > 0; left--) {
     const id = readRawId(reader);
@@ -140,8 +142,8 @@ function* readGroup(reader: PayloadReader, version: Version): Steps<GroupContent
   const consumers: ConsumerContent[] = [];
   for (let left = reader.readLength(); left > 0; left--) {
     const [consumer, seenAt] = [reader.readString(), readTime(reader)];
-    // Skip the active time.
-    if (version >= 3) readTime(reader);
+    // Older versions have one time for both. The time -1 stands for "never".
+    const activeAt = version >= 3 ? readTime(reader) : seenAt;
     const pending: PendingContent[] = [];
     for (let owned = reader.readLength(); owned > 0; owned--) {
       const entry = allPending.get(readRawId(reader));
@@ -149,10 +151,21 @@ function* readGroup(reader: PayloadReader, version: Version): Steps<GroupContent
       pending.push(entry);
       yield;
     }
-    consumers.push({ name: consumer, seenAt, pending });
+    consumers.push({ name: consumer, seenAt, ...(activeAt >= 0 && { activeAt }), pending });
     yield;
   }
-  return { name, after, ...(Number.isSafeInteger(read) && { read: read as number }), consumers };
+  return { name, after, ...(Number.isSafeInteger(read) && { read }), consumers };
+}
+
+/** Number of entries up to an ID, by binary search. */
+function countUpTo(entries: readonly Entry[], id: string): number {
+  let low = 0;
+  for (let high = entries.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (isAfter((entries[middle] as Entry)[0], id)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }
 
 function readId(reader: PayloadReader): string {
