@@ -276,6 +276,18 @@ it('a transaction stays whole while the first script waits for the interpreter',
   expect(await replies).toEqual([1, 2]);
 });
 
+it('the settings of cjson hold until the script ends', async () => {
+  expect(await run('cjson.encode_number_precision(3); return cjson.encode(1 / 3)')).toBe('0.333');
+  expect(await run('cjson.encode_invalid_numbers(true); return cjson.encode({ 0/0, -1/0 })')).toBe('[nan,-inf]');
+  expect(await run(`cjson.encode_invalid_numbers('null'); return cjson.encode({ 1/0 })`)).toBe('[null]');
+  const shallow = 'cjson.encode_max_depth(2); cjson.decode_max_depth(2); return ';
+  expect(await run(`${shallow} cjson.encode(cjson.decode('[[1],["[["]]'))`)).toBe('[[1],["[["]]');
+  expect(String(await run(`${shallow} cjson.encode({ { { 1 } } })`))).toMatch('too many nested tables');
+  expect(String(await run(`${shallow} cjson.decode('[[[1]]]')`))).toMatch('too many nested tables');
+  expect(String(await run('cjson.encode_number_precision(0)'))).toMatch('between 1 and 14');
+  expect(await run('return { cjson.encode_max_depth(), cjson.encode_number_precision() }')).toEqual([1000, 14]);
+});
+
 it('cjson, cmsgpack and bit have the results of Redis', async () => {
   const cases: readonly (readonly [script: string, result: Reply])[] = [
     ['cjson.encode({ 1, "a\\n/é", true, cjson.null, { a = 0.1 + 0.2 }, {} })', '[1,"a\\n/é",true,null,{"a":0.3},{}]'],

@@ -12,8 +12,8 @@ import { textOfFloat } from '../reply-writer.js';
 import { Request } from '../request.js';
 import { BIT_OPERATIONS } from './bits.js';
 import { CopyBudget } from './copy-budget.js';
-import { decodeJson, encodeJson } from './json.js';
-import { Lua, type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
+import { decodeJson, encodeJson, JSON_DEFAULTS, type JsonSettings } from './json.js';
+import { BOOLEAN, Lua, type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
 import type { CompiledLua } from './lua-module.js';
 import { decodeMessagePack, encodeMessagePack, MAX_ENCODED_DEPTH } from './message-pack.js';
 import { plainAt, pushPlain } from './plain-values.js';
@@ -36,6 +36,7 @@ const BYTECODE = 0x1b;
 const LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
 /** A text of `redis.log` is cut to this length, as in Redis. */
 const MAX_LOGGED_BYTES = 1024;
+const MAX_INT32 = 2 ** 31 - 1;
 
 /** A script with its arguments. */
 export interface ScriptCall {
@@ -59,6 +60,8 @@ export class Interpreter {
   #compiledBytes = 0;
   /** The script that is executed now. */
   #current: ScriptCall | undefined;
+  /** Each script begins with the defaults, so that none depends on the scripts before it. */
+  readonly #json: JsonSettings = { ...JSON_DEFAULTS };
 
   constructor(compiled: CompiledLua, log: NodeLog) {
     this.#log = log;
@@ -86,6 +89,7 @@ export class Interpreter {
     this.compile(hash, source);
     const { stack } = this.#lua;
     this.#current = script;
+    Object.assign(this.#json, JSON_DEFAULTS);
     // Calls execute(script, keys, parameters, functionName).
     stack.pushCopy(EXECUTE);
     stack.pushField(hash, COMPILED);
@@ -158,14 +162,7 @@ export class Interpreter {
         stack.pushText(sha1(textIn(stack, 1)));
         return 1;
       },
-      encodeJson: (stack) => {
-        stack.pushBytes(Buffer.from(encodeJson(plainAt(stack, 1), new CopyBudget(stack)), 'latin1'));
-        return 1;
-      },
-      decodeJson: (stack) => {
-        pushPlain(stack, decodeJson(textIn(stack, 1).toString('latin1'), new CopyBudget(stack)));
-        return 1;
-      },
+      ...jsonFunctions(this.#json),
       encodeMessagePack: (stack) => {
         const limits = { maxDepth: MAX_ENCODED_DEPTH, budget: new CopyBudget(stack) };
         const values = Array.from({ length: stack.size }, (_, i) =>
@@ -185,6 +182,47 @@ export class Interpreter {
       ...Object.fromEntries(Object.entries(BIT_OPERATIONS).map(([name, work]) => [name, onNumbers(work)])),
     };
   }
+}
+
+/** The functions of `cjson`. Those for settings change one if they receive an argument, and return it. */
+function jsonFunctions(settings: JsonSettings): Readonly<Record<string, LuaFunction>> {
+  const numberSetting =
+    (name: 'encodeDepth' | 'decodeDepth' | 'digits', max: number): LuaFunction =>
+    (stack) => {
+      const n = stack.size === 0 ? settings[name] : Math.trunc(stack.number(1));
+      if (!(n >= 1 && n <= max)) throw new RedisError(`expected integer between 1 and ${max}`);
+      stack.pushNumber((settings[name] = n));
+      return 1;
+    };
+  return {
+    encodeJson(stack) {
+      const value = plainAt(stack, 1, { refusedDepth: settings.encodeDepth, budget: new CopyBudget(stack) });
+      stack.pushBytes(Buffer.from(encodeJson(value, new CopyBudget(stack), settings), 'latin1'));
+      return 1;
+    },
+    decodeJson(stack) {
+      pushPlain(stack, decodeJson(textIn(stack, 1).toString('latin1'), new CopyBudget(stack), settings));
+      return 1;
+    },
+    encodeDepth: numberSetting('encodeDepth', MAX_INT32),
+    decodeDepth: numberSetting('decodeDepth', MAX_INT32),
+    digits: numberSetting('digits', JSON_DEFAULTS.digits),
+    invalidNumbers(stack) {
+      if (stack.size > 0) settings.invalidNumbers = invalidNumbersIn(stack);
+      if (settings.invalidNumbers === 'null') stack.pushText('null');
+      else stack.pushBoolean(settings.invalidNumbers === 'text');
+      return 1;
+    },
+  };
+}
+
+/** Reads the argument of `cjson.encode_invalid_numbers`. Errors: ERR. */
+function invalidNumbersIn(stack: LuaStack): JsonSettings['invalidNumbers'] {
+  if (stack.type(1) === BOOLEAN) return stack.boolean(1) ? 'text' : 'error';
+  const word = stack.type(1) === STRING ? stack.bytes(1).toString() : '';
+  if (word === 'on' || word === 'off') return word === 'on' ? 'text' : 'error';
+  if (word === 'null') return word;
+  throw new RedisError("expected a boolean, 'on', 'off' or 'null'");
 }
 
 /** Makes a function of numbers callable from Lua. */

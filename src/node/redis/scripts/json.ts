@@ -5,10 +5,30 @@
 import { RedisError } from '../redis-error.js';
 import type { CopyBudget } from './copy-budget.js';
 import { ScriptTimeout } from './lua.js';
-import type { Plain } from './plain-values.js';
+import { MAX_DEPTH, type Plain } from './plain-values.js';
 
-/** Numbers are written with this many significant digits, as Lua shows them. */
-const DIGITS = 14;
+/** What a script can change through the functions of `cjson`. */
+export interface JsonSettings {
+  /** The most tables within each other. */
+  encodeDepth: number;
+  decodeDepth: number;
+  /** Numbers are written with this many significant digits. */
+  digits: number;
+  /** What becomes of a number that JSON lacks, such as infinity. */
+  invalidNumbers: 'error' | 'text' | 'null';
+}
+
+/** Lua shows numbers with 14 digits. */
+export const JSON_DEFAULTS: Readonly<JsonSettings> = {
+  encodeDepth: MAX_DEPTH,
+  decodeDepth: MAX_DEPTH,
+  digits: 14,
+  invalidNumbers: 'error',
+};
+
+/** Marks a text that is written without quotes. No string of Lua has this character. */
+const UNQUOTED = '\u0100';
+const UNQUOTED_TEXTS = /"\u0100([a-z-]+)"/g;
 /** A table with gaps becomes an array if it has at most one gap per item, plus this many. The gaps become `null`. */
 const MAX_GAPS = 10;
 /** An escape sequence. For `\uXXXX`, captures the code, and the low half if a surrogate pair follows. */
@@ -26,8 +46,8 @@ const MAX_HASHED_CHARACTERS = 16_383;
 const LONG_NAME_BYTES = 1 << 20;
 
 /** Errors: ERR; `ScriptTimeout`. */
-export function decodeJson(text: string, budget: CopyBudget): Plain {
-  countValues(text, budget);
+export function decodeJson(text: string, budget: CopyBudget, { decodeDepth }: JsonSettings = JSON_DEFAULTS): Plain {
+  countValues(text, budget, decodeDepth);
   const revive = (_key: string, value: unknown): unknown => {
     budget.countStep();
     const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -45,8 +65,9 @@ export function decodeJson(text: string, budget: CopyBudget): Plain {
   }
 }
 
-/** Counts the values and escape sequences of a text in advance, because parsing cannot be interrupted. */
-function countValues(text: string, budget: CopyBudget): void {
+/** Counts the values, escape sequences and levels of a text in advance, because parsing cannot be interrupted. */
+function countValues(text: string, budget: CopyBudget, maxDepth: number): void {
+  let depth = 0;
   let isInString = false;
   let valueStart = 0;
   for (let i = 0; i < text.length; i++) {
@@ -58,7 +79,9 @@ function countValues(text: string, budget: CopyBudget): void {
       i++;
     } else if (isInString) continue;
     else if (sign === ':' && i - valueStart > MAX_HASHED_CHARACTERS) budget.countValue(LONG_NAME_BYTES);
+    else if (sign === ']' || sign === '}') depth--;
     else if (sign === ',' || sign === '[' || sign === '{') {
+      if (sign !== ',' && ++depth > maxDepth) throw new RedisError('too many nested tables');
       budget.countValue();
       valueStart = i;
     }
@@ -73,13 +96,14 @@ function inUtf8(escape: string, code?: string, low = ''): string {
 }
 
 /** Errors: ERR for a number that JSON lacks, or if the text may become too long. */
-export function encodeJson(value: Plain, budget: CopyBudget): string {
-  return JSON.stringify(value, (key, item: unknown) => {
+export function encodeJson(value: Plain, budget: CopyBudget, settings: JsonSettings = JSON_DEFAULTS): string {
+  const text = JSON.stringify(value, (key, item: unknown) => {
     budget.countValue(escapedBytes(key) + escapedBytes(item));
     if (typeof item === 'string') budget.countStep(item.length);
-    if (typeof item === 'number') return rounded(item);
+    if (typeof item === 'number') return jsonNumber(item, settings);
     return item instanceof Map ? objectOrArray(item as Map<string | number, Plain>) : item;
   });
+  return settings.invalidNumbers === 'text' ? text.replaceAll(UNQUOTED_TEXTS, '$1') : text;
 }
 
 /** The most bytes that a text with control characters takes in JSON; 0 for other values, which grow little. */
@@ -87,9 +111,11 @@ function escapedBytes(item: unknown): number {
   return typeof item === 'string' && RARE_CONTROL.test(item) ? ESCAPE_BYTES * item.length : 0;
 }
 
-function rounded(n: number): number {
-  if (!Number.isFinite(n)) throw new RedisError('Cannot serialise number: must not be NaN or Inf');
-  return Number(n.toPrecision(DIGITS));
+function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): number | string | null {
+  if (Number.isFinite(n)) return Number(n.toPrecision(digits));
+  if (invalidNumbers === 'error') throw new RedisError('Cannot serialise number: must not be NaN or Inf');
+  if (invalidNumbers === 'null') return null;
+  return UNQUOTED + (Number.isNaN(n) ? 'nan' : `${n < 0 ? '-' : ''}inf`);
 }
 
 /** Converts a table that is no plain list: to an array if its keys are positions with few gaps, else to an object. */

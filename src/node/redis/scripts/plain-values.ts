@@ -19,11 +19,13 @@ export type Plain =
   | ReadonlyMap<string | number, Plain>;
 
 /** The most tables within each other. */
-const MAX_DEPTH = 1000;
+export const MAX_DEPTH = 1000;
 
 interface Limits {
   /** A table within this many others is read as `null`. */
   readonly maxDepth?: number;
+  /** A table within this many others is an error. */
+  readonly refusedDepth?: number;
   readonly budget: CopyBudget;
 }
 
@@ -72,6 +74,7 @@ export function plainAt(
       return null;
     case TABLE:
       if (depth === limits.maxDepth) return null;
+      if (depth === limits.refusedDepth) throw new RedisError('too many nested tables');
       stack.pushCopy(index);
       return takeTable(stack, limits, depth);
     default:
