@@ -121,7 +121,7 @@ export class Cells {
   room: number;
   #arena = new KeyArena();
   readonly #index = new KeyIndex({
-    prefetch: (cells, count) => this.#prefetchKeys(cells, count),
+    prefetch: (cells, from, to) => this.#prefetchKeys(cells, from, to),
     hashOf: (cell) => this.#hashOf(cell),
   });
   /** Depends on all keys that `#prefetchKeys` reads, so that the compiler does not remove the reads. */
@@ -479,9 +479,9 @@ export class Cells {
   }
 
   /** Loads the records of these cells into the processor's cache. */
-  #prefetchKeys(cells: Int32Array, count: number): void {
+  #prefetchKeys(cells: Int32Array, from: number, to: number): void {
     let sum = 0;
-    for (let i = 0; i < count; i++) {
+    for (let i = from; i < to; i++) {
       const cell = cells[i] as number;
       sum ^= (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell)] as number;
     }

@@ -35,6 +35,21 @@ describe('the index of keys', () => {
     expect([2, 4].every((cell) => found(index, hashes[cell] as number, cell))).toBe(true);
   });
 
+  it('has few tables for few cells', () => {
+    const index = indexOver(finishHash);
+    for (let cell = 1; cell <= 10_000; cell++) index.insert(finishHash(cell), cell);
+    const tables = new Set(Array.from({ length: 10_000 }, (_, i) => index.table(finishHash(i + 1))));
+    expect(tables.size).toBeLessThanOrEqual(32);
+  });
+
+  it('finds every cell if all fall into one part of a split table', () => {
+    const hashOf = (cell: number): number => finishHash(cell) >>> 10;
+    const index = indexOver(hashOf);
+    const cells = Array.from({ length: 5000 }, (_, i) => i + 1);
+    for (const cell of cells) index.insert(hashOf(cell), cell);
+    expect(cells.every((cell) => found(index, hashOf(cell), cell))).toBe(true);
+  });
+
   it('takes about six bytes per cell at any size', () => {
     const hashes = Array.from({ length: 300_001 }, (_, cell) => finishHash(cell * 31));
     const index = indexOver((cell) => hashes[cell] as number);

@@ -1,11 +1,15 @@
 /**
- * Hash index from keys to cells: open addressing with linear probing over 1,024 small tables. Growth moves only a
- * 1,024th of the entries at a time; moving an entry requires reading its key, which is a cache miss. An entry is one
+ * Hash index from keys to cells: open addressing with linear probing over up to 1,024 small tables. Growth moves only
+ * the entries of one table at a time; moving an entry requires reading its key, which is a cache miss. An entry is one
  * Int32 with 6 bits of the hash and 26 of the cell number, so a probe rarely reads a wrong key. Tables grow by half
  * when they are 80 % full; their size need not be a power of two (multiply-shift range reduction, Lemire 2019).
  *
- * Example: the upper 10 bits of a hash select the table. Its other 22 bits are half of their range, so in a table with
- * 12 entries the *probe sequence* begins at entry 6. It continues with 7, 8 and so on, up to the first free entry.
+ * The upper 10 bits of a hash select a *place* in a directory, which refers to a table. At first all places share one
+ * table, and a large table is split (extendible hashing, Fagin et al. 1979). A store with few keys therefore has few
+ * tables, whose JavaScript objects stay in the processor's cache.
+ *
+ * Example: the other 22 bits of a hash are half of their range, so in a table with 12 entries the *probe sequence*
+ * begins at entry 6. It continues with 7, 8 and so on, up to the first free entry.
  *
  * The hash covers the name and not the type. Cells with the same name are therefore in the same probe sequence, so a
  * lookup also detects a name that is used by two types.
@@ -13,25 +17,22 @@
  */
 import { mix } from '../../base/hash.js';
 
-const TABLE_BITS = 10;
-const TABLES = 1 << TABLE_BITS;
+const PLACE_BITS = 10;
+const PLACES = 1 << PLACE_BITS;
 /** Bits of the hash that select the position within a table. */
-const POSITION_BITS = 32 - TABLE_BITS;
+const POSITION_BITS = 32 - PLACE_BITS;
 const POSITION_MASK = (1 << POSITION_BITS) - 1;
 const FINGERPRINT_BITS = 6;
 const CELL_BITS = 32 - FINGERPRINT_BITS;
 const CELL_MASK = (1 << CELL_BITS) - 1;
-/**
- * Tables begin with this many entries, or up to half as many more, so that tables do not all grow at the same time.
- */
 const FIRST_SIZE = 8;
+/** A table is split instead of growing beyond this many entries, unless it has only one place. */
+const SPLIT_SIZE = 1024;
 const GROWTH = 1.5;
 const MAX_LOAD = 0.8;
-/** Size of a table per expected key, with a tenth more because tables get different numbers of keys. */
-const ENTRIES_PER_KEY = (1 / MAX_LOAD) * 1.1;
+/** A table for an estimated number of keys is a tenth larger, because tables get different numbers of keys. */
+const ROOM = 1.1;
 export const FREE_ENTRY = 0;
-/** Stands for all tables that have no entries yet. */
-const EMPTY = new Int32Array(1);
 
 /** Completes a hash after the last word. */
 export { mix as finishHash };
@@ -64,28 +65,34 @@ export function hashBytes(bytes: Uint8Array, start: number, length: number, seed
 
 /** The keys of the existing cells, which are needed to move entries. */
 interface Keys {
-  /** Loads the keys of several cells. Together they wait for memory once. */
-  prefetch(cells: Int32Array, count: number): void;
+  /** Loads the keys of the cells at the positions [from, to). Together they wait for memory once. */
+  prefetch(cells: Int32Array, from: number, to: number): void;
   /** Returns the hash of a cell's key. */
   hashOf(cell: number): number;
 }
 
-/** When a table grows, its entries move in groups of this size, so that their keys are prefetched together. */
+/** When a table grows, the keys of this many entries are prefetched together. */
 const GROUP = 32;
-const MOVED = new Int32Array(GROUP);
 
 export class KeyIndex {
   /** Depends on all entries that `prefetch` reads, so that the compiler does not remove the reads. */
   prefetched = 0;
-  readonly #tables: Int32Array[] = Array.from({ length: TABLES }, () => EMPTY);
-  /** Number of entries in each table. */
-  #used = new Int32Array(TABLES);
-  /** The size of a table for the keys that `reserve` announced. */
+  /** The directory: the table of each place. */
+  readonly #tables: Int32Array[];
+  /** By place, the number of adjacent places that share its table: a power of two. */
+  readonly #spans = new Uint16Array(PLACES).fill(PLACES);
+  /** Number of entries in each table, by its first place. */
+  readonly #used = new Int32Array(PLACES);
+  /** The size of all tables together for the keys that `reserve` announced. */
   #expectedSize = 0;
+  /** Memory of the tables. */
+  bytes: number = FIRST_SIZE * Int32Array.BYTES_PER_ELEMENT;
   readonly #keys: Keys;
 
   constructor(keys: Keys) {
     this.#keys = keys;
+    const table = new Int32Array(FIRST_SIZE);
+    this.#tables = Array.from({ length: PLACES }, () => table);
   }
 
   /**
@@ -131,11 +138,15 @@ export class KeyIndex {
   }
 
   insert(hash: number, cell: number): void {
-    const index = hash >>> POSITION_BITS;
-    const used = (this.#used[index] as number) + 1;
-    if (used / (this.#tables[index] as Int32Array).length > MAX_LOAD) this.#grow(index);
-    insertInto(this.#tables[index] as Int32Array, hash, cell);
-    this.#used[index] = used;
+    const first = this.#firstPlace(hash);
+    const table = this.table(hash);
+    const used = (this.#used[first] as number) + 1;
+    if (used > table.length * MAX_LOAD) {
+      this.#grow(first);
+      return this.insert(hash, cell);
+    }
+    insertInto(table, hash, cell);
+    this.#used[first] = used;
   }
 
   /**
@@ -144,7 +155,7 @@ export class KeyIndex {
    * keys.
    */
   reserve(keys: number): void {
-    this.#expectedSize = Math.ceil((keys / TABLES) * ENTRIES_PER_KEY);
+    this.#expectedSize = (keys / MAX_LOAD) * ROOM;
   }
 
   remove(hash: number, cell: number): void {
@@ -162,41 +173,52 @@ export class KeyIndex {
       hole = at;
     }
     entries[hole] = FREE_ENTRY;
-    const index = hash >>> POSITION_BITS;
-    this.#used[index] = (this.#used[index] as number) - 1;
+    const first = this.#firstPlace(hash);
+    this.#used[first] = (this.#used[first] as number) - 1;
   }
 
-  get bytes(): number {
-    return this.#tables.reduce((sum, entries) => sum + entries.byteLength, 0);
+  /** The first of the places that share the table for a hash. */
+  #firstPlace(hash: number): number {
+    const place = hash >>> POSITION_BITS;
+    return place & -(this.#spans[place] as number);
   }
 
-  #grow(index: number): void {
-    const old = this.#tables[index] as Int32Array;
-    const firstSize = FIRST_SIZE + Math.floor((index / TABLES) * (FIRST_SIZE / 2));
-    const nextSize = old === EMPTY ? firstSize : Math.ceil(old.length * GROWTH);
-    this.#resize(index, Math.max(this.#expectedSize, nextSize));
-  }
-
-  #resize(index: number, length: number): void {
-    const wider = new Int32Array(length);
-    let count = 0;
-    for (const entry of this.#tables[index] as Int32Array) {
-      if (entry === FREE_ENTRY) continue;
-      MOVED[count++] = KeyIndex.cellOf(entry);
-      if (count < GROUP) continue;
-      this.#move(count, wider);
-      count = 0;
+  /** Replaces the table that begins at a place by a larger one, or by several. */
+  #grow(first: number): void {
+    const old = this.#tables[first] as Int32Array;
+    const oldSpan = this.#spans[first] as number;
+    const expectedPerPlace = this.#expectedSize / PLACES;
+    const oldPerPlace = old.length / oldSpan;
+    let span = oldSpan;
+    while (span > 1 && span * Math.max(expectedPerPlace, oldPerPlace * GROWTH) > SPLIT_SIZE) span /= 2;
+    this.bytes -= old.byteLength;
+    for (let place = first; place < first + oldSpan; place += span) {
+      // The parts of a split table get different room, so that tables do not all grow at the same time.
+      const growth = span === oldSpan ? GROWTH : ROOM * GROWTH ** (place / PLACES);
+      const table = new Int32Array(Math.ceil(span * Math.max(expectedPerPlace, oldPerPlace * growth)));
+      for (let i = place; i < place + span; i++) {
+        this.#tables[i] = table;
+        this.#spans[i] = span;
+      }
+      this.#used[place] = 0;
+      this.bytes += table.byteLength;
     }
-    this.#move(count, wider);
-    this.#tables[index] = wider;
+    this.#insertAll(old);
   }
 
-  /** Adds entries for the first `count` cells in MOVED. */
-  #move(count: number, into: Int32Array): void {
-    this.#keys.prefetch(MOVED, count);
-    for (let i = 0; i < count; i++) {
-      const cell = MOVED[i] as number;
-      insertInto(into, this.#keys.hashOf(cell), cell);
+  /** Inserts the entries of a table that was replaced. A part that receives too many of them grows meanwhile. */
+  #insertAll(old: Int32Array): void {
+    // The cells are collected at the start of the old table, which is no longer needed.
+    let count = 0;
+    for (let at = 0; at < old.length; at++) {
+      const entry = old[at] as number;
+      old[count] = KeyIndex.cellOf(entry);
+      count += Number(entry !== FREE_ENTRY);
+    }
+    for (let from = 0; from < count; from += GROUP) {
+      const to = Math.min(from + GROUP, count);
+      this.#keys.prefetch(old, from, to);
+      for (let i = from; i < to; i++) this.insert(this.#keys.hashOf(old[i] as number), old[i] as number);
     }
   }
 }
