@@ -14,7 +14,7 @@ import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
 import type { WireContext } from './crdt.js';
-import { actorOfKind, baseKindOf, CELL, isBaseKind, NO_SLOT, type Slots } from './slots.js';
+import { actorOfKind, baseKindOf, CELL, isActorKind, isBaseKind, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 
 /** The value of the CELL slot that `readChain` puts in front of a whole state. */
@@ -34,6 +34,14 @@ export function writeChain(
   top: VersionVector,
   since: VersionVector | undefined,
 ): void {
+  // Most chains have one slot, which the receiver lacks. They need none of the loops below.
+  if (head !== NO_SLOT && slots.next(head) === NO_SLOT) {
+    const kind = slots.actor(head);
+    if (isActorKind(kind) && (since === undefined || slots.dot(head) > since.get(kind))) {
+      w.uint(withFlag(1, since === undefined));
+      return writeSlot(slots, head, w, top);
+    }
+  }
   const isWhole = since === undefined || mayLackReset(slots, head, since);
   let count = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))

@@ -57,13 +57,15 @@ export class CellEncoder {
     if (head === NO_SLOT) return false;
     const isNeeded = since === undefined || isRequired || hasDotsBeyond(slots, head, since);
     // The peer may have received the removal from another node, so it also counts if this node never sends it.
-    const isOrWasGhost = cells.hasFlag(cell, GHOST);
-    if (isOrWasGhost && (!isNeeded || cells.hasFlag(cell, LIVE))) this.#forgetDefinitions(cell);
+    const flags = cells.flags(cell);
+    const isOrWasGhost = (flags & GHOST) !== 0;
+    const isLive = (flags & LIVE) !== 0;
+    if (isOrWasGhost && (!isNeeded || isLive)) this.#forgetDefinitions(cell);
     if (!isNeeded) return false;
     this.#writeNumber(cell, WITH_STATE);
     const type = this.#replica.type(cell);
     type.write(slots, head, this.#w, vv, since);
-    if (type.isGhost(slots, head)) this.#forgetDefinitions(cell);
+    if (!isLive && type.isGhost(slots, head)) this.#forgetDefinitions(cell);
     return true;
   }
 
@@ -71,9 +73,9 @@ export class CellEncoder {
   #writeNumber(cell: number, bareFlag: typeof BARE | typeof WITH_STATE): void {
     const { cells } = this.#replica;
     const w = this.#w;
-    const parent = cells.parent(cell);
     const needsDefinition = !this.#defined.has(cell);
-    if (needsDefinition && parent !== NO_CELL && !this.#defined.has(parent)) this.#writeNumber(parent, BARE);
+    const parent = needsDefinition ? cells.parent(cell) : NO_CELL;
+    if (parent !== NO_CELL && !this.#defined.has(parent)) this.#writeNumber(parent, BARE);
     // Multiplying by 4 makes room for the two flags.
     w.uint(zigzag(cell - this.#previous) * 4 + bareFlag + (needsDefinition ? DEFINED : 0));
     this.#previous = cell;

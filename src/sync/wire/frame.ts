@@ -74,7 +74,8 @@ export function encodeShortFrame(
   header: FrameHeader,
   maxBytes: number,
 ): Uint8Array | undefined {
-  const w = new Writer();
+  const w = draft;
+  w.restart();
   w.byte(FRAME);
   writeFrameStart(w, replica, sender.lastTop.clone(), header);
   const feedEnd = replica.changes.seal();
@@ -88,12 +89,19 @@ export function encodeShortFrame(
   if (w.length > maxBytes) {
     // The peer never gets the definitions in this frame. It does no harm to repeat the others too.
     sender.definedCells.clear();
+    w.restart();
     return undefined;
   }
   sender.lastTop.join(replica.vv);
   sender.feedPosition = feedEnd;
-  return w.finish();
+  const frame = w.finish();
+  // Releases the memory of a long frame.
+  w.restart();
+  return frame;
 }
+
+/** All frames are encoded here. A new writer would grow ten times for a frame of 50 kB. */
+const draft = new Writer();
 
 /** Writes everything except the message kind and the cells. Raises `lastTop` to the replica's version vector. */
 export function writeFrameStart(w: Writer, replica: Replica, lastTop: VersionVector, header: FrameHeader): void {
