@@ -73,8 +73,8 @@ export class PlainFields {
     if (count > MAX_FIELDS || this.#replica.overlay !== undefined || !this.#guard.admitsAtOnce(count)) return false;
     this.#replica.slots.compact();
     if (!this.#locate(mapCell, names)) return false;
-    this.#prefetch(count);
     if (this.#replica.containers.live(mapCell) !== count) return false;
+    this.#prefetch(count);
     TIME.restart();
     TIME.uint(this.#replica.clock.next());
     if (TIME.length <= 4 || !this.#encode(values, TIME.length) || !this.#compare(count, TIME.length)) return false;
