@@ -85,6 +85,8 @@ const FIRST_BLOCK = TWO_32;
 
 /** Reused to encode each recent value. */
 const draft = new Writer();
+/** The references that `prefetchValues` has found. */
+const PREFETCHED = new Float64Array(16);
 
 export class Slots {
   readonly actors: ActorTable;
@@ -212,6 +214,13 @@ export class Slots {
     if ((this.#records.words[segment] as Int32Array)[wordIndex(head) + NEXT] !== NO_SLOT) return NO_BLOCK;
     const value = (this.#records.values[segment] as Float64Array)[valueIndex(head)] as number;
     return value >= FIRST_BLOCK ? value : NO_BLOCK;
+  }
+
+  /** Loads the blocks of these cells into the processor's cache, so that it waits for several of them at once. */
+  prefetchValues(cells: ArrayLike<number>): void {
+    const count = Math.min(cells.length, PREFETCHED.length);
+    for (let i = 0; i < count; i++) PREFETCHED[i] = this.soleBlock(headIn(this.#records, cells[i] as number));
+    for (let i = 0; i < count; i++) if (PREFETCHED[i] !== NO_BLOCK) this.arena.prefetch(PREFETCHED[i] as number);
   }
 
   /**

@@ -33,6 +33,11 @@ const BYTES_PER_READ = 256;
 
 const MAX_CACHED = 16_384;
 const MAX_CACHED_CHARACTERS = 256;
+/**
+ * A full cache refuses so many documents before it begins anew. If readers use far more documents than it holds, caching
+ * each of them would only give the garbage collector more to copy.
+ */
+const REFUSED_BEFORE_RENEWAL = 8 * MAX_CACHED;
 /** Up to this many fields are sorted by insertion, which is faster for few. */
 const MAX_INSERTION_SORT = 64;
 
@@ -58,6 +63,8 @@ export class Documents {
   readonly #access: Access;
   /** Documents that were read and have not changed since. */
   readonly #cache = new Map<number, CachedDocument>();
+  /** Number of documents that the full cache has refused. */
+  #refused = 0;
   readonly #names: FieldNames;
   readonly #primitive = new EncodedPrimitive();
   /** Counts the work on large values, in reads of small documents. Queries pause earlier if it grows. */
@@ -112,7 +119,9 @@ export class Documents {
     const values: Value[] = [];
     let characters = 0;
     let mayCache = true;
-    for (const cell of containers.children(document)) {
+    const children = containers.children(document);
+    slots.prefetchValues(children);
+    for (const cell of children) {
       const isRegister = cells.tag(cell) === REGISTER;
       const isLive = cells.hasFlag(cell, LIVE);
       // This method reads only registers. The handle of a map reads all types.
@@ -127,11 +136,18 @@ export class Documents {
       characters += charactersOf(value);
     }
     const fields = sortedFields(names, values);
-    if (mayCache && characters <= MAX_CACHED_CHARACTERS) {
-      if (this.#cache.size === MAX_CACHED) this.#cache.clear();
+    if (mayCache && characters <= MAX_CACHED_CHARACTERS && this.#makeRoom())
       this.#cache.set(document, { doc: fields, entry: undefined });
-    }
     return Object.freeze(fields);
+  }
+
+  /** Returns whether the cache takes another document. */
+  #makeRoom(): boolean {
+    if (this.#cache.size < MAX_CACHED) return true;
+    if (++this.#refused < REFUSED_BEFORE_RENEWAL) return false;
+    this.#refused = 0;
+    this.#cache.clear();
+    return true;
   }
 
   #readByHandle(document: number, form: Form): Fields {
