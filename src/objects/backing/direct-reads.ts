@@ -17,6 +17,9 @@ const REGION = /^AWS4-HMAC-SHA256 Credential=[^,]+\/\d{8}\/([^/]+)\/s3\/aws4_req
 /** A longer answer with the status 404 is left to the SDK. */
 const MAX_ERROR_BYTES = 16 << 10;
 
+/** Without this header, a server or proxy may compress its answer (RFC 9110, section 12.5.3). */
+export const AS_STORED = { 'accept-encoding': 'identity' } as const;
+
 /** A request as the SDK has sent it. */
 export interface SentRequest {
   readonly protocol: string;
@@ -115,7 +118,7 @@ export class DirectReads {
     const names = Object.keys(headers).sort().join(';');
     headers['authorization'] =
       `${ALGORITHM} Credential=${accessKeyId}/${scope}, SignedHeaders=${names}, Signature=${signature}`;
-    return headers;
+    return Object.assign(headers, AS_STORED);
   }
 
   /** Silence and the signal also end the body of the answer. */

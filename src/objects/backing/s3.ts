@@ -1,4 +1,7 @@
-/** Keeps the objects of a bucket in S3, or in a server with the same interface. */
+/**
+ * Keeps the objects of a bucket in S3, or in a server with the same interface. A status alone proves nothing, because a
+ * proxy can answer in place of the server. So each answer must also have the headers or elements that S3 sends with it.
+ */
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
@@ -12,14 +15,14 @@ import {
   type S3ServiceException,
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
-import { Agent, type IncomingHttpHeaders } from 'node:http';
+import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import { Agent as EncryptingAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import { MerganserError } from '../../base/error.js';
 import { compareNames, isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
-import { DirectReads, type ReadConditions, type SentRequest } from './direct-reads.js';
+import { AS_STORED, DirectReads, type ReadConditions, type SentRequest } from './direct-reads.js';
 
 export interface S3Options {
   readonly bucket: string;
@@ -99,6 +102,8 @@ export class S3Backing implements BackingStore {
     });
     this.#client.middlewareStack.add(
       (next) => async (args) => {
+        // After the signature, because proxies change this header.
+        Object.assign((args.request as SentRequest).headers, AS_STORED);
         const result = await next(args);
         const { headers } = result.response as Pick<Exchanged, 'headers'>;
         Object.assign(result.output as object, { request: args.request, headers });
@@ -109,8 +114,9 @@ export class S3Backing implements BackingStore {
     this.#directReads = new DirectReads(this.#client, connections);
   }
 
-  /** Errors: BAD_KEY for a path that some servers would resolve to the object of another bucket. */
+  /** Errors: BAD_KEY for a path that names the bucket itself, or that some servers would resolve to another bucket. */
   checkKey(key: string): void {
+    if (key === '') throw new MerganserError('BAD_KEY', 'a backing store in S3 accepts no empty key');
     if (key.split('/').some((part) => part === '.' || part === '..'))
       throw new MerganserError('BAD_KEY', 'a backing store in S3 accepts no key with . or .. between slashes');
   }
@@ -122,7 +128,8 @@ export class S3Backing implements BackingStore {
 
   async info(key: string, signal: AbortSignal): Promise<BackedInfo | undefined> {
     const request = new HeadObjectCommand(this.#target(key));
-    const answer = await unlessMissing(() => this.#client.send(request, { abortSignal: signal }));
+    // The answer to HEAD has no body, so it cannot say what is missing.
+    const answer = await unlessMissing('NotFound', () => this.#client.send(request, { abortSignal: signal }));
     return answer && infoOf(key, (answer as unknown as Exchanged).headers, 0);
   }
 
@@ -137,19 +144,16 @@ export class S3Backing implements BackingStore {
       ...(start > 0 && { range: `bytes=${start}-` }),
       ...(etag !== undefined && { 'if-match': `"${etag}"` }),
     };
-    const direct = await this.#directReads.read(key, conditions, signal);
-    if (direct === 'missing') return undefined;
-    const answer = direct
-      ? { headers: direct.headers, body: direct }
-      : await this.#readWithSdk(target, conditions, signal);
-    if (answer === undefined) return undefined;
-    const { headers, body } = answer;
+    const answer =
+      (await this.#directReads.read(key, conditions, signal)) ?? (await this.#readWithSdk(target, conditions, signal));
+    if (answer === 'missing') return undefined;
     try {
-      if (start > 0 && headers['content-range']?.startsWith(`bytes ${start}-`) !== true)
-        throw new Error(`it sent other bytes of ${key} than those from ${start} on`);
-      return { info: infoOf(key, headers, start), body };
+      const info = infoOf(key, answer.headers, start);
+      if (!hasBytesFrom(start, info.size, answer))
+        throw new Error(`it sent other bytes of ${key} than all from ${start} on`);
+      return { info, body: answer };
     } catch (error) {
-      body.destroy();
+      answer.destroy();
       throw error;
     }
   }
@@ -158,13 +162,12 @@ export class S3Backing implements BackingStore {
     target: Target,
     conditions: ReadConditions,
     signal: AbortSignal,
-  ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable } | undefined> {
+  ): Promise<IncomingMessage | 'missing'> {
     const command = new GetObjectCommand({ ...target, Range: conditions.range, IfMatch: conditions['if-match'] });
-    const answer = await unlessMissing(() => this.#client.send(command, { abortSignal: signal }));
-    if (answer === undefined) return undefined;
-    const { request, headers } = answer as unknown as Exchanged;
-    this.#directReads.noteRead(target.Key, request);
-    return { headers, body: answer.Body as Readable };
+    const answer = await unlessMissing('NoSuchKey', () => this.#client.send(command, { abortSignal: signal }));
+    if (answer === undefined) return 'missing';
+    this.#directReads.noteRead(target.Key, (answer as unknown as Exchanged).request);
+    return answer.Body as IncomingMessage;
   }
 
   async write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string> {
@@ -255,6 +258,9 @@ export class S3Backing implements BackingStore {
       EncodingType: 'url',
     });
     const answer = await withConditionErrors(() => this.#client.send(request, { abortSignal: signal }));
+    if ((answer.IsTruncated ?? answer.Name) === undefined) throw new Error('its answer is no listing');
+    // Some servers ignore the requested encoding.
+    const decoded = answer.EncodingType === 'url' ? decodeKey : String;
     const objects = (answer.Contents ?? []).map(({ Key = '', Size = 0, ETag, LastModified }): ObjectInfo => ({
       key: decoded(Key),
       size: Size,
@@ -270,15 +276,25 @@ export class S3Backing implements BackingStore {
 
 function ignore(): void {}
 
+/** Whether an answer has exactly the bytes of an object from `start` to its end. */
+function hasBytesFrom(start: number, size: number, { statusCode, headers }: IncomingMessage): boolean {
+  const range = headers['content-range'];
+  if (range === undefined) return start === 0 && statusCode === 200;
+  return range === `bytes ${start}-${size - 1}/${size}`;
+}
+
 /** Describes an object by the headers of an answer that has its bytes from `start` on. */
 function infoOf(key: string, answer: IncomingHttpHeaders, start: number): BackedInfo {
   const { 'content-length': length, 'last-modified': modified = '' } = answer;
   // Without a length, the end of an answer could not be told from an interruption.
   if (length === undefined) throw new Error('its answer lacks the header Content-Length');
+  // A proxy that compresses an answer marks its ETag as weak.
+  if (answer.etag?.startsWith('W/') === true && answer['content-encoding'] !== undefined)
+    throw new Error(`a proxy has compressed ${key}; turn its compression off`);
   const headers: Record<string, string> = {};
   for (const name of Object.keys(answer))
     if (Object.hasOwn(PARAMETERS, name) || name.startsWith(METADATA_PREFIX)) headers[name] = String(answer[name]);
-  const etag = unquoted(answer.etag);
+  const etag = etagOf({ ETag: answer.etag });
   // The ETag of an object that S3 encrypts with a key of the user is no MD5.
   const hasUserKey =
     String(answer['x-amz-server-side-encryption']).startsWith('aws:kms') ||
@@ -353,12 +369,15 @@ function unquoted(etag = ''): string {
   return etag.replace(/^(?:W\/)?"|"$/g, '');
 }
 
+/** Throws without an ETag: such an answer does not come from S3, or would not tell versions apart. */
 function etagOf({ ETag }: { readonly ETag?: string | undefined }): string {
-  return unquoted(ETag);
+  const etag = unquoted(ETag);
+  if (etag === '') throw new Error('its answer lacks an ETag');
+  return etag;
 }
 
 /** Decodes a key in a listing, where `+` stands for a space. */
-function decoded(text: string): string {
+function decodeKey(text: string): string {
   return decodeURIComponent(text.replaceAll('+', ' '));
 }
 
@@ -375,13 +394,12 @@ async function withConditionErrors<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Like `withConditionErrors`, but returns undefined if the object does not exist. A missing bucket stays an error. */
-async function unlessMissing<T>(work: () => Promise<T>): Promise<T | undefined> {
+/** Like `withConditionErrors`, but returns undefined for the error of the SDK that has the name `missing`. */
+async function unlessMissing<T>(missing: 'NoSuchKey' | 'NotFound', work: () => Promise<T>): Promise<T | undefined> {
   try {
     return await withConditionErrors(work);
   } catch (error) {
-    const { name, $metadata } = error as S3ServiceException;
-    if ($metadata?.httpStatusCode === 404 && name !== 'NoSuchBucket') return undefined;
+    if ((error as Error).name === missing) return undefined;
     throw error;
   }
 }

@@ -1,0 +1,134 @@
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { S3Backing } from '../../src/objects/backing/s3.js';
+import { inChunks, md5, never } from './an-object-store.js';
+import { CREDENTIALS } from './minio.js';
+
+type Answer = (response: ServerResponse) => unknown;
+
+/** The ETag of an object that was uploaded in parts, so that no checksum reveals wrong bytes. */
+const etag = '"abc-2"';
+
+function answerWith(status: number, headers: OutgoingHttpHeaders, body = ''): Answer {
+  return (response) => response.writeHead(status, { 'content-length': body.length, ...headers }).end(body);
+}
+
+const OBJECT = answerWith(200, { etag }, '0123456789');
+const PAGE = answerWith(200, { 'content-type': 'text/html' }, '<html><p>Down for maintenance</p></html>');
+
+interface Server {
+  readonly store: S3Backing;
+  readonly requests: IncomingMessage[];
+  /** The answers to the next requests. The last one is repeated. */
+  answers: Answer[];
+  read(this: void, start?: number): Promise<string | undefined>;
+}
+
+async function aServer(): Promise<Server> {
+  Object.assign(process.env, CREDENTIALS);
+  const http = createServer((request, response) => {
+    server.requests.push(request.resume());
+    (server.answers.length > 1 ? server.answers.shift() : server.answers[0])!(response);
+  });
+  await once(http.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => http.close().closeAllConnections());
+  const endpoint = `http://127.0.0.1:${(http.address() as AddressInfo).port}`;
+  const store = new S3Backing({ bucket: 'box', endpoint, region: undefined });
+  const read = async (start = 0): Promise<string | undefined> => {
+    const content = await store.read('a', start, undefined, never);
+    return content && text(content.body);
+  };
+  const server: Server = { store, requests: [], answers: [OBJECT], read };
+  return server;
+}
+
+describe.each(['the first read, which the SDK sends,', 'a direct read'])('%s', (kind) => {
+  it.each<[string, number, Answer]>([
+    ['the page of a proxy', 0, PAGE],
+    ['the error page of a proxy', 0, answerWith(404, {}, '<html><p>No such route</p></html>')],
+    ['an empty error of a proxy', 0, answerWith(404, {})],
+    ['a part that it has not requested', 0, answerWith(206, { etag, 'content-range': 'bytes 0-4/10' }, '01234')],
+    ['a part that ends early', 2, answerWith(206, { etag, 'content-range': 'bytes 2-4/10' }, '234')],
+    ['a part that is shorter than its range', 2, answerWith(206, { etag, 'content-range': 'bytes 2-9/10' }, '234')],
+    ['the whole object in place of a part', 2, OBJECT],
+    [
+      'the whole object with the range of a part',
+      2,
+      answerWith(200, { etag, 'content-range': 'bytes 2-9/10' }, '0123456789'),
+    ],
+    ['an answer without content', 0, answerWith(204, { etag })],
+    ['bytes that a proxy has compressed', 0, answerWith(200, { etag: `W/${etag}`, 'content-encoding': 'gzip' }, 'x')],
+    ['a redirection', 0, answerWith(307, { etag, location: '/other/a' }, 'moved')],
+    ['a body that is cut off', 0, answerWith(200, { etag, 'content-length': 10, connection: 'close' }, '01234')],
+  ])('refuses %s', async (_, start, answer) => {
+    const server = await aServer();
+    if (kind === 'a direct read') await server.read();
+    server.answers = [answer];
+    await expect(server.read(start)).rejects.toBeInstanceOf(Error);
+    server.answers = [OBJECT];
+    expect(await server.read()).toBe('0123456789');
+  });
+});
+
+describe('a backing store in S3', () => {
+  it('asks for the bytes as they are stored, and passes on an object that was stored compressed', async () => {
+    const server = await aServer();
+    server.answers = [answerWith(200, { etag, 'content-encoding': 'gzip' }, 'x')];
+    expect([await server.read(), await server.read()]).toEqual(['x', 'x']);
+    expect((await server.store.info('a', never))?.headers).toEqual({ 'content-encoding': 'gzip' });
+    expect(server.requests.map(({ headers }) => headers['accept-encoding'])).toEqual(Array(3).fill('identity'));
+  });
+
+  it('takes the page of a proxy for no description, no listing and no confirmation of a write', async () => {
+    const server = await aServer();
+    server.answers = [PAGE];
+    const bytes = Buffer.from('a');
+    const part = { size: 1, md5: md5(bytes), read: () => inChunks(bytes) };
+    await expect(server.store.write('a', [part], { headers: {}, signal: never })).rejects.toThrow('ETag');
+    await expect(server.store.info('a', never)).rejects.toThrow('ETag');
+    const listing = server.store.list({ prefix: '', delimiter: '', after: '', limit: 9 }, never);
+    await expect(listing).rejects.toThrow('no listing');
+  });
+
+  it('does not decode the keys in a listing that the server has not encoded', async () => {
+    const server = await aServer();
+    const content = '<IsTruncated>false</IsTruncated><Contents><Key>a+b%41</Key></Contents>';
+    server.answers = [answerWith(200, {}, `<ListBucketResult>${content}</ListBucketResult>`)];
+    const { objects } = await server.store.list({ prefix: '', delimiter: '', after: '', limit: 9 }, never);
+    expect(objects).toMatchObject([{ key: 'a+b%41' }]);
+  });
+
+  it('does not request the bucket itself for an empty key', async () => {
+    const server = await aServer();
+    await server.read();
+    await expect(server.store.read('', 0, undefined, never)).rejects.toMatchObject({ code: 'BAD_KEY' });
+  });
+
+  it('repeats a read whose connection the server has closed, or switched to another protocol', async () => {
+    const server = await aServer();
+    const close: Answer = (response) => response.destroy();
+    const upgrade = answerWith(101, { connection: 'upgrade', upgrade: 'other' });
+    for (const answer of [close, upgrade]) {
+      server.answers = [answer, OBJECT];
+      expect(await server.read()).toBe('0123456789');
+      server.answers = [answer, OBJECT];
+      expect(await server.read()).toBe('0123456789');
+    }
+  });
+
+  it('signs direct reads with the session token, and with the time of the server', async () => {
+    vi.stubEnv('AWS_SESSION_TOKEN', 'a+b/c=');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const server = await aServer();
+    server.answers = [answerWith(200, { etag, date: 'Thu, 01 Jan 2099 12:00:00 GMT' })];
+    await server.read();
+    await server.read();
+    const { headers } = server.requests[1]!;
+    expect(headers).not.toHaveProperty('amz-sdk-request');
+    expect(headers['x-amz-security-token']).toBe('a+b/c=');
+    expect(headers.authorization).toMatch(/\/20990101\/.*;x-amz-security-token,/);
+  });
+});
