@@ -189,7 +189,7 @@ export class Endpoints implements Transport {
   #countHttpMemory(socket: Socket): () => void {
     const { connectionMemory, transferMemory } = this.#host;
     const stopRequests = connectionMemory.countHttp(socket, () => requestBytes(socket));
-    const stopObjects = transferMemory.countHttp(socket, () => objectBytes(socket));
+    const stopObjects = transferMemory.countTransfers(socket, () => objectBytes(socket));
     return () => {
       stopRequests();
       stopObjects();

@@ -37,7 +37,7 @@ export interface SliceExchangeOptions {
 interface SliceRequest {
   /** The name of the slice. */
   readonly name: string;
-  readonly method: 'GET' | 'PUT';
+  readonly method: 'GET' | 'PUT' | 'DELETE';
   readonly body?: readonly Buffer[];
   readonly signal?: AbortSignal;
 }
@@ -72,6 +72,10 @@ export class SliceExchange implements Cluster {
     return (
       receipt !== undefined && decryptSlice(secret, receiptLabel(name, node, body[0] as Buffer), receipt) !== undefined
     );
+  }
+
+  async release(node: string, name: string): Promise<boolean> {
+    return (await this.#request(node, { name, method: 'DELETE' })) !== undefined;
   }
 
   /**

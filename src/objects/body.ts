@@ -4,10 +4,12 @@
  */
 import { createHash, type Hash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { MerganserError } from '../base/error.js';
 import { HeldSlices, countMemory } from './held-memory.js';
 import type { BodyOptions } from './object-store.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
 import { type Blob, type SentBlob, SLICE_BYTES, sliceCount, sliceName } from './slices/slice.js';
+import type { Upload } from './slow-uploads.js';
 
 /** The most bytes that a reader receives at once. */
 export const CHUNK_BYTES: number = 64 << 10;
@@ -59,11 +61,67 @@ export interface BodySink {
   store(name: string, bytes: Buffer): Promise<void>;
   /** Removes the slices of a blob whose body did not arrive completely. */
   discard(blob: Blob): Promise<void>;
+  /** Has each upload while its body arrives. */
+  readonly uploads: Set<Upload>;
+}
+
+/** The slices that an upload has passed to its sink. They are stored one at a time. */
+class StoredSlices implements Upload {
+  /** The size of the slices that the sink has received and not discarded. */
+  storedBytes = 0;
+  /** The size of the slice that is being stored; 0 if there is none. */
+  storingBytes = 0;
+  /** Resolves once the last slice is stored. */
+  storing: Promise<void> = Promise.resolve();
+  readonly #id: string;
+  readonly #sink: BodySink;
+  #storedAt = 0;
+  #endReason: MerganserError | undefined;
+
+  constructor(id: string, sink: BodySink) {
+    this.#id = id;
+    this.#sink = sink;
+  }
+
+  get waitedMs(): number {
+    // The time for storing is not the client's fault.
+    return this.storedBytes === 0 || this.storingBytes > 0 ? 0 : performance.now() - this.#storedAt;
+  }
+
+  /** Begins to store the next slice. The previous one must be stored. Errors: the reason of `end`. */
+  store(bytes: Buffer): void {
+    this.throwIfEnded();
+    const name = sliceName(this.#id, this.storedBytes / SLICE_BYTES);
+    this.storedBytes += bytes.length;
+    this.storingBytes = bytes.length;
+    this.storing = this.#sink.store(name, bytes).finally(() => {
+      this.storingBytes = 0;
+      this.#storedAt = performance.now();
+    });
+    // Prevents an unhandled rejection. The next wait for `storing` reports the error.
+    this.storing.catch(() => undefined);
+  }
+
+  throwIfEnded(): void {
+    if (this.#endReason !== undefined) throw this.#endReason;
+  }
+
+  end(reason: MerganserError): Promise<void> {
+    this.#endReason = reason;
+    return this.discard();
+  }
+
+  async discard(): Promise<void> {
+    const size = this.storedBytes;
+    this.storedBytes = 0;
+    await this.storing.catch(() => undefined);
+    await this.#sink.discard({ id: this.#id, size });
+  }
 }
 
 /**
  * Stores a body as a new blob. Each slice is stored while the next one arrives. Errors: those of the body, of `store`
- * and of `checkMd5`, and the reason of the signal.
+ * and of `checkMd5`, and the reasons of the signal and of `Upload.end`.
  * @param size the length of the body, if it is known in advance
  */
 export async function storeBody(
@@ -77,25 +135,20 @@ export async function storeBody(
   let size = 0;
   const nextBuffer = (): SliceBuffer => new SliceBuffer(Math.max(0, Math.min(SLICE_BYTES, expected - size)));
   let slice = nextBuffer();
-  /** The write of the previous slice. Only one slice is written at a time. */
-  let storing: Promise<void> = Promise.resolve();
-  let storingBytes = 0;
-  const stopCounting = countMemory(signal, () => slice.usedBytes + storingBytes);
+  const stored = new StoredSlices(id, sink);
+  sink.uploads.add(stored);
+  const stopCounting = countMemory(signal, () => slice.usedBytes + stored.storingBytes);
   const storeSlice = async (): Promise<void> => {
-    const lastByte = size - 1;
-    const name = sliceName(id, Math.floor(lastByte / SLICE_BYTES));
-    await storing;
+    await stored.storing;
     const bytes = slice.finish();
-    storingBytes = bytes.length;
-    storing = sink.store(name, bytes).finally(() => (storingBytes = 0));
-    // Prevents an unhandled rejection. The next `await storing` reports the error.
-    storing.catch(() => undefined);
+    stored.store(bytes);
     slice = nextBuffer();
     await hashInTurns(hash, bytes);
   };
   try {
     for await (const chunk of body) {
       signal.throwIfAborted();
+      stored.throwIfEnded();
       for (let at = 0; at < chunk.length;) {
         const taken = slice.append(at === 0 ? chunk : chunk.subarray(at));
         at += taken;
@@ -105,15 +158,16 @@ export async function storeBody(
     }
     signal.throwIfAborted();
     if (slice.length > 0) await storeSlice();
-    await storing;
+    await stored.storing;
+    stored.throwIfEnded();
     const md5 = hash.digest('hex');
     checkMd5?.(md5);
     return { id, size, md5, node };
   } catch (error) {
-    await storing.catch(() => undefined);
-    await sink.discard({ id, size });
+    await stored.discard();
     throw error;
   } finally {
+    sink.uploads.delete(stored);
     stopCounting();
   }
 }

@@ -14,7 +14,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import { hashText, mix } from '../base/hash.js';
-import { type Blob, seal, type Sealed, unseal } from './slices/slice.js';
+import { type Blob, seal, type Sealed, sliceNamesOf, unseal } from './slices/slice.js';
 
 export interface OtherNode {
   readonly name: string;
@@ -34,6 +34,8 @@ export interface Cluster {
   read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined>;
   /** Sends a sealed slice to a node. Returns whether the node has stored it. */
   send(node: string, name: string, sealed: Sealed): Promise<boolean>;
+  /** Tells a node that no record will refer to a slice. Returns whether the node has confirmed that. */
+  release(node: string, name: string): Promise<boolean>;
 }
 
 /** A node that is alone. */
@@ -43,6 +45,7 @@ export const ALONE: Cluster = {
   hasAddress: () => false,
   read: () => Promise.resolve(undefined),
   send: () => Promise.resolve(false),
+  release: () => Promise.resolve(false),
 };
 
 /** The nodes that are asked for a slice. The owners suffice if a backing store has the slice as well. */
@@ -97,6 +100,17 @@ export class Copies {
     if ((await this.#sendTo(ranked(blob, untried), name, bytes, 1)) > 0) return;
     const names = others.map((node) => node.name).join(', ');
     throw new MerganserError('NO_SECOND_COPY', `this node has no disk, and none of the nodes ${names} took the bytes`);
+  }
+
+  /**
+   * Lets the other nodes evict the slices of an upload that has failed. A node that does not answer keeps them until
+   * garbage.ts finds them. Never rejects.
+   */
+  async release(blob: Blob): Promise<void> {
+    const releaseAt = async ({ name: node }: OtherNode): Promise<void> => {
+      for (const name of sliceNamesOf(blob)) if (!(await this.#cluster.release(node, name))) return;
+    };
+    await Promise.all(this.#cluster.others().map(releaseAt));
   }
 
   async #sendTo(candidates: string[], name: string, bytes: Buffer, wanted: number): Promise<number> {

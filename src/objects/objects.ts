@@ -54,6 +54,7 @@ import {
   unseal,
 } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
+import { endSlowUploads, type Upload } from './slow-uploads.js';
 import { joinQueues, type ObjectsStatus } from './status.js';
 
 /** The number of slices that `handOver` sends at the same time. */
@@ -104,6 +105,8 @@ export class Objects implements ObjectStore {
   #isHandingOver = false;
   /** The unfinished writes of `keepSlice`. */
   readonly #keeping = new Set<Promise<void>>();
+  /** The bodies that clients send now. */
+  readonly #arriving = new Set<Upload>();
   #hits = 0;
   #misses = 0;
 
@@ -182,10 +185,11 @@ export class Objects implements ObjectStore {
   }
 
   /**
-   * Takes over the uploads of nodes that were lost since the last call, and saves the documents that have changed. Call
-   * it every second, while this node has all records.
+   * Ends slow uploads that take too much room, takes over the uploads of nodes that were lost since the last call, and
+   * saves the documents that have changed. Call it every second, while this node has all records.
    */
   async follow(): Promise<void> {
+    await endSlowUploads(this.#arriving, this.#slices.roomBytes);
     const names = this.#cluster.others().map(({ name }) => name);
     const wasNodeLost = this.#otherNames.some((name) => !names.includes(name));
     this.#otherNames = names;
@@ -289,6 +293,11 @@ export class Objects implements ObjectStore {
     const written = this.#slices.write(name, bytes, 'kept');
     this.#keeping.add(written);
     await written.finally(() => this.#keeping.delete(written));
+  }
+
+  /** Allows the eviction of a slice whose upload has failed at another node. Ignores one that has had a record. */
+  releaseSlice(name: string): void {
+    if (!this.#slices.hadRecord(name)) this.#slices.release(name);
   }
 
   /** If this node is an owner of a blob, keeps its slices and copies the missing ones, one blob at a time. */
@@ -542,7 +551,9 @@ export class Objects implements ObjectStore {
       } catch (error) {
         // An error can also follow after the record was written. The bytes must stay then.
         const isRecorded = this.#objectRecord(bucket, name)?.blobs[0]?.id === blob.id;
-        if (!isRecorded) this.#release([blob]);
+        if (isRecorded) throw error;
+        this.#release([blob]);
+        void this.#copies.release(blob);
         throw error;
       }
     });
@@ -567,7 +578,12 @@ export class Objects implements ObjectStore {
         if (this.#backed.has(bucket)) isAtRisk = this.#options.hasMembers();
         else await this.#copies.sendFurther(blob, name, bytes);
       },
-      discard: (received: Blob) => this.#garbage.delete([received]),
+      discard: (received: Blob) => {
+        // The client need not wait for the other nodes.
+        void this.#copies.release(received);
+        return this.#garbage.delete([received]);
+      },
+      uploads: this.#arriving,
     };
     try {
       const stored = await storeBody(blob, body, options, sink);

@@ -213,7 +213,7 @@ describe('objects in several nodes', () => {
     expect((await read(second, 'a')).equals(bytes)).toBe(true);
     const open = await aNode({ node: 'c', secret: SECRET, tls: false });
     const name = `${'0'.repeat(32)}.0`;
-    for (const method of ['GET', 'PUT']) {
+    for (const method of ['GET', 'PUT', 'DELETE']) {
       const answer = await fetch(`${urlOf(open)}/v1/slices/${name}`, {
         method,
         ...(method === 'PUT' && { body: 'x' }),
@@ -252,6 +252,31 @@ describe('objects in several nodes', () => {
     const name = `${'0'.repeat(32)}.0`;
     const sealed = seal(name, bytesOf(10));
     expect([await exchange.send('a', name, sealed), await exchange.send('a', name, sealed)]).toEqual([true, false]);
+  });
+
+  it('take no room at another node after their upload has failed', async () => {
+    const first = await aNode({ node: 'a', region: 'us', secret: SECRET });
+    const options = { node: 'b', region: 'us', secret: SECRET, objectsMemory: 2 * SLICE_BYTES };
+    const second = await aNode({ ...options, join: [urlOf(first)] });
+    await second.ready();
+    await first.objects.buckets.create('box');
+    const bytes = bytesOf(2 * SLICE_BYTES);
+    const broken = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+      yield bytes;
+      throw new Error('broken');
+    };
+    await expect(first.objects.put('box', 'a', broken(), plain)).rejects.toThrow('broken');
+    const overtaken = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+      yield bytes;
+      await put(first, 'a', Buffer.alloc(0));
+    };
+    await vi.waitFor(async () => {
+      await first.objects.delete('box', 'a');
+      const write = first.objects.put('box', 'a', overtaken(), { ...plain, ifNoneMatch: ['*'] });
+      await expect(write).rejects.toMatchObject({ code: 'VERSION_CHANGED' });
+    });
+    await vi.waitFor(() => put(first, 'a', bytes));
+    expect(second.status().objects.bytesInMemory).toBe(bytes.length);
   });
 
   it('refuse slices that are damaged or have a strange name', async () => {

@@ -1,6 +1,7 @@
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { PassThrough } from 'node:stream';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Objects } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
@@ -150,6 +151,28 @@ describe('a node whose memory for objects is full', () => {
     await objects.delete('box', 'a');
     await put(objects, 'b', bytesOf(600));
     expect(await read(objects, 'b')).toEqual(bytesOf(600));
+  });
+});
+
+describe('slow uploads', () => {
+  it.each(['memory', 'disk'])('may take only a quarter of the %s, and the largest one ends first', async (tier) => {
+    const room = 4 * SLICE_BYTES;
+    const objects = await objectStore(
+      tier === 'memory' ? { memoryBytes: room } : { folder: await testFolder(), diskBytes: room, memoryBytes: room },
+    );
+    const [large, small] = [new PassThrough(), new PassThrough()];
+    const writes = Promise.allSettled([large, small].map((body, i) => objects.put('box', `${i}`, body, plain)));
+    large.write(Buffer.alloc(3 * SLICE_BYTES));
+    small.write(Buffer.alloc(SLICE_BYTES));
+    await vi.waitUntil(() => objects.status.bytesInMemory === room);
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 30_000);
+    onTestFinished(() => clock.mockRestore());
+    await objects.follow();
+    await put(objects, 'a', Buffer.alloc(3 * SLICE_BYTES));
+    large.end();
+    small.end();
+    expect(await writes).toMatchObject([{ reason: { code: 'OVER_BUDGET' } }, { value: { size: SLICE_BYTES } }]);
+    expect(await read(objects, '0')).toBeUndefined();
   });
 });
 

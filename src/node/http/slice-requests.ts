@@ -20,13 +20,13 @@ const NO_BYTES = Buffer.alloc(0);
 interface SlicesSource {
   /** The name of this node. */
   readonly node: string;
-  readonly objects: Pick<Objects, 'readOwnSlice' | 'keepSlice'>;
+  readonly objects: Pick<Objects, 'readOwnSlice' | 'keepSlice' | 'releaseSlice'>;
   readonly access: AccessControl;
   reportError(error: unknown): MerganserError;
 }
 
 export function isSliceRequest({ method, url = '' }: IncomingMessage): boolean {
-  return (method === 'GET' || method === 'PUT') && url.startsWith(SLICES_PATH);
+  return (method === 'GET' || method === 'PUT' || method === 'DELETE') && url.startsWith(SLICES_PATH);
 }
 
 /** The caller must have checked that the sender is a node or an administrator. */
@@ -40,7 +40,10 @@ export async function answerSlice(
   try {
     if (origin !== undefined && !isOwnPage(origin, host))
       throw new MerganserError('ORIGIN_REFUSED', `pages from ${origin} may not exchange slices`);
-    endWithPieces(response, await (request.method === 'GET' ? read(source, name) : keep(source, name, request)));
+    if (request.method === 'DELETE') {
+      source.objects.releaseSlice(name);
+      response.end();
+    } else endWithPieces(response, await (request.method === 'GET' ? read(source, name) : keep(source, name, request)));
   } catch (error) {
     const { code, message } = source.reportError(error);
     // A damaged slice counts as a failure of the transfer, which the other node may repeat.

@@ -18,6 +18,7 @@ import { crowdOf } from '../access/strangers.js';
 import type { NodeLog } from '../log.js';
 import type { ConnectionMemoryStatus, Purpose } from '../status.js';
 import type { ConnectionLimit } from './budgets.js';
+import { RecentTraffic } from './recent-traffic.js';
 
 export interface Consumer {
   readonly purpose: Purpose;
@@ -31,6 +32,8 @@ export interface Consumer {
   usedBytes(): number;
   /** Further memory that does not count towards the budget, in bytes. */
   readonly exempt?: () => number;
+  /** Consumers with a higher rank are released first, whatever their size. By default 0. */
+  readonly rank?: () => number;
   /** Frees its memory. */
   release(reason: MerganserError): void;
 }
@@ -194,8 +197,9 @@ export class ConnectionMemory {
    * Counts an HTTP connection, its unread answers and the memory of its requests, until it closes or the returned
    * function is called.
    */
-  countHttp(socket: Socket, requestBytes: () => number): () => void {
+  countHttp(socket: Socket, requestBytes: () => number, order?: Pick<Consumer, 'rank'>): () => void {
     const remove = this.add({
+      ...order,
       purpose: 'clients',
       name: `an HTTP connection of ${socket.remoteAddress}`,
       connection: socket,
@@ -204,6 +208,21 @@ export class ConnectionMemory {
     });
     socket.once('close', remove);
     return remove;
+  }
+
+  /**
+   * Like `countHttp`, for uploads and downloads. Those that hold the most memory per transferred byte are released
+   * first. By size alone, many stalled transfers would stay, and each fast one that needs a little more would end.
+   */
+  countTransfers(socket: Socket, heldBytes: () => number): () => void {
+    const traffic = new RecentTraffic(socket);
+    let rank = 0;
+    const measure = (): number => {
+      const bytes = heldBytes();
+      rank = bytes === 0 ? 0 : bytes / (1 + traffic.measure(this.#checkedAt));
+      return bytes;
+    };
+    return this.countHttp(socket, measure, { rank: () => rank });
   }
 
   /** Counts a TLS handshake, until the connection closes or the returned function is called. */
@@ -328,10 +347,14 @@ export class ConnectionMemory {
   }
 }
 
-/** Sorts consumers with their sizes: first the strangers beyond their share, of the largest crowd first, then by size. */
+/**
+ * Sorts consumers with their sizes: first the strangers beyond their share, of the largest crowd first, then by rank
+ * and size.
+ */
 function inOrderOfRelease(consumers: ReadonlyMap<Consumer, number>, budget: number): [Consumer, number][] {
   const crowd = ([{ connection }]: [Consumer, number]): number => (connection === undefined ? 0 : crowdOf(connection));
-  const bySize = [...consumers].sort(([, a], [, b]) => b - a);
+  const rank = ([consumer]: [Consumer, number]): number => consumer.rank?.() ?? 0;
+  const bySize = [...consumers].sort((a, b) => rank(b) - rank(a) || b[1] - a[1]);
   const strangers = bySize.filter((entry) => crowd(entry) > 0).sort((a, b) => crowd(b) - crowd(a));
   let excess = strangers.reduce((sum, [, bytes]) => sum + bytes, 0) - STRANGER_SHARE * budget;
   const first = [];

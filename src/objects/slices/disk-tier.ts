@@ -20,7 +20,7 @@ export const PRIVATE_FOLDER = 0o700;
 
 export class DiskTier {
   readonly #folder: string;
-  readonly #limitBytes: number;
+  readonly limitBytes: number;
   readonly #slices: SliceTable<undefined>;
   /** The size of the slices that are being written, which are not in the table yet. */
   #writingBytes = 0;
@@ -32,7 +32,7 @@ export class DiskTier {
   private constructor(folder: string, limitBytes: number, maxCached: number) {
     this.#slices = new SliceTable(maxCached);
     this.#folder = folder;
-    this.#limitBytes = limitBytes;
+    this.limitBytes = limitBytes;
   }
 
   /**
@@ -123,7 +123,7 @@ export class DiskTier {
     try {
       if (!(await this.#makeRoom())) {
         if (!isKept) return false;
-        const limit = Math.round(this.#limitBytes / 1e6);
+        const limit = Math.round(this.limitBytes / 1e6);
         const message = `the objects of this node take all ${limit} MB that they may use on disk`;
         throw new MerganserError('DISK_FAILED', message);
       }
@@ -176,7 +176,7 @@ export class DiskTier {
 
   /** Evicts slices until there is room for all that are being written. Returns false if only kept slices remain. */
   async #makeRoom(): Promise<boolean> {
-    while (this.bytes + this.#writingBytes > this.#limitBytes || this.#slices.isCrowded) {
+    while (this.bytes + this.#writingBytes > this.limitBytes || this.#slices.isCrowded) {
       const evicted = this.#slices.evict();
       if (evicted === undefined) return false;
       await this.#remove(evicted);

@@ -45,6 +45,11 @@ export class Slices {
     return this.#disk?.bytes ?? 0;
   }
 
+  /** The most bytes of slices that the node can keep. */
+  get roomBytes(): number {
+    return this.#disk?.limitBytes ?? this.#memoryBytes;
+  }
+
   /** Whether a slice survives the end of this process. */
   get isPersistent(): boolean {
     return this.#disk !== undefined;

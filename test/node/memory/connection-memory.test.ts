@@ -3,7 +3,7 @@
  * others.
  */
 import { once } from 'node:events';
-import { IncomingMessage, request } from 'node:http';
+import { type ClientRequest, IncomingMessage, request } from 'node:http';
 import { connect, Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
@@ -263,16 +263,22 @@ it('a request keeps no reference to its body, because it may wait long for its c
   expect([String(await body), received.listenerCount('data')]).toEqual(['{}', 0]);
 });
 
-it('uploads of objects that never end are closed when they exceed their budget', async () => {
+it('uploads of objects that never end are closed when they exceed their budget, and a fast one continues', async () => {
   const node = await aNode({ maxMemory: 1 << 30 });
   const closed = vi.fn();
-  // Each reserves a slice of 4 MB, and 63 of them fit into a quarter of the limit.
-  for (let i = 0; i < 70; i++) {
-    const upload = request(`${urlOf(node)}/v1/blobs`, { method: 'POST', headers: { 'content-length': 5e6 } });
+  const begin = (length: number): ClientRequest => {
+    const upload = request(`${urlOf(node)}/v1/blobs`, { method: 'POST', headers: { 'content-length': length } });
     atTheEnd(() => void upload.destroy());
-    upload.on('error', closed).write('a');
-  }
+    return upload.on('error', closed);
+  };
+  const fast = begin(9e6);
+  fast.write(Buffer.alloc(5e6));
+  await vi.waitUntil(() => node.status().objects.bytesInMemory > 0);
+  // Each reserves a slice of 4 MB, and 63 of them fit into a quarter of the limit.
+  for (let i = 0; i < 69; i++) begin(5e6).write('a');
   await vi.waitFor(() => expect(closed).toHaveBeenCalledTimes(7));
+  expect(fast.destroyed).toBe(false);
+  expect(await once(fast.end(Buffer.alloc(4e6)), 'response')).toMatchObject([{ statusCode: 201 }]);
   expect(node.status().problems).toContainEqual(expect.stringMatching(/^OVER_BUDGET/));
 });
 

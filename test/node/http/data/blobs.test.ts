@@ -87,12 +87,12 @@ describe('a blob', () => {
     expect(await read(owner)).toBe(404);
   });
 
-  it('takes no room after its client has been silent for a minute', async () => {
+  it.each(['', 'a'])('takes no room after its client has sent only %j each second for a minute', async (trickle) => {
     const node = await aNode();
     const { host, hostname, port } = new URL(urlOf(node));
-    const untilBytes = async (bytes: number, stepMs: number): Promise<void> => {
+    const untilBytes = async (bytes: number, step?: () => void): Promise<void> => {
       while (node.status().objects.bytesInMemory !== bytes) {
-        vi.advanceTimersByTime(stepMs);
+        step?.();
         await new Promise((resolve) => setImmediate(resolve));
       }
     };
@@ -101,8 +101,15 @@ describe('a blob', () => {
     const socket = createConnection(Number(port), hostname).resume();
     socket.write(`POST /v1/blobs HTTP/1.1\r\nhost: ${host}\r\ncontent-length: 9000000\r\n\r\n`);
     socket.write(Buffer.alloc(4 << 20));
-    await untilBytes(4 << 20, 0);
-    await Promise.all([once(socket, 'close'), untilBytes(0, 60_000)]);
+    await untilBytes(4 << 20);
+    // The node may reset the connection while a byte is on its way.
+    const closed = once(socket, 'close').catch(() => undefined);
+    socket.on('error', () => undefined);
+    await untilBytes(0, () => {
+      socket.write(trickle);
+      vi.advanceTimersByTime(1000);
+    });
+    await closed;
     vi.useRealTimers();
     expect(node.status().problems.join()).not.toContain('INTERNAL_ERROR');
   });
