@@ -12,6 +12,8 @@
  *
  * Garbage counts as used until V8 collects it. From 65 % on, the node therefore collects garbage before it decides, and
  * again every second or less often while it refuses writes, so that it notices deletions.
+ *
+ * Two measurements can be of different limits, so they are compared by their shares, never by their bytes.
  */
 import { MerganserError } from '../../base/error.js';
 import type { MemorySource, MemoryUse } from './process-memory.js';
@@ -87,7 +89,7 @@ export class MemoryLimit {
   /** The last measurement, reliable or not. */
   #last: { readonly inUseBytes: number; readonly at: number };
   /** The last garbage collection, the memory that it left in use, and its duration. */
-  #collection = { leftBytes: 0, inUseBytes: 0, at: Number.NEGATIVE_INFINITY, ms: 0 };
+  #collection = { leftShare: 0, inUseBytes: 0, at: Number.NEGATIVE_INFINITY, ms: 0 };
 
   constructor(options: MemoryLimitOptions) {
     const { source, now } = options;
@@ -192,15 +194,16 @@ export class MemoryLimit {
     const at = this.#now();
     const use = this.#source.measure();
     // Garbage does not matter if little memory is in use, or less than before.
-    if (shareOf(use) < NEARLY_FULL || use.usedBytes < this.use.usedBytes) this.#acceptMeasurement(use);
+    if (shareOf(use) < Math.max(NEARLY_FULL, this.share)) this.#acceptMeasurement(use);
     // Otherwise the growth may be garbage. The last decision stands until the next collection.
     else if (this.#isCollectionDue(use)) this.#acceptMeasurement(this.#measureWithoutGarbage());
     this.#last = { inUseBytes: this.#source.inUse(), at };
   }
 
   /** Whether a garbage collection is due: after enough growth, or while the node is full, after a pause. */
-  #isCollectionDue({ usedBytes, limitBytes }: MemoryUse): boolean {
-    if (!this.#isFull) return usedBytes - this.#collection.leftBytes >= COLLECTED_GROWTH * limitBytes;
+  #isCollectionDue(use: MemoryUse): boolean {
+    // Deletions can have lowered the use since the last collection.
+    if (!this.#isFull) return shareOf(use) - Math.min(this.#collection.leftShare, this.share) >= COLLECTED_GROWTH;
     // V8 ends a process that spends most of its time collecting garbage.
     return this.#now() - this.#collection.at >= Math.max(MEASURE_MS, FULL_COLLECTION_PAUSE * this.#collection.ms);
   }
@@ -210,7 +213,7 @@ export class MemoryLimit {
     this.#source.collectGarbage();
     const at = this.#now();
     const use = this.#source.measure();
-    this.#collection = { leftBytes: use.usedBytes, inUseBytes: this.#source.inUse(), at, ms: at - began };
+    this.#collection = { leftShare: shareOf(use), inUseBytes: this.#source.inUse(), at, ms: at - began };
     return use;
   }
 

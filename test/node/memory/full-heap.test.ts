@@ -1,5 +1,5 @@
 /** Fills regions with little memory in separate processes until they refuse writes. */
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFailed, vi } from 'vitest';
 import type { Database, MerganserError } from '../../../src/client/index.js';
 import type { NodeStatus } from '../../../src/node/index.js';
 import { Cluster } from '../../../src/testing/real/cluster.js';
@@ -131,21 +131,29 @@ it('a node that joins receives data that takes more than a quarter of its memory
   expect(await (await aClient(eu.clientUrl)).keys()).toHaveLength(110);
 });
 
-it('Redis clients that read a large list at the same time do not fill the heap', async () => {
+/** Starts a node in its own process, and returns its URL. A test that fails shows its log, and how it has ended. */
+async function aNodeWithHeap(megabytes: number): Promise<string> {
+  let log = '';
+  onTestFailed(() => console.error(log));
   const cluster = await Cluster.start({
-    name: `large-reads-${process.pid}`,
+    name: `heap-${megabytes}-${process.pid}`,
     regions: ['us'],
     oneWayMs: () => 1,
-    nodeFlags: () => ['--max-old-space-size=64'],
-    died: () => undefined,
+    nodeFlags: () => [`--max-old-space-size=${megabytes}`],
+    onOutput: (_, text) => (log += text),
+    died: ({ message }) => (log += message),
   });
   atTheEnd(() => cluster.stop());
-  const clients = await Promise.all(Array.from({ length: 8 }, () => RawClient.open(cluster.region('us').url)));
+  return cluster.region('us').url;
+}
+
+it('Redis clients that read a large list at the same time do not fill the heap', async () => {
+  const url = await aNodeWithHeap(64);
+  const clients = await Promise.all(Array.from({ length: 8 }, () => RawClient.open(url)));
   const [first] = clients as [RawClient];
-  // With so small a heap, the node can refuse writes for a second because of garbage. The list must not stay shorter.
   const growTo = async (length: number): Promise<void> => {
     for (let n = Number(await first.call('LLEN', 'list')) + 1; n <= length; n++)
-      await expect.poll(() => first.call('RPUSH', 'list', TEXT.repeat(5))).toBe(n);
+      expect(await first.call('RPUSH', 'list', TEXT.repeat(5))).toBe(n);
   };
   await growTo(40);
   expect(await Promise.all(clients.map((client) => client.call('LPOS', 'list', 'a')))).toEqual(clients.map(() => null));
@@ -154,15 +162,7 @@ it('Redis clients that read a large list at the same time do not fill the heap',
 });
 
 it('HTTP clients that write long JSON at the same time do not fill the heap', async () => {
-  const cluster = await Cluster.start({
-    name: `long-bodies-${process.pid}`,
-    regions: ['us'],
-    oneWayMs: () => 1,
-    nodeFlags: () => ['--max-old-space-size=40'],
-    died: () => undefined,
-  });
-  atTheEnd(() => cluster.stop());
-  const url = `${cluster.region('us').url.replace('ws', 'http')}/v1/registers/numbers`;
+  const url = `${await aNodeWithHeap(40)}/v1/registers/numbers`;
   // The spaces take memory, and little time.
   const body = Buffer.from(JSON.stringify(Array.from({ length: 40_000 }, (_, i) => i)).padEnd(900_000));
   const write = async (): Promise<string> => {

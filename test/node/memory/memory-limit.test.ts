@@ -1,14 +1,16 @@
 import { describe, expect, it } from 'vitest';
 import type { MerganserError } from '../../../src/base/error.js';
-import { type FullMember, MemoryLimit } from '../../../src/node/memory/memory-limit.js';
+import { type FullMember, MemoryLimit, shareOf } from '../../../src/node/memory/memory-limit.js';
+import type { MemoryUse } from '../../../src/node/memory/process-memory.js';
 import { code } from '../../error-code.js';
 
 const MB = 2 ** 20;
 
-/** A heap of 1,000 MB with adjustable content, and a manual clock. */
+/** A heap of 1,000 MB with adjustable content, in a process of at most 4,000 MB, and a manual clock. */
 class Heap {
   live = 100 * MB;
   garbage = 0;
+  outsideHeap = 0;
   now = 0;
   collections = 0;
   collectionMs = 0;
@@ -16,10 +18,11 @@ class Heap {
   readonly changes: (MerganserError | undefined)[] = [];
   readonly limit: MemoryLimit = new MemoryLimit({
     source: {
-      inUse: () => this.live + this.garbage,
+      inUse: () => this.live + this.garbage + this.outsideHeap,
       measure: () => {
-        const usedBytes = this.live + this.garbage;
-        return { kind: 'heap', usedBytes, limitBytes: 1000 * MB, roomBytes: 1000 * MB - usedBytes };
+        const heap = useOf('heap', this.live + this.garbage, 1000 * MB);
+        const process = useOf('maxMemory', heap.usedBytes + this.outsideHeap, 4000 * MB);
+        return shareOf(heap) >= shareOf(process) ? heap : process;
       },
       collectGarbage: () => {
         this.collections++;
@@ -36,6 +39,10 @@ class Heap {
     this.now += ms;
     this.limit.check();
   }
+}
+
+function useOf(kind: MemoryUse['kind'], usedBytes: number, limitBytes: number): MemoryUse {
+  return { kind, usedBytes, limitBytes, roomBytes: limitBytes - usedBytes };
 }
 
 describe('the memory limit', () => {
@@ -63,6 +70,35 @@ describe('the memory limit', () => {
     heap.garbage = 800 * MB;
     expect(heap.limit.admit()).toBeGreaterThan(0);
     expect(heap.limit.share).toBeLessThan(0.2);
+  });
+
+  it('does not count garbage in the heap when the limit of the process was the closest before', () => {
+    const heap = new Heap();
+    heap.outsideHeap = 1000 * MB;
+    heap.pass(1000);
+    heap.garbage = 700 * MB;
+    heap.pass(1000);
+    expect(heap.changes).toEqual([]);
+  });
+
+  it('notices a full heap when the limit of the process was the closest at the last collection', () => {
+    const heap = new Heap();
+    heap.outsideHeap = 2600 * MB;
+    heap.pass(1000);
+    [heap.live, heap.outsideHeap] = [500 * MB, 0];
+    heap.pass(1000);
+    heap.live = 760 * MB;
+    heap.pass(1000);
+    expect(heap.limit.isFull).toBe(true);
+  });
+
+  it('refuses writes from 75 % on again after it was much fuller', () => {
+    const heap = new Heap();
+    for (const megabytes of [900, 100, 760]) {
+      heap.live = megabytes * MB;
+      heap.pass(1000);
+    }
+    expect(heap.changes.map((refusal) => refusal?.code)).toEqual(['OUT_OF_MEMORY', undefined, 'OUT_OF_MEMORY']);
   });
 
   it('does not collect garbage repeatedly while nothing grows', () => {
