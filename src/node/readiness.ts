@@ -285,8 +285,11 @@ export class Readiness {
     if (isSilent) return `${url} accepts connections and has not answered yet`;
     if (TRANSIENT_CODES.has(code)) return failures >= ATTEMPTS || this.#isStalled ? undefined : `dialling ${url}`;
     if (code === RETRIED_CODE && failures < ATTEMPTS) return `dialling ${url} again`;
-    // The seed refuses this node, or this node refuses the seed. That matters only while the node lacks the data.
+    // The other causes matter only while the node lacks the data.
     if (isSupplied) return undefined;
+    // A seed that fell silent may only be busy, so it counts neither as unreachable nor as refusing.
+    if (code === 'PEER_SILENT') return `dialling ${url} again, which has stopped answering`;
+    // The seed refuses this node, or this node refuses the seed.
     const cause = trouble?.replace(`${code}: `, '');
     return { code: code as ErrorCode, message: `${url} and this node do not link: ${cause}` };
   }

@@ -125,6 +125,7 @@ describe('a joining node is not ready', () => {
     ],
     [{ code: 'STALE_INCARNATION', failures: 9, trouble: 'STALE_INCARNATION: old' }, 'STALE_INCARNATION: ws:'],
     [{ isSilent: true }, 'accepts connections and has not answered yet'],
+    [{ code: 'PEER_SILENT', failures: 9 }, 'dialling ws://seed/peer again'],
     [{ state: 'connected' }, 'waiting for the data of ws://seed/peer'],
   ] as const)('while its only seed answers without data: %j', (seed, reason) => {
     const { around, readiness, pass } = joining({ seeds: [{ ...SEED, ...seed }] });
