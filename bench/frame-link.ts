@@ -6,7 +6,7 @@ import type { DecodedFrame } from '../src/store/frames/decoded-frame.js';
 import type { Engine } from '../src/store/engine.js';
 import { CellBitSet } from '../src/sync/wire/cell-bit-set.js';
 import { CellNumbers } from '../src/sync/wire/cell-numbers.js';
-import { decodeCells, encodeFrame, readFrameStart, readFrameVectors } from '../src/sync/wire/frame.js';
+import { decodeCells, encodeShortFrame, readFrameStart, readFrameVectors } from '../src/sync/wire/frame.js';
 import { ActorNumbers } from '../src/sync/wire/actor-numbers.js';
 
 export class FrameLink {
@@ -29,13 +29,8 @@ export class FrameLink {
   /** Encodes all changes since the previous frame. Every frame must be merged. */
   encode(): Uint8Array {
     const { replica } = this.#from;
-    const bytes = encodeFrame(replica, this.#sender, {
-      epoch: 1,
-      seq: this.#seq++,
-      full: false,
-      confirmedDefinitions: 0,
-      base: this.#base,
-    });
+    const header = { epoch: 1, seq: this.#seq++, full: false, confirmedDefinitions: 0, base: this.#base };
+    const bytes = encodeShortFrame(replica, this.#sender, header, Number.POSITIVE_INFINITY) as Uint8Array;
     this.#base = replica.vv.clone();
     return bytes;
   }

@@ -46,6 +46,15 @@ export interface WireContext {
   readonly top: VersionVector;
 }
 
+/** The parts of a state that are still to be encoded (`Crdt.divide`). */
+export interface StateParts {
+  /**
+   * Encodes the next part, which `Crdt.read` decodes like any state. Returns whether more follow.
+   * @param head the present head of the cell, which may have changed since it was divided
+   */
+  writeNext(head: number, w: Writer, top: VersionVector): boolean;
+}
+
 export interface Crdt {
   // Required.
 
@@ -117,6 +126,17 @@ export interface Crdt {
    * bytes; or pairs of numbers, one for each BASE slot (slots.ts). Absent if they are plain numbers.
    */
   readonly content?: 'object per slot' | 'object per cell' | 'bytes per slot' | 'pair per BASE';
+  /**
+   * For types whose state can take seconds to encode. Divides what `write` would encode now into parts of about
+   * `partBytes`, whose merge is that state. Returns undefined for a short state. The type must not be `causal`, and its
+   * cells must never be dropped.
+   */
+  readonly divide?: (
+    slots: Slots,
+    head: number,
+    since: VersionVector | undefined,
+    partBytes: number,
+  ) => StateParts | undefined;
   /** Whether the value depends on which nodes are up, and so can change without a write. */
   readonly dependsOnLiveness?: true;
   /**

@@ -8,6 +8,8 @@
  *     id      time, actor, and the dot as its distance below `top`, the sender's version vector
  *     lift    only if the log has one
  *     value
+ *
+ * A part of a long log has the same form, with some of the entries (`divide`).
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { EncodedValue } from '../base/encoded-value.js';
@@ -18,10 +20,10 @@ import { utf8Length } from '../base/text.js';
 import { readLazyValue, type Storable, writeValue } from '../base/value.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
 import { readDot, writeActor, writeDot } from './chain-codec.js';
-import type { WireContext } from './crdt.js';
-import { compareIds, Entries, type Entry, type Id } from './log-entries.js';
+import type { StateParts, WireContext } from './crdt.js';
+import { compareIds, Entries, type Entry, type EntryParts, type Id } from './log-entries.js';
 import type { Slots } from './slots.js';
-import type { VersionVector } from './version-vector.js';
+import { VersionVector } from './version-vector.js';
 import { emptyLog, type LogState } from './log-state.js';
 
 const NO_STATE = 0;
@@ -29,10 +31,10 @@ const NO_STATE = 0;
 const MIN_ENTRY_BYTES = 11;
 /** The most that a number takes. */
 const NUMBER_BYTES = 9;
-/** The memory of an entry without its value. A node that merges a received log needs it a second time. */
+/** The memory of an entry without its value. */
 const ENTRY_OBJECT_BYTES = 100;
 
-/** About the additional memory that an entry with this value takes during a transfer. */
+/** About the memory that an entry with this value takes. */
 export function entryBytes(value: Storable): number {
   if (EncodedValue.is(value)) return ENTRY_OBJECT_BYTES + value.encoded.length;
   return ENTRY_OBJECT_BYTES + (typeof value === 'string' ? utf8Length(value) : NUMBER_BYTES);
@@ -48,17 +50,62 @@ export function write(
 ): void {
   writeMods(slots, head, w, top);
   const state = cellObject<LogState>(slots, head);
-  w.uint(state === undefined ? NO_STATE : state.cap);
-  if (state === undefined) return;
-  w.uint(withFlag(state.lift, state.floor !== undefined));
-  if (state.floor !== undefined) writeId(state.floor, w, top);
-  const entries = since === undefined ? state.entries.all() : state.entries.newerThan(since);
+  if (state === undefined) return w.uint(NO_STATE);
+  writeEntries(state, since === undefined ? state.entries.all() : state.entries.newerThan(since), w, top);
+}
+
+function writeEntries(
+  { cap, lift, floor }: Pick<LogState, 'cap' | 'lift' | 'floor'>,
+  entries: readonly Entry[],
+  w: Writer,
+  top: VersionVector,
+): void {
+  w.uint(cap);
+  w.uint(withFlag(lift, floor !== undefined));
+  if (floor !== undefined) writeId(floor, w, top);
   w.uint(entries.length);
   for (const entry of entries) {
     writeId(entry, w, top);
-    if (state.lift > 0) w.uint(entry.lift);
+    if (lift > 0) w.uint(entry.lift);
     writeValue(w, entry.value);
   }
+}
+
+/** See `Crdt.divide`. Cost: the number of chunks of the log, and then that of each part's entries. */
+export function divide(
+  slots: Slots,
+  head: number,
+  since: VersionVector | undefined,
+  partBytes: number,
+): StateParts | undefined {
+  const state = cellObject<LogState>(slots, head);
+  if (state === undefined || encodedBytes(state.entries.bytes, state.entries.length) <= partBytes) return undefined;
+  // All parts have the present floor. With a later one, cleared entries would count as appended after the clear.
+  const { cap, lift, floor } = state;
+  const covered = since?.clone() ?? new VersionVector();
+  const entries = notCovered(state.entries.partsNewerThan(covered), covered);
+  let next = entries.next();
+  return {
+    writeNext(presentHead, w, top) {
+      const part: Entry[] = [];
+      for (let bytes = 0; next.done !== true && encodedBytes(bytes, part.length) < partBytes; next = entries.next()) {
+        part.push(next.value);
+        bytes += next.value.bytes;
+      }
+      writeMods(slots, presentHead, w, top);
+      writeEntries({ cap, lift, floor }, part, w, top);
+      return next.done !== true;
+    },
+  };
+}
+
+/** About the encoded length of `count` entries. @param bytes the sum of their `entryBytes` */
+function encodedBytes(bytes: number, count: number): number {
+  return bytes + count * (MIN_ENTRY_BYTES - ENTRY_OBJECT_BYTES);
+}
+
+function* notCovered(parts: EntryParts, covered: VersionVector): Generator<Entry, void> {
+  for (const part of parts) for (const entry of part) if (entry.n > covered.get(entry.actor)) yield entry;
 }
 
 /** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
@@ -85,7 +132,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
       throw new MerganserError('MALFORMED_MESSAGE', 'the entries of a log are out of order');
     entries.push(entry);
   }
-  const state: LogState = { ...emptyLog(cap), lift, floor, entries: Entries.of(entries) };
+  const state: LogState = { ...emptyLog(cap), lift, floor, entries: Entries.of(entries), lastArrival: count };
   return addObject(slots, head, state);
 }
 

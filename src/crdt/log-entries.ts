@@ -30,7 +30,7 @@ export interface Entry extends Id {
   readonly lift: number;
   /** Large values stay encoded, which saves time and memory. */
   readonly value: LazyValue;
-  /** The memory that the entry takes during a transfer (`entryBytes` in log-codec.ts). */
+  /** The memory that the entry takes (`entryBytes` in log-codec.ts). */
   readonly bytes: number;
   /** Sequence number in which entries became visible in this replica. */
   readonly arrival: number;
@@ -237,7 +237,6 @@ export class Entries {
       while (next < existing.length && compareIds(slots, existing[next] as Entry, id) < 0)
         merged.push(existing[next++] as Entry);
       if (next < existing.length && compareIds(slots, existing[next] as Entry, id) === 0) continue;
-      // A joining node keeps the entries that it has decoded, because copies would double its memory.
       merged.push(entry.arrival === ++arrival ? entry : { time, actor, n, lift, value, bytes, arrival });
       this.#bytes += bytes;
     }

@@ -37,7 +37,7 @@ import type { LazyValue } from '../base/value.js';
 import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
 import { mergeLatest, joinMods, hasDotsBeyond } from './chain.js';
 import type { Crdt } from './crdt.js';
-import { canonical, read, write } from './log-codec.js';
+import { canonical, divide, read, write } from './log-codec.js';
 import type { Entry, EntryParts, Id } from './log-entries.js';
 import { applyCap, copyState, emptyLog, insertEntry, isAbove, type LogState, raiseFloor } from './log-state.js';
 import type { Slots } from './slots.js';
@@ -171,13 +171,18 @@ export function mayMissEntries(slots: Slots, head: number, covered: VersionVecto
 }
 
 function merge(slots: Slots, head: number, localContext: VersionVector, otherSlots: Slots, otherHead: number): number {
-  let newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
+  const newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
   const theirs = cellObject<LogState>(otherSlots, otherHead);
   if (theirs === undefined) return newHead;
-  let mine = cellObject<LogState>(slots, newHead);
+  const mine = cellObject<LogState>(slots, newHead);
   if (mine === undefined) {
-    mine = emptyLog(theirs.cap);
-    newHead = addObject(slots, newHead, mine);
+    // A new log shares the entries. Adding a million of them one by one would block a joining node.
+    const { cap, lift, floor, entries, lastArrival } = theirs;
+    const copy = { ...emptyLog(cap), lift, floor, entries: entries.clone(), lastArrival };
+    if (entries.length >= cap && entries.allNewerThan(localContext))
+      joinMods(otherSlots, otherHead, copy.possiblyDropped);
+    applyCap(copy, cap);
+    return addObject(slots, newHead, copy);
   }
   applyCap(mine, theirs.cap);
   mine.lift = Math.max(mine.lift, theirs.lift);
@@ -210,6 +215,7 @@ export const log: Crdt = {
   isLive: (slots, head) => size(slots, head) > 0,
   merge,
   write,
+  divide,
   read,
   canonical,
 };

@@ -96,7 +96,7 @@ export class Replica {
   /** The keys whose values may be evicted; undefined if there are none. */
   caches: Caches | undefined;
   readonly docMemory: DocMemory = new DocMemory();
-  /** The most bytes of one log or `top`. A peer receives it as one message, for which both nodes need memory. */
+  /** The most bytes of one log or `top`. Some work handles such a key as a whole, and needs its memory once more. */
   maxCellBytes: number = Number.POSITIVE_INFINITY;
   /** Live keys that users see; excludes large frames that are not yet merged. */
   readonly keyCounts: KeyCounts = new KeyCounts();

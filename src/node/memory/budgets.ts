@@ -51,8 +51,8 @@ export function snapshotBudget(maxMemory: number): number {
 /**
  * The memory that one Yjs document may take through updates of clients. The document counts towards the budget for
  * connections while editors have it open. If it could exceed that budget by itself, the node would accept a document
- * that no editor can open again. Logs and `top` have the same limit: a node that sends one to a peer needs its size
- * three times.
+ * that no editor can open again. Logs and `top` have the same limit, because some work handles such a key as a
+ * whole: a node that sends a `top` to a peer needs its size three times.
  */
 export function keyBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;

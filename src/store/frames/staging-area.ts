@@ -20,8 +20,8 @@
  * *pinned*: it has the entry MERGED from the start, which protects it from being dropped.
  *
  * Invariants: a cell that is listed or pinned in an open staging area is not dropped, so its number keeps its meaning;
- * a later state of a cell replaces the earlier one; if the frame is abandoned, cells that were created for it are
- * removed.
+ * a later state of a cell replaces the earlier one, or is merged with it if its type can arrive in parts (`Crdt.divide`);
+ * if the frame is abandoned, cells that were created for it are removed.
  * Cost: 4 bytes per cell, in segments of 4,096 cells that are allocated on demand, and 20 bytes per slot outside the
  * records.
  */
@@ -29,6 +29,7 @@ import { IS_WHOLE, isSentWhole } from '../../crdt/chain-codec.js';
 import type { Crdt } from '../../crdt/crdt.js';
 import { VACANT } from '../../crdt/slot-layout.js';
 import { CELL, NO_SLOT, type Slots } from '../../crdt/slots.js';
+import { VersionVector } from '../../crdt/version-vector.js';
 import { type Cells, homeOf } from '../cells.js';
 
 const SEGMENT_BITS = 12;
@@ -44,6 +45,9 @@ const IN_RECORD_WHOLE = -3;
 
 /** Cost of skipping an unlisted cell, relative to processing a listed one. */
 export const UNLISTED_COST: number = 1 / 64;
+
+/** Types that arrive in parts are not `causal`, so their merge needs no context. */
+const NO_CONTEXT = new VersionVector();
 
 /** The replica for which a frame arrives. */
 interface ReplicaParts {
@@ -81,12 +85,21 @@ export class StagingArea {
     return this.#entryOf(cell) !== UNLISTED;
   }
 
-  /** Lists a cell with its received state, which replaces an earlier state of the cell. */
+  /** Lists a cell with its received state, which replaces or completes an earlier state of the cell. */
   add(cell: number, head: number): void {
     const previousEntry = this.#entryOf(cell);
+    if (isInSlots(previousEntry) && this.#replica.type(cell).divide !== undefined)
+      return this.#addPart(cell, headIn(previousEntry), head);
     if (isState(previousEntry)) this.#free(cell, previousEntry);
     else this.unmerged++;
     this.#setEntry(cell, this.#moveToRecord(cell, head));
+  }
+
+  #addPart(cell: number, head: number, partHead: number): void {
+    const { slots } = this;
+    const merged = this.#replica.type(cell).merge(slots, head, NO_CONTEXT, slots, partHead, NO_CONTEXT);
+    this.releaseState(cell, partHead);
+    this.#setEntry(cell, entryOfState(merged));
   }
 
   /** Protects a cell that is not listed from being dropped, such as a parent of listed cells. */

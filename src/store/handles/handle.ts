@@ -59,7 +59,7 @@ export class Handle {
     else writeExpiring(this.access, this.key, this.tag, time, write);
   }
 
-  /** The error for a write after which a joining node could not receive the key (`Replica.maxCellBytes`). */
+  /** The error for a write after which the key would be too large (`Replica.maxCellBytes`). */
   protected tooLarge(remedy: string): MerganserError {
     const limit = `${Math.round(this.access.replica.maxCellBytes / 1e6)} MB`;
     const message = `${describeValue(this.key)} would take more than ${limit}; ${remedy}, or give the node more memory`;

@@ -1,14 +1,14 @@
 /**
  * The receiving side of a bulk transfer (bulk-send.ts). Chunks are decoded on arrival into a staging area, where a
- * later version of a cell replaces the earlier one. Nothing becomes visible before COMMIT, which turns the content into
- * one frame (hole H6 in docs/replication.md).
+ * later version of a cell replaces the earlier one, and the parts of a long cell are merged. Nothing becomes visible
+ * before COMMIT, which turns the content into one frame (hole H6 in docs/replication.md).
  *
  * Cells are created without state when their definitions arrive, which spreads the most expensive part of the work. If
  * the transfer is abandoned, they are removed again.
  *
  * Invariants:
  *   - chunks are accepted in order only; a gap is answered with a NACK;
- *   - the staged state of a cell comes from its last chunk, and its dots lie at or below the chunk's *reference*: the
+ *   - the dots in the staged state of a cell lie at or below the *reference* of a chunk that had the cell: the
  *     sender's version vector at that time. The `top` of COMMIT must cover all references.
  */
 import type { Reader } from '../../base/bytes.js';
@@ -31,6 +31,8 @@ import type { ActorNumbers } from '../wire/actor-numbers.js';
 const MAX_REPEATS = 64;
 /** Added to the number of cells for that limit, so that small transfers never reach it. */
 const UNLIMITED_CELLS = 4096;
+/** Each part of a long cell counts as a repetition, so this many received bytes allow one more. */
+const BYTES_PER_REPEAT = 4096;
 
 /**
  * The hash index of the cells is enlarged in advance, for this many times the number of cells created so far, but not
@@ -155,7 +157,7 @@ export class BulkReceive {
     // The new containers are still empty, and must not be dropped before the frame is applied.
     for (const cell of staged.containers) this.#staging.pin(cell);
     staged.cells.forEach((cell, i) => this.#staging.add(cell, staged.heads[i] as number));
-    if (this.#receivedCount > MAX_REPEATS * (this.#staging.unmerged + UNLIMITED_CELLS))
+    if (this.#receivedCount > MAX_REPEATS * (this.#staging.unmerged + UNLIMITED_CELLS) + this.bytes / BYTES_PER_REPEAT)
       throw new MerganserError('MESSAGE_TOO_LARGE', 'a bulk transfer repeats its cells too often');
     return true;
   }

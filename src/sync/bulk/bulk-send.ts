@@ -20,6 +20,11 @@
  * change of a cell restores (a). At COMMIT no cell is in state (a). The receiver keeps the last version of each cell
  * and uses none before COMMIT (hole H6 in docs/replication.md).
  *
+ * A long log would take seconds to encode, so it is sent in *parts*, one per chunk (`Crdt.divide`). The parts have its
+ * state at the time of the first one, which counts as the time of sending. The receiver merges all that it gets of such
+ * a cell, so later rounds send only what has changed since. Example: of a log of 200 MB, the first round sends 8,000
+ * parts, and the second one the 50 entries that were appended meanwhile.
+ *
  * Three things can happen meanwhile:
  *
  *   - The peer receives changes from elsewhere, so the base rises. A cell that was sent must still be sent again after
@@ -31,7 +36,10 @@
  *
  * Source: fuzzy checkpoints (Hagmann, ICDE 1986); pre-copy rounds of live migration (Clark et al., NSDI 2005).
  */
+import { assert } from '../../base/assert.js';
 import { Writer } from '../../base/bytes.js';
+import { joinMods } from '../../crdt/chain.js';
+import type { StateParts } from '../../crdt/crdt.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { NO_CELL } from '../../store/cells.js';
 import type { Replica } from '../../store/replica.js';
@@ -97,6 +105,15 @@ export class BulkSend {
   readonly #sent = new CellBitSet();
   /** Cells of the message that is being encoded. The cursor can return a cell twice, a message has it once. */
   readonly #inMessage = new CellBitSet();
+  /** The number after the last cell at the start. */
+  readonly #initialEnd: number;
+  /** Long cells that are sent next, before their turn, and all that have been among them (`prepareLastStep`). */
+  readonly #longCells: number[] = [];
+  readonly #takenEarly = new CellBitSet();
+  /** The cell of which only some parts were sent. */
+  #divided: { readonly cell: number; readonly rest: StateParts } | undefined;
+  /** For each cell that was sent in parts, the changes that these contain. */
+  readonly #sentInParts = new Map<number, VersionVector>();
   /** Reused for all chunks, because a new writer would allocate several times the size of a chunk. */
   readonly #writer = new Writer();
   /** The version vector of the previous chunk, against which the next chunk is encoded (bulk-message.ts). */
@@ -107,6 +124,7 @@ export class BulkSend {
     const { full, feedPosition } = sending;
     this.#replica = replica;
     this.#cursor = new CellCursor(replica, full, feedPosition);
+    this.#initialEnd = replica.cells.end;
     this.id = id;
     this.full = full;
     this.isIncluded = freezeFilter(sending.eagerActors(), replica.actors.size);
@@ -118,7 +136,7 @@ export class BulkSend {
 
   /** Number of cells still to be processed if nothing else changes. */
   get remaining(): number {
-    return this.#cursor.remaining;
+    return this.#cursor.remaining + (this.#divided === undefined ? 0 : 1);
   }
 
   /** Whether each cell was sent once, so that only those remain that have changed meanwhile. */
@@ -131,9 +149,23 @@ export class BulkSend {
     return this.#cursor.round >= ROUNDS;
   }
 
-  /** Whether all remaining cells should now be sent in one step. */
-  isLastStep(sliceCells: number): boolean {
-    return this.isOutOfRounds || this.remaining <= sliceCells;
+  /**
+   * Returns whether all remaining cells should now be sent in one step. If some of them are longer than `chunkBytes`,
+   * further chunks send these first. They are taken out of order, because a log that changes all the time moves to the
+   * end of the feed again and again. Only cells that existed at the start are taken, and each once, so the transfer ends.
+   */
+  prepareLastStep(sliceCells: number, chunkBytes: number): boolean {
+    if (this.#divided !== undefined || this.#longCells.length > 0) return false;
+    if (!this.isOutOfRounds && this.remaining > sliceCells) return false;
+    const replica = this.#replica;
+    const { cells, slots } = replica;
+    this.#cursor.forEachRemaining((cell) => {
+      if (cell >= this.#initialEnd || !cells.exists(cell) || this.#takenEarly.has(cell)) return;
+      if (replica.type(cell).divide?.(slots, cells.head(cell), replica.vv, chunkBytes) === undefined) return;
+      this.#takenEarly.add(cell);
+      this.#longCells.push(cell);
+    });
+    return this.#longCells.length === 0;
   }
 
   /**
@@ -154,14 +186,22 @@ export class BulkSend {
     const reference = this.#reference.clone();
     const start = { epoch, seq, index: this.chunks };
     writeChunkStart(w, start, (to) => writeActors(to, replica.actors, confirmedDefinitions), reference, replica.vv);
-    const encoder = new CellEncoder(replica, w, this.definedCells);
+    const encoder = new CellEncoder(replica, w, this.definedCells, bytes);
     const cells: number[] = [];
-    const endLength = w.length + bytes;
-    const skipLimit = this.#cursor.skipped + SKIPPED_PER_CHUNK;
-    for (let left = maxCells; left > 0 && w.length < endLength; left--) {
-      const cell = this.#cursor.next(skipLimit);
-      if (cell === NO_CELL) break;
-      if (this.#writeCell(encoder, cell, since)) cells.push(cell);
+    if (this.#divided === undefined) {
+      const endLength = w.length + bytes;
+      const skipLimit = this.#cursor.skipped + SKIPPED_PER_CHUNK;
+      for (let left = maxCells; left > 0 && w.length < endLength && encoder.rest === undefined; left--) {
+        const cell = this.#longCells.pop() ?? this.#cursor.next(skipLimit);
+        if (cell === NO_CELL) break;
+        if (this.#writeCell(encoder, cell, since)) cells.push(cell);
+      }
+    } else {
+      // The part gets a chunk of its own. The cell may have changed and be next, but a message can have it only once.
+      const { cell, rest } = this.#divided;
+      encoder.writePart(cell, rest);
+      cells.push(cell);
+      if (encoder.rest === undefined) this.#divided = undefined;
     }
     this.#noteSent(cells);
     this.base.join(since);
@@ -175,6 +215,7 @@ export class BulkSend {
 
   /** Encodes all remaining cells in one step. */
   encodeCommit(lastTop: VersionVector, position: FramePosition, base: VersionVector): Uint8Array {
+    assert(this.#divided === undefined, 'all parts of a cell are sent before COMMIT');
     const replica = this.#replica;
     const w = new Writer();
     w.byte(COMMIT);
@@ -197,9 +238,22 @@ export class BulkSend {
     if (this.#inMessage.has(cell)) return false;
     // A cell that was sent before is sent again even if the peer has its change (see the header).
     const isRequired = this.#sent.has(cell);
-    const isWritten = encoder.write(cell, this.full ? undefined : peerVector, isRequired);
-    if (isWritten) this.#inMessage.add(cell);
-    return isWritten;
+    const base = this.full ? undefined : peerVector;
+    const inParts = isRequired ? this.#sentInParts.get(cell) : undefined;
+    if (base !== undefined) inParts?.join(base);
+    if (!encoder.write(cell, inParts ?? base, isRequired)) return false;
+    this.#inMessage.add(cell);
+    const { rest } = encoder;
+    if (rest !== undefined) this.#divided = { cell, rest };
+    if (rest !== undefined || inParts !== undefined || this.#takenEarly.has(cell)) this.#noteSentInParts(cell);
+    return true;
+  }
+
+  #noteSentInParts(cell: number): void {
+    const { slots, cells } = this.#replica;
+    const changes = new VersionVector();
+    joinMods(slots, cells.head(cell), changes);
+    this.#sentInParts.set(cell, changes);
   }
 
   #noteSent(cells: readonly number[]): void {
@@ -226,7 +280,14 @@ export class BulkSend {
     const confirmedChunks = this.#unconfirmed[0]?.index ?? this.chunks;
     if (chunks < confirmedChunks || chunks > this.chunks) return false;
     this.noteConfirmed(chunks, now);
-    this.#cursor.repeat(this.#unconfirmed.map(({ cells }) => cells));
+    const lost = this.#unconfirmed.map(({ cells }) => cells);
+    if (this.#divided !== undefined) lost.push(Int32Array.of(this.#divided.cell));
+    this.#divided = undefined;
+    this.#longCells.length = 0;
+    this.#takenEarly.clear();
+    // A cell that has lost a part is sent like a new one.
+    if (this.#sentInParts.size > 0) for (const cells of lost) for (const cell of cells) this.#sentInParts.delete(cell);
+    this.#cursor.repeat(lost);
     this.#unconfirmed = [];
     this.unconfirmedBytes = 0;
     this.progressAt = now;

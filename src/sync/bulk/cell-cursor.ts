@@ -52,6 +52,14 @@ export class CellCursor {
     return this.#repeatedLeft + (this.#endNumber - this.#cellNumber) + inPortion + inFeed;
   }
 
+  /** Calls `visit` for each of these cells, without moving the cursor. Some may be repeated, or have been dropped. */
+  forEachRemaining(visit: (cell: number) => void): void {
+    for (const cell of this.#repeated.subarray(0, this.#repeatedLeft)) visit(cell);
+    for (let cell = this.#cellNumber + 1; cell < this.#endNumber; cell++) visit(cell);
+    for (const cell of this.#portion?.cells.subarray(this.#portionIndex) ?? []) visit(cell);
+    this.#replica.changes.scan(this.#portionEnd, visit);
+  }
+
   /** Number of complete rounds. */
   get round(): number {
     return this.#round;

@@ -170,7 +170,7 @@ export class SendScheduler {
     // Tombstones that the peer lacks were dropped meanwhile. Only a frame with all cells can convey these removals.
     if (!transfer.full && !peerVector.covers(this.#replica.ghostFloor)) return 'needs full frame';
     for (let i = 0; i < CHUNKS_PER_STEP && (i === 0 || this.#maySendMore(transfer)); i++) {
-      if (transfer.isLastStep(this.#options.sliceCells)) {
+      if (transfer.prepareLastStep(this.#options.sliceCells, this.#chunkBytes)) {
         if (this.#sendRest(link, stream, transfer, peerVector)) this.#commit(link, stream, transfer, now);
         break;
       }
@@ -275,9 +275,12 @@ export class SendScheduler {
     return transfer.resume(resume.chunks, stream.definedCells, now) ? transfer : undefined;
   }
 
+  get #chunkBytes(): number {
+    return this.#options.fragmentBytes * CHUNK_FILL;
+  }
+
   #sendChunk(link: Link, stream: SendStream, transfer: BulkSend, since: VersionVector): void {
-    const { fragmentBytes, sliceCells } = this.#options;
-    const chunk = transfer.encodeChunk(positionOf(link, stream), since, fragmentBytes * CHUNK_FILL, sliceCells);
+    const chunk = transfer.encodeChunk(positionOf(link, stream), since, this.#chunkBytes, this.#options.sliceCells);
     if (chunk !== undefined) this.#send(link, stream, chunk);
   }
 

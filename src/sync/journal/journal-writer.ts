@@ -21,13 +21,15 @@ import { writeBegin } from '../bulk/bulk-message.js';
 import { EVERY_ACTOR } from '../replication/sent-changes.js';
 import { writeActors } from '../wire/actor-numbers.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
-import { encodeFrame } from '../wire/frame.js';
+import { encodeShortFrame } from '../wire/frame.js';
 
 const EMPTY = new Uint8Array(0);
 /** The disk refuses no frame, so a journal has a single epoch. */
 const EPOCH = 1;
 /** A message is not much longer than this, unless a few values are much longer than the others. */
 const MESSAGE_BYTES = 4 << 20;
+/** A longer frame becomes a large one, however few cells it has, so that long logs are written in parts. */
+const MAX_FRAME_BYTES = 4 * MESSAGE_BYTES;
 
 export interface JournalWriterOptions {
   /** The version vector that earlier journals reach. Without it, the journal begins with a checkpoint. */
@@ -128,7 +130,7 @@ export class JournalWriter {
     const isUpToDate = !this.#isFull && this.#top.covers(replica.vv);
     if (isUpToDate) return undefined;
     const count = this.#isFull ? replica.cells.end : replica.changes.countAfter(this.#feedPosition);
-    return count > this.#maxCells() ? this.#beginLargeFrame(now) : this.#encodeFrame();
+    return (count > this.#maxCells() ? undefined : this.#encodeFrame()) ?? this.#beginLargeFrame(now);
   }
 
   close(): void {
@@ -143,11 +145,12 @@ export class JournalWriter {
     this.#recordedRemovals.join(this.#replica.ghostFloor);
   }
 
-  /** Encodes all changes in one message. */
-  #encodeFrame(): Uint8Array {
+  /** Encodes all changes in one message. Returns undefined if that would be too long. */
+  #encodeFrame(): Uint8Array | undefined {
     const state = { definedCells: this.#definedCells, lastTop: this.#lastTop, feedPosition: this.#feedPosition };
-    const bytes = encodeFrame(this.#replica, state, { ...this.#framePosition, full: this.#isFull, base: this.#top });
-    this.#noteWritten(state.feedPosition);
+    const header = { ...this.#framePosition, full: this.#isFull, base: this.#top };
+    const bytes = encodeShortFrame(this.#replica, state, header, MAX_FRAME_BYTES);
+    if (bytes !== undefined) this.#noteWritten(state.feedPosition);
     return bytes;
   }
 
@@ -174,7 +177,7 @@ export class JournalWriter {
 
   /** Encodes the next slice of a large frame, or its end. */
   #encodeSlice(transfer: BulkSend, slices: number, now: number): Uint8Array {
-    if (!transfer.isLastStep(this.#maxCells(slices))) {
+    if (!transfer.prepareLastStep(this.#maxCells(slices), this.#chunkBytes)) {
       const chunk = transfer.encodeChunk(this.#framePosition, this.#top, this.#chunkBytes, this.#sliceCells);
       // The disk does not acknowledge chunks, and the transfer need not remember them for a repetition.
       transfer.noteConfirmed(transfer.chunks, now);

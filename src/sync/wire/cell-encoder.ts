@@ -18,6 +18,7 @@
  */
 import type { Writer } from '../../base/bytes.js';
 import { hasDotsBeyond } from '../../crdt/chain.js';
+import type { StateParts } from '../../crdt/crdt.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import { GHOST, LIVE, NO_CELL } from '../../store/cells.js';
@@ -33,14 +34,19 @@ const WITH_STATE = 0;
 
 /** Writes the cells of a message in sequence. */
 export class CellEncoder {
+  /** The further parts of a cell of which only a part was written. The message must then end. */
+  rest: StateParts | undefined;
   readonly #replica: Replica;
   readonly #w: Writer;
   /** The cells whose numbers the peer knows. */
   readonly #defined: CellBitSet;
+  readonly #partBytes: number;
   /** The number that was written last. */
   #previous = 0;
 
-  constructor(replica: Replica, w: Writer, defined: CellBitSet) {
+  /** @param partBytes a longer state is divided, if its type can do that (`Crdt.divide`) */
+  constructor(replica: Replica, w: Writer, defined: CellBitSet, partBytes: number = Number.POSITIVE_INFINITY) {
+    this.#partBytes = partBytes;
     this.#replica = replica;
     this.#w = w;
     this.#defined = defined;
@@ -62,11 +68,23 @@ export class CellEncoder {
     const isLive = (flags & LIVE) !== 0;
     if (isOrWasGhost && (!isNeeded || isLive)) this.#forgetDefinitions(cell);
     if (!isNeeded) return false;
-    this.#writeNumber(cell, WITH_STATE);
     const type = this.#replica.type(cell);
+    const parts = type.divide?.(slots, head, since, this.#partBytes);
+    if (parts !== undefined) {
+      this.writePart(cell, parts);
+      return true;
+    }
+    this.#writeNumber(cell, WITH_STATE);
     type.write(slots, head, this.#w, vv, since);
     if (!isLive && type.isGhost(slots, head)) this.#forgetDefinitions(cell);
     return true;
+  }
+
+  /** Writes the next part of a cell, and sets `rest`. */
+  writePart(cell: number, parts: StateParts): void {
+    const { cells, vv } = this.#replica;
+    this.#writeNumber(cell, WITH_STATE);
+    this.rest = parts.writeNext(cells.head(cell), this.#w, vv) ? parts : undefined;
   }
 
   /** Writes the number of a cell, after the definitions that the peer lacks. */

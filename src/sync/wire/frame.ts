@@ -58,15 +58,8 @@ export interface FrameHeader {
 
 /**
  * Encodes a frame in one synchronous step, valid at the replica's current version vector. Advances all three fields of
- * `sender`, so the frame must be sent.
- */
-export function encodeFrame(replica: Replica, sender: EncoderState, header: FrameHeader): Uint8Array {
-  return encodeShortFrame(replica, sender, header, Number.POSITIVE_INFINITY) as Uint8Array;
-}
-
-/**
- * Like `encodeFrame`, but gives up and returns undefined as soon as the frame exceeds `maxBytes`. Only encoding tells
- * the size of a cell for every data type.
+ * `sender`, so the frame must be sent. Gives up and returns undefined as soon as the frame exceeds `maxBytes`. Only
+ * encoding tells the size of a cell for every data type.
  */
 export function encodeShortFrame(
   replica: Replica,
@@ -79,14 +72,15 @@ export function encodeShortFrame(
   w.byte(FRAME);
   writeFrameStart(w, replica, sender.lastTop.clone(), header);
   const feedEnd = replica.changes.seal();
-  const encoder = new CellEncoder(replica, w, sender.definedCells);
+  const encoder = new CellEncoder(replica, w, sender.definedCells, maxBytes);
+  const isTooLong = (): boolean => w.length > maxBytes || encoder.rest !== undefined;
   const since = header.full ? undefined : header.base;
   const write = (cell: number): void => {
-    if (w.length <= maxBytes) encoder.write(cell, since);
+    if (!isTooLong()) encoder.write(cell, since);
   };
   if (header.full) replica.cells.forEach(write);
   else replica.changes.scan(sender.feedPosition, write);
-  if (w.length > maxBytes) {
+  if (isTooLong()) {
     // The peer never gets the definitions in this frame. It does no harm to repeat the others too.
     sender.definedCells.clear();
     w.restart();

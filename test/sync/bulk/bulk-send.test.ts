@@ -249,6 +249,72 @@ describe('a bulk transfer', () => {
   });
 });
 
+describe('a long log', () => {
+  const OPTIONS = { fragmentBytes: 1000, maxInFlightBytes: 20_000 };
+  const ENTRY = 'x'.repeat(90);
+  /** Of a log with 500 entries. */
+  const LOG_BYTES = 500 * (ENTRY.length + 14);
+
+  function withLogs(logs: number): ReturnType<typeof apart> & { append: (entries: number) => void } {
+    const { lab, a, b } = apart(0, OPTIONS);
+    const append = (entries: number): void => {
+      for (let i = 0; i < logs * entries; i++) a.store.log(`log${i % logs}`, { cap: 500 }).append(ENTRY);
+    };
+    append(500);
+    lab.link(a, b);
+    return { lab, a, b, append };
+  }
+
+  const sentBytes = (lab: Lab): number => lab.sent.reduce((sum, { length }) => sum + length, 0);
+
+  it('is sent in short parts, over many steps', () => {
+    const { lab, a, b } = withLogs(1);
+    until(lab, CHUNK, 1);
+    expect(sentBytes(lab)).toBeLessThan(LOG_BYTES / 10);
+    lab.run(2000);
+    expect([same(a, b), count(lab, FRAGMENT)]).toEqual([true, 0]);
+  });
+
+  it('is sent once and over many steps, although it and many others change all the time', () => {
+    const logs = 12;
+    const { lab, a, b, append } = withLogs(logs);
+    for (let step = 0; b.store.size === 0; step++) {
+      if (step > 2000) throw new Error('it does not end');
+      const before = sentBytes(lab);
+      if (step % 10 === 0) append(1);
+      lab.run(10);
+      expect(sentBytes(lab) - before).toBeLessThan(LOG_BYTES);
+    }
+    expect(sentBytes(lab)).toBeLessThan(1.5 * logs * LOG_BYTES);
+    lab.run(500);
+    expect(same(a, b)).toBe(true);
+  });
+
+  it('loses the entries that were cleared between two parts', () => {
+    const { lab, a, b, append } = withLogs(1);
+    until(lab, CHUNK, 10);
+    a.store.log('log0').clear();
+    append(3);
+    lab.run(2000);
+    expect([same(a, b), b.store.log('log0').last(10).length]).toEqual([true, 3]);
+  });
+
+  it.each([
+    ['between two parts', 0],
+    ['with some parts', 50],
+    ['with the last parts', 1000],
+  ])('is complete after its connection was lost %s', (_, lostMs) => {
+    const { lab, a, b } = withLogs(1);
+    until(lab, CHUNK, 45);
+    lab.hold(a, b, true);
+    lab.run(lostMs);
+    lab.cut(a, b);
+    lab.link(a, b);
+    lab.run(3000);
+    expect([same(a, b), count(lab, NACK)]).toEqual([true, 0]);
+  });
+});
+
 describe('a faulty peer in a bulk transfer', () => {
   /** What the receiver does about these messages, which come from a peer that it knows. */
   function told(...messages: readonly Uint8Array[]): { codes: string[]; size: number; sent: number[] } {

@@ -44,3 +44,22 @@ it.each([0, 50])('keeps an element removed that a peer removed during an absence
   for (const file of [old, write(journal)]) read(restarted, file);
   expect([restarted.set('agents').size(), restarted.digest()]).toEqual([0, store.digest()]);
 });
+
+it('writes long logs in parts, although they are few cells and change meanwhile', () => {
+  const store = new Engine({ node: 'us', incarnation: 1, clock: () => EPOCH_MS });
+  const append = (bytes: number): void => {
+    for (let i = 0; i < 12; i++) store.log(`log${i}`, { cap: 1000 }).append(new Uint8Array(bytes));
+  };
+  for (let i = 0; i < 15; i++) append(100_000);
+  const writer = new JournalWriter(store.replica);
+  const messages: Uint8Array[] = [];
+  while (!writer.isComplete) {
+    append(1);
+    messages.push(writer.next(0) as Uint8Array);
+  }
+  expect(Math.max(...messages.map(({ length }) => length))).toBeLessThan(600_000);
+
+  const restarted = new Engine({ node: 'us', incarnation: 2, clock: () => EPOCH_MS });
+  read(restarted, messages);
+  expect(restarted.digest()).toEqual(store.digest());
+});
