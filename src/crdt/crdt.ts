@@ -105,8 +105,11 @@ export interface Crdt {
    * compare it.
    */
   canonical(slots: Slots, head: number, w: Writer): void;
-  /** Like `canonical`, for a state that takes long to read. Encodes the state that the first step finds. */
-  readonly canonicalInSteps?: (slots: Slots, head: number, w: Writer) => Steps<void>;
+  /**
+   * Like `canonical`, for a state that takes long to read; may return undefined for a short one. Encodes the state that
+   * the first step finds. Between steps, the caller may remove bytes from the writer.
+   */
+  readonly canonicalInSteps?: (slots: Slots, head: number, w: Writer) => Steps<void> | undefined;
   /** Encodes which writes the state contains. Versions of keys use it instead of `canonical`, which would take long. */
   readonly version?: Pick<Crdt, 'canonical'>;
   /** Returns an independent copy in the same slots; used to roll back transactions. */

@@ -16,6 +16,7 @@ import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
 import { MAX_LOG_CAP } from '../base/limits.js';
+import type { Steps } from '../base/steps.js';
 import { utf8Length } from '../base/text.js';
 import { readLazyValue, type Storable, writeValue } from '../base/value.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
@@ -33,6 +34,8 @@ const MIN_ENTRY_BYTES = 11;
 const NUMBER_BYTES = 9;
 /** The memory of an entry without its value. */
 const ENTRY_OBJECT_BYTES = 100;
+/** `canonicalInSteps` pauses after entries with this much memory. */
+const BYTES_PER_STEP = 64 << 10;
 
 /** About the memory that an entry with this value takes. */
 export function entryBytes(value: Storable): number {
@@ -153,14 +156,37 @@ function readId(r: Reader, context: WireContext): Id {
 export function canonical(slots: Slots, head: number, w: Writer): void {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined) return;
-  w.uint(state.cap);
-  w.uint(state.lift);
-  if (state.floor !== undefined) writeCanonicalId(slots, state.floor, w);
-  for (const entry of state.entries.all()) {
-    writeCanonicalId(slots, entry, w);
-    w.uint(entry.lift);
-    writeValue(w, entry.value);
-  }
+  writeCanonicalStart(slots, state, w);
+  for (const entry of state.entries.all()) writeCanonicalEntry(slots, entry, w);
+}
+
+export function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> | undefined {
+  const state = cellObject<LogState>(slots, head);
+  if (state === undefined || state.entries.bytes <= BYTES_PER_STEP) return undefined;
+  return (function* writeInSteps(): Steps<void> {
+    writeCanonicalStart(slots, state, w);
+    let bytes = 0;
+    for (const part of state.entries.newest(state.entries.length))
+      for (const entry of part) {
+        writeCanonicalEntry(slots, entry, w);
+        bytes += entry.bytes;
+        if (bytes < BYTES_PER_STEP) continue;
+        bytes = 0;
+        yield;
+      }
+  })();
+}
+
+function writeCanonicalStart(slots: Slots, { cap, lift, floor }: LogState, w: Writer): void {
+  w.uint(cap);
+  w.uint(lift);
+  if (floor !== undefined) writeCanonicalId(slots, floor, w);
+}
+
+function writeCanonicalEntry(slots: Slots, entry: Entry, w: Writer): void {
+  writeCanonicalId(slots, entry, w);
+  w.uint(entry.lift);
+  writeValue(w, entry.value);
 }
 
 function writeCanonicalId(slots: Slots, id: Id, w: Writer): void {

@@ -37,7 +37,7 @@ import type { LazyValue } from '../base/value.js';
 import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
 import { mergeLatest, joinMods, hasDotsBeyond } from './chain.js';
 import type { Crdt } from './crdt.js';
-import { canonical, divide, read, write } from './log-codec.js';
+import { canonical, canonicalInSteps, divide, read, write } from './log-codec.js';
 import type { Entry, EntryParts, Id } from './log-entries.js';
 import { applyCap, copyState, emptyLog, insertEntry, isAbove, type LogState, raiseFloor } from './log-state.js';
 import type { Slots } from './slots.js';
@@ -218,4 +218,5 @@ export const log: Crdt = {
   divide,
   read,
   canonical,
+  canonicalInSteps,
 };

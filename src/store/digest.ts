@@ -16,8 +16,9 @@ import { hashBytes } from './indexes/key-index.js';
 import type { Replica } from './replica.js';
 
 /** Seeds of the two halves of a digest. */
-const HIGH_SEED = 0x6d657267;
-const LOW_SEED = 0x616e7365;
+const SEEDS: Digest = { high: 0x6d657267, low: 0x616e7365 };
+/** A longer state is hashed in blocks of this length. */
+const BLOCK_BYTES = 32 << 10;
 
 /** 64 bits. 0 for a cell without visible state. */
 export interface Digest {
@@ -56,34 +57,57 @@ function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonica
   if (state.length === 0) return { high: 0, low: 0, bytes: 0 };
   pathAndState.restart();
   writePathOf(replica, cell, pathAndState);
-  return hashWithState(pathAndState, state);
+  return hashWithState(pathAndState, state, SEEDS);
 }
 
 /** The steps of long digests in one slice: a few milliseconds. */
 export const STEPS_PER_SLICE: number = 16;
 
-/** Like `cellDigest`, with pauses, as of the first step. Undefined if the type of the cell needs no pauses. */
+/** Like `cellDigest`, with pauses, as of the first step. Undefined if the cell needs no pauses. */
 export function cellDigestInSteps(replica: Replica, cell: number): Steps<Digest> | undefined {
   const { canonicalInSteps } = replica.type(cell);
   const head = replica.cells.head(cell);
   if (canonicalInSteps === undefined || head === NO_SLOT) return undefined;
+  const ownState = new Writer();
+  const steps = canonicalInSteps(replica.slots, head, ownState);
+  if (steps === undefined) return undefined;
   return (function* digestInSteps(): Steps<Digest> {
-    const [path, ownState] = [new Writer(), new Writer()];
+    const path = new Writer();
     writePathOf(replica, cell, path);
-    yield* canonicalInSteps(replica.slots, head, ownState);
-    return ownState.length === 0 ? { high: 0, low: 0 } : hashWithState(path, ownState);
+    let seeds = SEEDS;
+    for (const step of steps) {
+      seeds = hashBlocks(ownState, seeds);
+      yield step;
+    }
+    return ownState.length === 0 ? { high: 0, low: 0 } : hashWithState(path, ownState, seeds);
   })();
 }
 
-/** Appends the encoded state of a cell to its path, and hashes both. */
-function hashWithState(path: Writer, encoded: Writer): MeasuredDigest {
+/**
+ * Hashes the leading blocks of an encoded state and removes them, so that a long state need not be in memory at once.
+ * The last block stays. Returns the seeds for the rest.
+ */
+function hashBlocks(encoded: Writer, seeds: Digest): Digest {
+  const { buffer, length } = encoded;
+  if (length <= BLOCK_BYTES) return seeds;
+  let { high, low } = seeds;
+  let at = 0;
+  for (; length - at > BLOCK_BYTES; at += BLOCK_BYTES) {
+    high = hashBytes(buffer, at, BLOCK_BYTES, high);
+    low = hashBytes(buffer, at, BLOCK_BYTES, low);
+  }
+  encoded.restart();
+  encoded.rest(buffer.subarray(at, length));
+  return { high, low };
+}
+
+/** Hashes the path of a cell and its encoded state. Changes both writers. */
+function hashWithState(path: Writer, encoded: Writer, seeds: Digest): MeasuredDigest {
+  const bytes = encoded.length;
+  const { high, low } = hashBlocks(encoded, seeds);
   path.bytes(encoded.buffer.subarray(0, encoded.length));
   const { buffer, length } = path;
-  return {
-    high: hashBytes(buffer, 0, length, HIGH_SEED),
-    low: hashBytes(buffer, 0, length, LOW_SEED),
-    bytes: encoded.length,
-  };
+  return { high: hashBytes(buffer, 0, length, high), low: hashBytes(buffer, 0, length, low), bytes };
 }
 
 /**

@@ -36,6 +36,20 @@ describe('a digest that is computed in slices', () => {
     expect(run.result).toBe(a.digest());
   });
 
+  it('reads a long log in many slices, and notices a difference in any of its entries', () => {
+    const digestWith = (changed: number): string => {
+      const a = store();
+      for (let i = 0; i < 300; i++)
+        a.log('l', { cap: 300 }).append(new Uint8Array(10_000).fill(Number(i === changed)), { at: i });
+      const run = new DigestRun(a.replica);
+      let slices = 0;
+      for (; run.result === undefined; slices++) run.step(10);
+      expect([slices > 2, run.result]).toEqual([true, a.digest()]);
+      return run.result;
+    };
+    expect(new Set([-1, -1, 0, 150, 299].map(digestWith)).size).toBe(4);
+  });
+
   it('is completed despite constant writes', () => {
     const a = store();
     for (let i = 0; i < 100; i++) a.counter(`c${i}`).increment();

@@ -69,7 +69,7 @@ export interface RequestedComparison {
 interface Running {
   readonly comparison: Comparison;
   readonly request: RequestedComparison | undefined;
-  /** When the other side last sent a message. */
+  /** When the other side last sent a message, or this one last read a long cell. */
   receivedAt: number;
 }
 
@@ -146,6 +146,8 @@ export class Scrub {
     for (const running of this.#running) {
       const { comparison } = running;
       const isLinkOpen = this.#links.get(comparison.link.id) === comparison.link;
+      // While this side reads long cells, so does the other. The timeout allows only for the number of cells.
+      if (comparison.isInterrupted) running.receivedAt = now;
       if (!isLinkOpen) comparison.giveUp('the connection is lost');
       else if (now - running.receivedAt > timeoutMs) comparison.giveUp('it took too long');
       else comparison.step(comparison.isUrgent ? URGENT_CELLS : backgroundCells);
