@@ -21,8 +21,8 @@ export const MAX_VALUE_DEPTH: number = 64;
 /** Cells in one store: 26 bits in the key index, the value 0 reserved. */
 export const MAX_CELLS: number = (1 << 26) - 1;
 /**
- * Elements of a key for which `version(key)`, the condition of a transaction, can be read. The version is computed from
- * all elements, in one step of a few milliseconds.
+ * `version(key)`, which transactions use as a condition, works only for keys with at most this many elements. It is
+ * computed from all elements, in one step of a few milliseconds.
  */
 export const MAX_VERSIONED_ELEMENTS: number = 1000;
 /**
@@ -82,7 +82,8 @@ export const MAX_DOC_DEPTH: number = 500;
 /** One message from a client. */
 export const MAX_CLIENT_MESSAGE_BYTES: number = 4 << 20;
 /**
- * A text or byte array among the operands of a client's operation. It fits into a message that already contains others.
+ * A text or byte array among the operands of a client's operation. Half of a message, so that it fits beside other
+ * operations.
  */
 export const MAX_OPERAND_BYTES: number = 2 << 20;
 /** Encoded settings with which a client opens a key of a registered type. */
@@ -98,14 +99,14 @@ export const MAX_ANSWER_BYTES: number = 64 << 20;
 export const MAX_ERROR_BYTES: number = 4096;
 /** Answers of one client connection that may wait for other regions. */
 export const MAX_PENDING_ANSWERS: number = 65_536;
-/** Subscriptions of one client connection. */
+/** Subscriptions of one client connection, also of a Redis client. */
 export const MAX_SUBSCRIPTIONS: number = 10_000;
 /**
  * Keys that one client connection refers to by number. A further key takes over the oldest number. The node remembers
- * the names, so this limits the memory of each connection to about 0.4 MB.
+ * the names, so this limits the memory of each connection to about 0.4 MB with short keys.
  */
 export const MAX_TARGETS: number = 1024;
-/** Operations of one client that may wait for their answers, at a few hundred bytes each. */
+/** Operations that may wait for their answers in the SDK, at a few hundred bytes each. The node has no such limit. */
 export const DEFAULT_MAX_QUEUED: number = 500_000;
 /** Fields of a document in a collection, which is written in one step of about ten milliseconds. */
 export const MAX_DOCUMENT_FIELDS: number = 2000;
@@ -139,8 +140,7 @@ export const MAX_DOT: number = 2 ** 48 - 1;
 /** One message from a peer. A larger frame arrives in fragments, or as a bulk transfer. */
 export const MAX_PEER_MESSAGE_BYTES: number = 4 << 20;
 /**
- * A frame that arrives in fragments, which are assembled before it is applied: the most memory that one peer can take
- * for it.
+ * The most memory that the fragments of one frame may take until they are assembled.
  */
 export const MAX_STAGED_FRAME_BYTES: number = 1 << 30;
 /** Memory for the bulk transfers of one peer until they are applied: a full store at 500 bytes per cell. */

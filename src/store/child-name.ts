@@ -1,38 +1,44 @@
 /**
- * The name of a field, encoded once for many look-ups. All documents of a collection usually have the same fields, and
- * comparing a cell with the encoded words is several times faster than reading the characters of the name again.
+ * The name of a map's field, which is a *child* cell, encoded once so that `Cells.findChild` can compare it quickly.
  *
- * Example: the name `state` has the words `stat` and `e`, and the length 9 with the number of a parent.
- * Cost: at most 1,000 names of up to 64 characters are kept.
+ * The key of a child is the number of its parent cell, followed by its name, in words of 32 bits (name-buffer.ts):
+ *
+ *   `state`   [parent] [s t a t] [e 0 0 0]   length: 4 + 5 = 9 bytes
+ *
+ * A `ChildName` omits the parent, so it serves all documents with that field.
+ * Cost: the cache has at most 1,000 names of up to 64 characters.
  */
 import { MAX_ELEMENT_BYTES } from '../base/limits.js';
 import { NameBuffer, PARENT_BYTES } from './name-buffer.js';
 
 export interface ChildName {
   readonly text: string;
-  /** In bytes, with the number of the parent. No cell has this length if the name is invalid. */
+  /** Bytes of the key, including the parent. An invalid name has a length above the limit, so it matches no cell. */
   readonly length: number;
-  /** The words of a cell's key that follow the number of the parent (name-buffer.ts). */
+  /** The words of the key after the parent. */
   readonly words: readonly number[];
 }
 
-const KEPT = new Map<string, ChildName>();
-const MAX_KEPT = 1000;
-const MAX_KEPT_CHARACTERS = 64;
+const CACHE = new Map<string, ChildName>();
+const MAX_CACHED = 1000;
+const MAX_CACHED_CHARACTERS = 64;
 /** The words of a name are the same below every parent. */
 const ANY_PARENT = 1;
 const buffer = new NameBuffer();
 
+/** Returns the encoded name, from a cache that is emptied when it is full. */
 export function childName(text: string): ChildName {
-  const known = KEPT.get(text);
+  const known = CACHE.get(text);
   if (known !== undefined) return known;
   const length = buffer.encode(text, ANY_PARENT);
-  const end = length > MAX_ELEMENT_BYTES + PARENT_BYTES ? 0 : Math.ceil(length / 4);
+  const isValid = length <= MAX_ELEMENT_BYTES + PARENT_BYTES;
+  const wordCount = isValid ? Math.ceil(length / 4) : 0;
   const words: number[] = [];
-  for (let i = 1; i < end; i++) words.push(buffer.words[i] as number);
+  // Word 0 is the parent.
+  for (let i = 1; i < wordCount; i++) words.push(buffer.words[i] as number);
   const name = { text, length, words };
-  if (text.length > MAX_KEPT_CHARACTERS) return name;
-  if (KEPT.size === MAX_KEPT) KEPT.clear();
-  KEPT.set(text, name);
+  if (text.length > MAX_CACHED_CHARACTERS) return name;
+  if (CACHE.size === MAX_CACHED) CACHE.clear();
+  CACHE.set(text, name);
   return name;
 }

@@ -372,7 +372,7 @@ export class Engine extends Store {
   /** Whether the indexes of collections need many calls of `updateIndexes`. */
   get hasIndexWork(): boolean {
     const catalog = catalogOf(this.#access);
-    return catalog.isBuilding || catalog.isBehind || catalog.hasLongLists;
+    return catalog.isBuilding || catalog.isBehind || catalog.isIndexingArrays;
   }
 
   /** Updates a part of the indexes, in a few milliseconds. */

@@ -1,8 +1,9 @@
 /**
- * The metrics of a node for Prometheus. They are read from the status of the node at each request for them. Only the
- * duration of requests is measured all the time, from the first request for metrics on, so a node without monitoring
+ * The metrics of a node for Prometheus. They are computed from the status of the node at each scrape. Only the
+ * histogram of client requests is recorded continuously, and only after the first scrape, so a node without monitoring
  * pays nothing.
  *
+ * To add a metric, put its value into `NodeStatus` (../status.ts), and add an entry to GAUGES or COUNTERS.
  * Names and units follow https://prometheus.io/docs/practices/naming/. docs/monitoring.md explains them.
  */
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
@@ -125,7 +126,7 @@ const GAUGES: Readonly<Record<string, Family>> = {
     (queue) => queue.waiting,
   ),
   merganser_object_upload_start_timestamp_seconds: perBucket(
-    'When the oldest of these changes was made, in seconds since 1970.',
+    'When the oldest change that the backing store lacks was made, in seconds since 1970.',
     ({ oldest }) => (oldest === undefined ? undefined : oldest / 1000),
   ),
   merganser_snapshots_open: singleValue('Number of open snapshots.', ({ memory }) => memory.snapshots.open),
@@ -136,7 +137,7 @@ const GAUGES: Readonly<Record<string, Family>> = {
     'Number of values to which clients subscribe.',
     ({ clients }) => clients.topics,
   ),
-  merganser_editors: singleValue('Number of connected editors of documents.', ({ clients }) => clients.editors),
+  merganser_editors: singleValue('Number of connected editors of shared text.', ({ clients }) => clients.editors),
   merganser_peer_connected: perPeer('Whether this node is connected to the peer.', (peer) => Number(isLinked(peer))),
   merganser_peer_dial_failed: {
     help: 'Peers to which the node cannot connect, with the error code as the reason; always 1.',
@@ -181,10 +182,10 @@ const COUNTERS: Readonly<Record<string, Family>> = {
     labels: ['type', 'method'],
     samples: ({ methods }) => methods.map(({ type = 'store', method, count }) => [count, { type, method }]),
   },
-  merganser_slow_commands_total: {
-    help: 'Commands of clients that took at least as long as --slow-ms; merganser slowlog lists the last ones.',
-    samples: ({ status }) => [[status.clients.slowCommands]],
-  },
+  merganser_slow_commands_total: singleValue(
+    'Commands of clients that took at least as long as --slow-ms; merganser slowlog lists the last ones.',
+    ({ clients }) => clients.slowCommands,
+  ),
   merganser_client_write_bytes_total: singleValue(
     'Size of the writes of clients.',
     ({ clients }) => clients.writeBytes,
@@ -247,6 +248,7 @@ export class Metrics {
         ...definitionOf(name, family),
         registers,
         collect: () => {
+          // A Counter has no `set`, so this copies the totals from the status.
           counter.reset();
           for (const [value, labels = {}] of family.samples(this.#measured)) counter.inc(labels, value);
         },

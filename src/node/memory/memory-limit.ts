@@ -1,7 +1,7 @@
 /**
  * Refuses writes before the node runs out of memory. A process without memory ends at once, and its clients would move
- * on and fill the next node. The percentages are of the closest limit: the JavaScript heap, the memory of the machine,
- * or `--max-memory` (process-memory.ts).
+ * on and fill the next node. The percentages are of whichever limit is fullest: the JavaScript heap, the memory of the
+ * machine, or `--max-memory` (process-memory.ts).
  *
  *   below 75 %   the node accepts every write; after it was full, only below 70 %
  *   from 75 %    the node refuses writes of its clients that need memory (OUT_OF_MEMORY) and informs its peers, which
@@ -10,16 +10,20 @@
  *   up to 100 %  there is room for writes that other nodes have already accepted. If even this room is too small for a
  *                frame (a batch of changes from a peer), the frame is postponed
  *
- * Garbage counts as used until V8 collects it. From 65 % on, the node therefore collects garbage before it decides, and
- * again every second or less often while it refuses writes, so that it notices deletions.
+ * Garbage counts as used until V8 collects it. Above 65 %, a higher measurement therefore counts only after a
+ * collection, which the node starts after each further 5 % of growth. While it refuses writes, it collects every second
+ * or less often, so that it notices deletions.
  *
- * Two measurements can be of different limits, so they are compared by their shares, never by their bytes.
+ * The source gives two figures. `inUse` is cheap, and only detects growth. `measure` is slower, and is compared with
+ * the limit. One measurement may refer to the heap and the next to the machine, so they are compared by their shares,
+ * never by their bytes.
  */
 import { MerganserError } from '../../base/error.js';
 import type { MemorySource, MemoryUse } from './process-memory.js';
 
-/** Shares of the limit. Writes are refused from FULL on, until less than ACCEPTS_AGAIN is in use. */
+/** From this share of the limit on, garbage matters, and the operator is warned. */
 export const NEARLY_FULL = 0.65;
+/** Writes are refused from the share FULL on, until less than ACCEPTS_AGAIN is in use. */
 const FULL = 0.75;
 const ACCEPTS_AGAIN = 0.7;
 /** Memory that frames must leave free for everything else: a fixed amount plus a share of the limit. */
@@ -27,21 +31,21 @@ const RESERVE_BYTES = 8 << 20;
 const RESERVE_SHARE = 0.03;
 
 /** Memory is measured again after this share of the free memory was used. */
-const MEASURED_GROWTH = 1 / 8;
-/** The most memory that one write can take: a value of one megabyte, decoded. */
+const REMEASURE_AFTER_SHARE = 1 / 8;
+/** The most memory that one write can take. A value of 1 MB can take 16 times as much once it is decoded. */
 const MAX_WRITE_BYTES = 16 << 20;
-/** Memory of a decoded frame, as a multiple of its length. In the worst case, a third of the heap's pages is unused. */
-const DECODED_FACTOR = 1.5;
+/** Heap space per allocated byte: up to a third of each page stays unused. */
+const HEAP_FACTOR = 1.5;
 
 /** Memory is measured at least this often. */
 const MEASURE_MS = 1000;
 /** Garbage is collected again after the used memory grew by this share of the limit. */
-const COLLECTED_GROWTH = 0.05;
+const COLLECT_AFTER_SHARE = 0.05;
 /** While this node is full, the pause between two garbage collections is this many times the duration of the last. */
-const FULL_COLLECTION_PAUSE = 50;
+const FULL_PAUSE_FACTOR = 50;
 
 /** Garbage is collected before a frame is postponed, but only after a pause of this many times the last duration. */
-const FRAME_COLLECTION_PAUSE = 2;
+const FRAME_PAUSE_FACTOR = 2;
 
 /** The remedy for each limit, for the operator. */
 const REMEDIES: Readonly<Record<MemoryUse['kind'], string>> = {
@@ -135,15 +139,19 @@ export class MemoryLimit {
     return Math.floor((limitBytes - usedBytes - this.#grownBytes) / MAX_WRITE_BYTES);
   }
 
-  /** Whether a frame of this size can be accepted. */
+  /**
+   * Whether a frame of this size can be accepted. Tries the cheapest evidence first: the last measurement, a new one,
+   * and then one after a garbage collection.
+   */
   hasRoomFor(bytes: number): boolean {
     this.#measureAfterGrowth();
     if (this.#fits(bytes)) return true;
     this.#measure();
     if (this.#fits(bytes)) return true;
-    const hasPaused = this.#now() - this.#collection.at >= FRAME_COLLECTION_PAUSE * this.#collection.ms;
-    // A large frame leaves much garbage within that pause, and a postponed transfer begins anew.
-    const hasGrown = this.#source.inUse() - this.#collection.inUseBytes >= COLLECTED_GROWTH * this.use.limitBytes;
+    const hasPaused = this.#now() - this.#collection.at >= FRAME_PAUSE_FACTOR * this.#collection.ms;
+    // Much growth overrides the pause: it is probably garbage, and postponing the frame would restart its whole
+    // transfer.
+    const hasGrown = this.#source.inUse() - this.#collection.inUseBytes >= COLLECT_AFTER_SHARE * this.use.limitBytes;
     if (hasPaused || hasGrown) this.#acceptMeasurement(this.#measureWithoutGarbage());
     return this.#fits(bytes);
   }
@@ -180,14 +188,14 @@ export class MemoryLimit {
   #fits(bytes: number): boolean {
     const { limitBytes, roomBytes } = this.use;
     const reserveBytes = RESERVE_BYTES + RESERVE_SHARE * limitBytes;
-    return (bytes + this.#grownBytes) * DECODED_FACTOR + reserveBytes <= roomBytes;
+    return (bytes + this.#grownBytes) * HEAP_FACTOR + reserveBytes <= roomBytes;
   }
 
   /** Measures again if much of the free memory was used since the last time. */
   #measureAfterGrowth(): void {
     const { limitBytes, usedBytes } = this.use;
     const growthBytes = this.#source.inUse() - this.#last.inUseBytes;
-    if (growthBytes > (limitBytes - usedBytes) * MEASURED_GROWTH) this.#measure();
+    if (growthBytes > (limitBytes - usedBytes) * REMEASURE_AFTER_SHARE) this.#measure();
   }
 
   #measure(): void {
@@ -203,9 +211,10 @@ export class MemoryLimit {
   /** Whether a garbage collection is due: after enough growth, or while the node is full, after a pause. */
   #isCollectionDue(use: MemoryUse): boolean {
     // Deletions can have lowered the use since the last collection.
-    if (!this.#isFull) return shareOf(use) - Math.min(this.#collection.leftShare, this.share) >= COLLECTED_GROWTH;
+    const lowestShare = Math.min(this.#collection.leftShare, this.share);
+    if (!this.#isFull) return shareOf(use) - lowestShare >= COLLECT_AFTER_SHARE;
     // V8 ends a process that spends most of its time collecting garbage.
-    return this.#now() - this.#collection.at >= Math.max(MEASURE_MS, FULL_COLLECTION_PAUSE * this.#collection.ms);
+    return this.#now() - this.#collection.at >= Math.max(MEASURE_MS, FULL_PAUSE_FACTOR * this.#collection.ms);
   }
 
   #measureWithoutGarbage(): MemoryUse {

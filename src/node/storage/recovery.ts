@@ -1,14 +1,15 @@
 /**
  * Reads a data folder into a replica that has just started: the newest complete checkpoint and all changes after it.
  *
- * A damaged record ends the replay of its file. The frames of a later file are applied only if they build on what was
- * read, so the replica always has a state that it had before. Example: the folder has the checkpoint 000012.journal and
- * the changes 000013.journal, and a power failure has torn the last record of the second file. The replica gets
- * everything before that record. Other nodes may have the rest.
+ * A file is *torn* if its unreadable end was never synced, which is normal after a loss of power. It is *damaged* if
+ * synced data is unreadable (sync-mark.ts). A torn file is accepted with a warning. Damage prevents the start, unless
+ * the node has seeds or known members, or `--accept-damage` is given (stored-data.ts). After a refused start, nothing
+ * in the folder has changed; otherwise the damaged files are kept under another name.
  *
- * A file is torn if its unreadable end was never synced, which is normal after a loss of power. It is damaged if synced
- * data is unreadable (sync-mark.ts). Damaged files are kept under another name. If the node refuses to start because
- * of them, nothing in the folder has changed.
+ * An unreadable record ends the replay of its file. The frames of a later file are applied only if they build on what
+ * was read, so the replica always has a state that it had before. Example: the folder has the checkpoint 000012.journal
+ * and the changes 000013.journal, and a power failure has torn the last record of the second file. The replica gets
+ * everything before that record. Other nodes may have the rest.
  *
  * The work is divided into slices of a few milliseconds, so that the process answers health checks meanwhile.
  */
@@ -40,7 +41,7 @@ export interface RecoveryOptions {
   readonly now: () => number;
   /** Called often, so that the data does not use up the memory. */
   readonly checkMemory: () => void;
-  /** Whether to start with the part before a damage. Otherwise the node refuses to start. */
+  /** Whether to start with the data that precedes the damage. Otherwise the node refuses to start. */
   readonly acceptDamage: boolean;
 }
 
@@ -212,13 +213,15 @@ export class Recovery {
         sampleAt = created * SAMPLE_GROWTH;
       }
     } catch (error) {
+      // Only malformed data is damage. Other coded errors mean valid data that this release cannot read.
       if (!(error instanceof MerganserError) || error.code === 'OUT_OF_MEMORY') throw error;
-      if (error.code !== 'MALFORMED_MESSAGE') throw unreadable(name, error);
+      if (error.code !== 'MALFORMED_MESSAGE') throw unsupportedData(name, error);
       return `${name} is damaged after ${records.bytes} bytes: ${error.message}`;
     } finally {
       reader.close();
     }
-    // A checkpoint gets its name only when the disk has it completely. If its data is incomplete, it was damaged later.
+    // A checkpoint begins with one full frame, and gets its name only when the disk has that frame. So a checkpoint
+    // without a frame was damaged later.
     return isCheckpoint && reader.frames === 0 ? `${name} is damaged after ${records.bytes} bytes` : undefined;
   }
 
@@ -247,7 +250,7 @@ function refusal(damage: string): MerganserError {
 }
 
 /** The error for data that is correct, but unknown to this program. */
-function unreadable(name: string, { message }: MerganserError): MerganserError {
+function unsupportedData(name: string, { message }: MerganserError): MerganserError {
   const remedy = 'Start a newer release, or register the type before the node starts; nothing was changed';
   return new MerganserError('BAD_DATA_FOLDER', `${name} cannot be read: ${message}. ${remedy}`);
 }

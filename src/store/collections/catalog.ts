@@ -1,19 +1,33 @@
 /**
- * Keeps track of the collections in use at a replica: it *lists* the documents of each, and maintains their indexes.
- * All of this is derived from the data and is not replicated. A document is identified by the number of its map's cell.
+ * Keeps track of the collections in use at a replica: it *lists* the documents of each, and maintains the indexes that
+ * its *policy* declares (policy.ts). All of this is derived from the data and is not replicated. A document is
+ * identified by the number of its map's cell. Beyond 10,000 collections, a new one replaces another
+ * (listed-collections.ts).
  *
  * The catalog reads the changes feed (changes.ts), as a peer does. So writes cost nothing more, and one mechanism
  * covers everything that changes a document: local writes, merged frames, expiry, rollback and repair. Queries first
  * bring the catalog up to date, which costs a microsecond or two per document that changed since the last query or
  * step.
  *
- * A new collection or index begins with a visit to all cells of the replica (`#visitCells`), in the background, a few
- * milliseconds per step. Queries do not use an index before it is complete. From then on, the catalog examines only
- * what has changed (`#examineChanges`). Example: the first query of `orders` visits a million cells. Then the state of
- * one order changes, and the next query updates this document in the indexes that have the field `state`.
+ * A new collection or index begins with a *scan* of all cells of the replica (`#scanCells`). Queries do not use an
+ * index before it is complete. From then on, the catalog examines only what has changed (`#examineChanges`). Example:
+ * the first query of `orders` scans a million cells. Then the state of one order changes, and the next query updates
+ * this document in the indexes that have the field `state`.
+ *
+ * An indexed array has one entry per element. Those of a long array are added over several steps, and the index must
+ * not be read meanwhile.
+ *
+ * These methods do the work:
+ *
+ *   method             caller                        work
+ *   `run`              the node, in each step        a millisecond or two of changes, or of the scan
+ *   `catchUp`          a query in steps, repeatedly  a millisecond or two of changes
+ *   `search`           every query                   all remaining changes, and the scan if little of it is left
+ *   `listIfSmall`      a query that cannot wait      the scan, unless it finds many documents
+ *   `build`            `buildIndexes`                everything
  *
  * Invariants: after `#bringUpToDate`, a collection lists exactly the documents that readers see, and each index has
- * their present values; cells that were released are in none of them.
+ * their present values; cells that were dropped are in none of them.
  */
 import { documentPrefix, readDocumentKey } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
@@ -33,17 +47,19 @@ import { MAX_SKIPPED, Search, WAIT_OR_BUILD } from './search.js';
 import { POLICY_PREFIX, readPolicy, type StoredPolicy } from './policy.js';
 import { NO_FIELD, ValueIndex } from './value-index.js';
 
-/** The first four bytes of all reserved names for collections, `\0col`, as stored in a record. */
-const RESERVED_WORD = 0x6c6f6300;
-/** Cells that are visited in a step; a millisecond or two if all of them belong to documents. */
+/** The first four bytes of all reserved names for collections, `\0col`, as a little-endian word. */
+const COLLECTION_PREFIX_WORD = 0x6c6f6300;
+/** Cells that are scanned in a step; a millisecond or two if all of them belong to documents. */
 const CELLS_PER_STEP = 1024;
-/** A query completes the indexes itself if at most this many cells are left to visit. */
+/** A query completes the indexes itself if at most this many cells are left to scan. */
 const CELLS_PER_QUERY = 32 * CELLS_PER_STEP;
 /** The index entries of so many changed cells are loaded together. For fewer than the minimum it does not pay. */
 const CELLS_PER_PREFETCH = 128;
 const MIN_PREFETCHED_CELLS = 16;
+/** A collection with more documents is large. A query may read as many without an index. */
+const MAX_SMALL_COLLECTION = MAX_SKIPPED;
 const FIRST_CELL = 1;
-const NO_VISIT = Number.POSITIVE_INFINITY;
+const NO_SCAN = Number.POSITIVE_INFINITY;
 
 export class Catalog {
   readonly documents: Documents;
@@ -51,17 +67,17 @@ export class Catalog {
   readonly #access: Access;
   readonly #collections = new ListedCollections();
   readonly #memberships = new Memberships(this.#collections);
-  #queries = 0;
+  #queryCount = 0;
   /** Changed cells that are not examined yet. */
   #changedCells: ChangesReader;
   /**
    * Documents of which a field's cell was dropped. That cell has left the changes feed, so the change is noted here.
    */
   #toExamineAgain = new Set<number>();
-  /** The next cell to visit for new collections and indexes; NO_VISIT if none is new. */
-  #nextCell = NO_VISIT;
+  /** The next cell to scan for new collections and indexes; NO_SCAN if none is new. */
+  #nextCell = NO_SCAN;
   readonly #changedPolicies = new Set<string>();
-  /** Indexes that have begun to list or remove a long list. */
+  /** Indexes that have begun to add or remove the elements of a long array. */
   readonly #unfinished = new Set<ValueIndex>();
 
   constructor(access: Access) {
@@ -74,10 +90,12 @@ export class Catalog {
     replica.onDrop.add((gone) => this.#forget(gone));
   }
 
+  // Queries and writes.
+
   /** A collection for a query, up to date. Errors: MISSING_INDEX if it is large and was not used before. */
-  list(name: string, mayScan: boolean): ListedCollection {
+  #forQuery(name: string, mayScan: boolean): ListedCollection {
     const collection = this.#use(name);
-    collection.lastQuery = ++this.#queries;
+    collection.lastQuery = ++this.#queryCount;
     this.#bringUpToDate();
     if (collection.isComplete) return collection;
     if (!mayScan) {
@@ -87,20 +105,20 @@ export class Catalog {
         `the documents of ${name} are being listed for the first time (${share} %); ${WAIT_OR_BUILD}`,
       );
     }
-    this.#completeVisit();
+    this.#finishScan();
     return collection;
   }
 
   /**
-   * Lists a collection for a query that cannot wait for the background. Visiting the cells of other keys is fast, so it
+   * Lists a collection for a query that cannot wait for the background. Scanning the cells of other keys is fast, so it
    * gives up only if the collection itself is large.
    */
   *listIfSmall(name: string): Steps<void> {
     for (;;) {
       const collection = this.#use(name);
-      if (collection.isComplete || collection.size > MAX_SKIPPED) return;
+      if (collection.isComplete || collection.size > MAX_SMALL_COLLECTION) return;
       if (this.#access.replica.overlay !== undefined) return;
-      this.#visitCells(CELLS_PER_STEP);
+      this.#scanCells(CELLS_PER_STEP);
       yield;
     }
   }
@@ -114,14 +132,13 @@ export class Catalog {
 
   /** Lists the documents of a collection and completes its indexes, however long that takes. */
   build(name: string): void {
-    const { indexes, allIndexes } = this.list(name, true);
-    if (indexes.length < allIndexes.length) this.#completeVisit();
+    if (this.#forQuery(name, true).hasUnbuiltIndex) this.#finishScan();
   }
 
-  /** Whether the documents of a collection are listed. Otherwise, the next steps list them. */
-  isListed(name: string): boolean {
+  /** Begins to list the documents of a collection, unless that was done. Returns whether all of them are listed. */
+  ensureListing(name: string): boolean {
     const collection = this.#use(name);
-    this.#visitLastCells();
+    this.#finishScanIfShort();
     return collection.isComplete;
   }
 
@@ -131,7 +148,7 @@ export class Catalog {
    */
   policyOf(name: string): StoredPolicy {
     const collection = this.#useIfRoom(name);
-    if (collection?.isComplete === false) this.#visitLastCells();
+    if (collection?.isComplete === false) this.#finishScanIfShort();
     return collection?.policy ?? readPolicy(this.#access, name);
   }
 
@@ -152,7 +169,7 @@ export class Catalog {
 
   #add(name: string): ListedCollection {
     const { changes } = this.#access.replica;
-    // The first collection can skip all earlier changes, because the visit to all cells finds their documents.
+    // The first collection can skip all earlier changes, because the scan of all cells finds their documents.
     if (this.#collections.isEmpty) this.#changedCells = new ChangesReader(changes, changes.seal());
     const collection = this.#collections.add(name);
     this.#nextCell = FIRST_CELL;
@@ -161,17 +178,19 @@ export class Catalog {
     return collection;
   }
 
-  /** Errors: those of `list`. */
+  /** Errors: MISSING_INDEX if the collection is large and was not used before. */
   search(name: string, query: CheckedQuery): Search {
-    return new Search(this.documents, this.list(name, query.mayScan), query);
+    return new Search(this.documents, this.#forQuery(name, query.mayScan), query);
   }
+
+  // Live queries.
 
   /**
    * Reports the present result of a query and its changes, both on `notify`. Returns a function that ends this. Errors:
-   * those of `list`.
+   * those of `search`.
    */
   watch(name: string, query: CheckedQuery, report: Report): () => void {
-    const end = this.#liveQueriesOf(this.list(name, query.mayScan)).add(query, report);
+    const end = this.#liveQueriesOf(this.#forQuery(name, query.mayScan)).add(query, report);
     this.#access.replica.changes.requestStep();
     return end;
   }
@@ -187,13 +206,17 @@ export class Catalog {
 
   #liveQueriesOf(collection: ListedCollection): LiveQueries {
     const { name } = collection;
-    const { replica } = this.#access;
     return (collection.live ??= new LiveQueries(
       this.documents,
       documentPrefix(name),
       (query) => this.search(name, query),
-      () => collection.isComplete && replica.overlay === undefined && !this.isBehind && !this.hasLongLists,
+      () => this.#canSearchAtOnce(collection),
     ));
+  }
+
+  /** Whether a query needs no long work first. */
+  #canSearchAtOnce({ isComplete }: ListedCollection): boolean {
+    return isComplete && this.#access.replica.overlay === undefined && !this.isBehind && !this.isIndexingArrays;
   }
 
   /** Reports changes to live queries. Errors: the first that a watcher threw, after all watchers were called. */
@@ -212,10 +235,12 @@ export class Catalog {
     if (errors.length > 0) throw errors[0];
   }
 
+  // Work that is left.
+
   /** Whether new collections or indexes are not complete. */
   get isBuilding(): boolean {
     const isMerging = !this.#collections.isEmpty && this.#access.replica.overlay !== undefined;
-    return this.#nextCell !== NO_VISIT || this.#changedPolicies.size > 0 || isMerging;
+    return this.#nextCell !== NO_SCAN || this.#changedPolicies.size > 0 || isMerging;
   }
 
   /** Whether so much has changed that a query would take long. */
@@ -223,14 +248,14 @@ export class Catalog {
     return !this.#collections.isEmpty && this.#changedCells.left > CELLS_PER_QUERY;
   }
 
-  /** Whether a long list is entering or leaving an index. */
-  get hasLongLists(): boolean {
+  /** Whether a long array is entering or leaving an index. */
+  get isIndexingArrays(): boolean {
     return this.#unfinished.size > 0;
   }
 
   /** Does a part of the work that the next query would have to do. Returns whether more may be left. */
   catchUp(): boolean {
-    return this.#continueLists() || this.#examineChanges(CELLS_PER_STEP) || this.hasLongLists;
+    return this.#continueArrays() || this.#examineChanges(CELLS_PER_STEP) || this.isIndexingArrays;
   }
 
   /** Does a part of the work that is left. Must be called in each step. */
@@ -238,10 +263,10 @@ export class Catalog {
     const { replica } = this.#access;
     if (replica.overlay !== undefined || (this.#collections.isEmpty && this.#changedPolicies.size === 0)) return;
     this.#readPolicies();
-    // Long lists must not hold up the changes of other documents.
-    this.#continueLists();
-    const hasMoreWork = this.#examineChanges(CELLS_PER_STEP) || this.#visitCells(CELLS_PER_STEP);
-    if (hasMoreWork || this.hasLongLists) replica.changes.requestStep();
+    // Long arrays must not hold up the changes of other documents.
+    this.#continueArrays();
+    const hasMoreWork = this.#examineChanges(CELLS_PER_STEP) || this.#scanCells(CELLS_PER_STEP);
+    if (hasMoreWork || this.isIndexingArrays) replica.changes.requestStep();
   }
 
   #bringUpToDate(): void {
@@ -249,37 +274,43 @@ export class Catalog {
     replica.finishMerging();
     this.#readPolicies();
     this.#examineChanges(Number.POSITIVE_INFINITY);
-    this.#visitLastCells();
-    while (this.#continueLists());
+    this.#finishScanIfShort();
+    this.#finishArrays();
   }
 
   /** Completes new collections and indexes, however long that takes. */
-  #completeVisit(): void {
-    this.#visitCells(Number.POSITIVE_INFINITY);
-    while (this.#continueLists());
+  #finishScan(): void {
+    this.#scanCells(Number.POSITIVE_INFINITY);
+    this.#finishArrays();
   }
 
-  /** Runs one step for a long list. Returns whether there was one. */
-  #continueLists(): boolean {
+  #finishArrays(): void {
+    while (this.isIndexingArrays) this.#continueArrays();
+  }
+
+  /** Runs one step for a long array. Returns whether there was one. */
+  #continueArrays(): boolean {
     for (const index of this.#unfinished) {
-      index.continueLists();
+      index.continueArrays();
       if (!index.isUnfinished) this.#unfinished.delete(index);
       return true;
     }
     return false;
   }
 
-  /** Completes new collections and indexes if that takes only a few milliseconds. */
-  #visitLastCells(): void {
+  /** Completes new collections and indexes, if there are any, and if that takes only a few milliseconds. */
+  #finishScanIfShort(): void {
     const { cells, overlay } = this.#access.replica;
     if (overlay === undefined && cells.end - this.#nextCell <= CELLS_PER_QUERY)
-      this.#visitCells(Number.POSITIVE_INFINITY);
+      this.#scanCells(Number.POSITIVE_INFINITY);
   }
+
+  // Policies.
 
   /** Notes a change of a reserved key of collections: a policy (policy.ts), or a record for `take` (homes.ts). */
   #noteReserved(cell: number): void {
     const { cells } = this.#access.replica;
-    if (cells.keyWord(cell, 0) !== RESERVED_WORD) return;
+    if (cells.keyWord(cell, 0) !== COLLECTION_PREFIX_WORD) return;
     const name = cells.name(cell);
     if (name.startsWith(POLICY_PREFIX)) this.#changedPolicies.add(name.slice(POLICY_PREFIX.length));
     else this.homes.noteChange(name, cell);
@@ -304,12 +335,14 @@ export class Catalog {
     collection.policy = readPolicy(this.#access, collection.name);
     collection.allIndexes = collection.policy.indexes.map((names) => {
       const known = collection.allIndexes.find(({ fields }) => fields.map(({ name }) => name).join() === names.join());
-      // A new index needs a visit to all cells.
+      // A new index needs a scan of all cells.
       if (known === undefined) this.#nextCell = FIRST_CELL;
       return known ?? new ValueIndex(names.map(parseField));
     });
     collection.indexes = collection.indexes.filter((index) => collection.allIndexes.includes(index));
   }
+
+  // Changes, and the scan.
 
   /** Examines documents that have changed. Returns whether more are left. */
   #examineChanges(maxCells: number): boolean {
@@ -320,8 +353,9 @@ export class Catalog {
     let lastParent = NO_PARENT;
     let listedIn: ListedCollection | undefined;
     let examined = NO_CELL;
-    const { extraReads } = this.documents;
-    for (let done = 0; done + this.documents.extraReads - extraReads < maxCells; done++) {
+    // A large value counts as several cells.
+    const extraReadsAtStart = this.documents.extraReads;
+    for (let done = 0; done + this.documents.extraReads - extraReadsAtStart < maxCells; done++) {
       const cell = this.#changedCells.next();
       if (cell === undefined) return false;
       if (done % CELLS_PER_PREFETCH === 0) this.#prefetch(this.#changedCells.peek(CELLS_PER_PREFETCH));
@@ -331,8 +365,10 @@ export class Catalog {
         listedIn = this.#stillListedIn(parent);
         if (listedIn?.hasLiveQueries === true) listedIn.live?.note(parent);
       }
+      // A field of a listed document affects only the indexes with that field.
       if (listedIn !== undefined) this.#putField(parent, cell, listedIn);
       else {
+        // For a new, removed or hidden document, or an element within a field, the whole key is examined.
         const key = this.#access.replica.keyOf(cell);
         if (key !== examined) this.#examineChanged(key);
         examined = key;
@@ -349,7 +385,8 @@ export class Catalog {
 
   /** Updates the indexes that have this field of a listed document. */
   #putField(document: number, fieldCell: number, { allIndexes }: ListedCollection): void {
-    // Word 0 is the number of the document's cell.
+    // Word 1 of the key has the first four bytes of the field's name. Another field with the same four bytes causes a
+    // needless update, but no wrong one.
     const nameStart = this.#access.replica.cells.keyWord(fieldCell, 1);
     for (let i = 0; i < allIndexes.length; i++) {
       const index = allIndexes[i] as ValueIndex;
@@ -364,13 +401,13 @@ export class Catalog {
    * Loads the index entries of the documents with these cells into the processor's cache. The processor then waits for
    * many of them at once, instead of for each in turn. Only the collection of the first document is considered.
    */
-  #prefetch(cells: Int32Array): void {
-    if (cells.length < MIN_PREFETCHED_CELLS) return;
-    const table = this.#access.replica.cells;
+  #prefetch(changed: Int32Array): void {
+    if (changed.length < MIN_PREFETCHED_CELLS) return;
+    const { cells } = this.#access.replica;
     const documents: number[] = [];
     let last = NO_CELL;
-    for (let i = 0; i < cells.length; i++) {
-      const document = table.parent(cells[i] as number);
+    for (let i = 0; i < changed.length; i++) {
+      const document = cells.parent(changed[i] as number);
       if (document !== last) documents.push(document);
       last = document;
     }
@@ -380,25 +417,24 @@ export class Catalog {
       index.prefetch(documents);
   }
 
-  /** Visits cells for new collections and indexes. Returns whether more are left. */
-  #visitCells(maxCells: number): boolean {
-    if (this.#nextCell === NO_VISIT) return false;
+  /** Scans cells for new collections and indexes. Returns whether more are left. */
+  #scanCells(maxCells: number): boolean {
+    if (this.#nextCell === NO_SCAN) return false;
     const { cells } = this.#access.replica;
-    const { extraReads } = this.documents;
+    const extraReadsAtStart = this.documents.extraReads;
     let to = this.#nextCell + maxCells;
-    const hasNewIndex =
-      this.#collections.where(({ indexes, allIndexes }) => indexes.length < allIndexes.length).length > 0;
-    // Keys that are known to belong to a collection are visited again only for a new index.
+    const hasNewIndex = this.#collections.where(({ hasUnbuiltIndex }) => hasUnbuiltIndex).length > 0;
+    // Keys that are known to belong to a collection are examined again only for a new index.
     const visit = (cell: number): void => {
       if (cell >= to || cells.isChild(cell)) return;
       if (hasNewIndex || this.#memberships.collectionOf(cell) === undefined) this.#examine(cell);
       // Large values end the step early.
-      if (this.documents.extraReads - extraReads > maxCells) to = cell + 1;
+      if (this.documents.extraReads - extraReadsAtStart > maxCells) to = cell + 1;
     };
     cells.forEach(visit, this.#nextCell, to);
     this.#nextCell = to;
     if (to < cells.end) return true;
-    this.#nextCell = NO_VISIT;
+    this.#nextCell = NO_SCAN;
     for (const collection of this.#collections.all()) {
       collection.isComplete = true;
       collection.indexes = collection.allIndexes;
@@ -424,8 +460,8 @@ export class Catalog {
     if (this.#memberships.isOutsideAll(key)) return undefined;
     const collection = this.#memberships.collectionOf(key) ?? this.#collectionByName(key);
     if (collection === undefined) this.#memberships.setOutsideAll(key);
-    else if (this.documents.isShown(key)) this.#list(key, collection);
-    else this.#unlist(key, collection);
+    else if (this.documents.isShown(key)) this.#addDocument(key, collection);
+    else this.#removeDocument(key, collection);
     return collection;
   }
 
@@ -435,7 +471,7 @@ export class Catalog {
   }
 
   /** Lists a document, unless it is listed, and puts its present values into the indexes. */
-  #list(document: number, collection: ListedCollection): void {
+  #addDocument(document: number, collection: ListedCollection): void {
     if (!this.#memberships.isListedIn(document, collection)) {
       collection.documents.add(document);
       collection.size++;
@@ -447,7 +483,7 @@ export class Catalog {
     }
   }
 
-  #unlist(document: number, collection: ListedCollection): void {
+  #removeDocument(document: number, collection: ListedCollection): void {
     if (!this.#memberships.isListedIn(document, collection)) return;
     collection.documents.delete(document);
     collection.size--;
@@ -458,7 +494,9 @@ export class Catalog {
     this.#memberships.setUnlisted(document, collection);
   }
 
-  /** Forgets cells that are about to be released. */
+  // Dropped cells.
+
+  /** Forgets cells that are about to be dropped. */
   #forget(dropped: ReadonlySet<number>): void {
     if (this.#collections.isEmpty) return;
     for (const cell of dropped) {
@@ -474,7 +512,7 @@ export class Catalog {
     const collection = this.#memberships.collectionOf(key);
     if (collection !== undefined) {
       collection.live?.forget(key);
-      this.#unlist(key, collection);
+      this.#removeDocument(key, collection);
     }
     this.#memberships.forget(key);
     // The key may have hidden a document of the same name.

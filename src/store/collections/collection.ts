@@ -318,7 +318,7 @@ export class Collection<T extends object = AnyDocument> {
   *#whenComplete<R>(search: () => Steps<R>): Steps<R> {
     const catalog = this.#catalog;
     for (let steps = 0; ; steps++) {
-      while (this.#access.replica.overlay !== undefined || catalog.isBehind || !catalog.isListed(this.name))
+      while (this.#access.replica.overlay !== undefined || catalog.isBehind || !catalog.ensureListing(this.name))
         yield LATER;
       if (steps === MAX_CATCH_UP_STEPS || !catalog.catchUp()) break;
       yield;

@@ -31,13 +31,17 @@ export class ListedCollection {
   indexes: readonly ValueIndex[] = [];
   /** All indexes of the policy, including those that are still being built. */
   allIndexes: readonly ValueIndex[] = [];
-  /** Whether the first visit to all cells has ended, so that `documents` lacks none. */
+  /** Whether the first scan of all cells has ended, so that `documents` lacks none. */
   isComplete = false;
   live: LiveQueries | undefined;
 
   constructor(name: string, number: number) {
     this.name = name;
     this.number = number;
+  }
+
+  get hasUnbuiltIndex(): boolean {
+    return this.indexes.length < this.allIndexes.length;
   }
 
   get hasLiveQueries(): boolean {

@@ -83,7 +83,7 @@ export class ValueIndex {
   readonly #positions = new CellTable();
   /** Replaces `#positions` if a field is a list: document → its places, one for each element. */
   readonly #listPlaces: Map<number, number[]> | undefined;
-  /** Document → the steps that list the rest of its long list. */
+  /** Document → the steps that list the rest of its long array. */
   readonly #unfinished = new Map<number, Steps<void>>();
   /** Number of documents in `#positions`. */
   #positioned = 0;
@@ -244,13 +244,15 @@ export class ValueIndex {
     else this.#unfinished.set(document, steps);
   }
 
-  /** Whether long lists are only partly listed. The index must not be read until `continueLists` has completed them. */
+  /**
+   * Whether long arrays are only partly listed. The index must not be read until `continueArrays` has completed them.
+   */
   get isUnfinished(): boolean {
     return this.#unfinished.size > 0;
   }
 
-  /** Runs one more step for a long list. */
-  continueLists(): void {
+  /** Runs one more step for a long array. */
+  continueArrays(): void {
     for (const [document, steps] of this.#unfinished) return this.#begin(document, steps);
   }
 

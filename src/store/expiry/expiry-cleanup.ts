@@ -7,16 +7,25 @@
  *
  * A key is removed once its time has passed on the clocks of all members and everything that they wrote before is here
  * (`ClusterView.horizon`). Until then another member may have extended the expiry, and a single wrong clock must not
- * delete data. A register contains its expiry, so an extension is a write that survives the removal; for registers,
- * members without a connection do not matter.
+ * delete data.
  *
  * Example: just before a map ends, `eu` extends its expiry by an hour. `us` has not received that yet and hides the
  * map, but does not remove it before it has everything that `eu` wrote until then. So it learns of the extension, and
  * the map stays.
  *
- * The node that set the expiry removes the key or, if that node does not run, the member that takes over its work (its
- * heir). If neither does, any other node follows after ten seconds.
- * Duplicate removals are harmless.
+ * Registers wait only for the members that are connected. Their expiry is part of the value, so an extension is a
+ * concurrent write, and survives the removal. Of another key, the extension would survive, but the content would be
+ * gone.
+ *
+ * The key is removed by the node that set the expiry or, if that node is down, by its heir. If neither removes it, any
+ * other node does after ten seconds. Duplicate removals are harmless.
+ *
+ * A removal begins in one of three ways. The last two do not wait for other members, because a writer is about to
+ * replace the key:
+ *
+ *   `run`                    in the background
+ *   `removalOf`              in steps, before a client writes to an expired key
+ *   `Access.removeExpired`   at once, when any write finds an expired key
  *
  * Cost: about a microsecond per key, and one dot; at most a few milliseconds per step.
  */
@@ -46,7 +55,7 @@ const RETRY_SHARE_OF_AGE = 1 / 8;
 const REFUSED_MS = 600_000;
 /** A node that is not responsible removes a key if the responsible one has not done so within this time. */
 const OTHERS_AFTER_MS = 10_000;
-/** The horizon lags by a heartbeat or two. A key that waits for it this long waits for an unreachable member. */
+/** The horizon usually lags by a heartbeat or two. If a key has waited longer than this, a member is unreachable. */
 const BLOCKED_AFTER_MS = 5000;
 
 export class ExpiryCleanup {
@@ -62,7 +71,7 @@ export class ExpiryCleanup {
   constructor(access: Access) {
     this.#access = access;
     this.#replica = access.replica;
-    access.removeExpired = (key) => this.#withExpiredVisible(() => finish(this.#remove(key)));
+    access.removeExpired = (key) => this.#withExpiredVisible(() => finish(this.#deletionSteps(key)));
   }
 
   /** @param now milliseconds of a monotonic clock */
@@ -72,7 +81,7 @@ export class ExpiryCleanup {
     expiryIndex.updateClock(now);
     // The removals wait until large frames are merged. Readers see no expired key meanwhile, as they check the time.
     if (overlay !== undefined) return;
-    if (this.#removal !== undefined) return this.#continueRemoval();
+    if (this.#removal !== undefined) return this.#continueInBackground();
     /** Computed once, and only if a key is due, because the computation visits all members. */
     let horizons: { readonly ofAll: Horizon | undefined; readonly ofLinked: Horizon | undefined } | undefined;
     for (let left = KEYS_PER_CALL; left > 0; left--) {
@@ -80,12 +89,16 @@ export class ExpiryCleanup {
       if (expiryCell === NO_CELL) return;
       if (!this.#hideKeyIfDue(expiryCell)) continue;
       horizons ??= { ofAll: cluster.horizon('all'), ofLinked: cluster.horizon('linked') };
-      const isSeparate = this.#replica.cells.tag(expiryCell) === expiry.tag;
-      this.#removeIfSafe(expiryCell, isSeparate ? horizons.ofAll : horizons.ofLinked);
+      this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll);
       if (this.#removal !== undefined) break;
     }
     // More keys may be due.
     changes.requestStep();
+  }
+
+  /** Whether an expiry cell is the key itself. */
+  #isRegister(expiryCell: number): boolean {
+    return this.#replica.cells.tag(expiryCell) !== expiry.tag;
   }
 
   /** Hides the key of an expiry cell if its time has come. Returns whether it is hidden. */
@@ -103,19 +116,19 @@ export class ExpiryCleanup {
    */
   #removeIfSafe(expiryCell: number, horizon: Horizon | undefined): void {
     const { cells, expiryIndex, slots } = this.#replica;
-    const time = expiryIndex.timeOf(expiryCell);
-    const ageMs = expiryIndex.timeToCompareWith(expiryCell) - time;
-    const isPastEverywhere = this.#isPastEverywhere(time, horizon);
+    const expiresAt = expiryIndex.timeOf(expiryCell);
+    const wallNow = expiryIndex.timeToCompareWith(expiryCell);
+    const ageMs = wallNow - expiresAt;
+    const isPastEverywhere = this.#isPastEverywhere(expiresAt, horizon);
     if (!isPastEverywhere && ageMs > BLOCKED_AFTER_MS) this.#blockedAt = this.#now;
     const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE));
-    if (cells.tag(expiryCell) === expiry.tag) {
-      this.#removal = { expiryCell, steps: this.#remove(cells.name(expiryCell)) };
-      this.#continueRemoval();
-    } else {
+    if (this.#isRegister(expiryCell)) {
       const { self } = this.#replica;
-      this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
+      return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
     }
+    this.#removal = { expiryCell, steps: this.#deletionSteps(cells.name(expiryCell)) };
+    return this.#continueInBackground();
   }
 
   /** Whether this replica has all writes that the members made up to `time`, by their clocks and by its own. */
@@ -133,11 +146,11 @@ export class ExpiryCleanup {
     return isOverdue || cluster.isHeirOf(actors.get(setter).node);
   }
 
-  #continueRemoval(): void {
+  #continueInBackground(): void {
     const { expiryCell, steps } = this.#removal as { expiryCell: number; steps: Steps<void> };
     this.#withExpiredVisible(() => {
       for (let left = KEYS_PER_CALL / ITEMS_PER_STEP; left > 0; left--) {
-        if (this.#continueSteps(expiryCell, steps)) continue;
+        if (this.#runOneStep(expiryCell, steps)) continue;
         this.#removal = undefined;
         return;
       }
@@ -147,23 +160,25 @@ export class ExpiryCleanup {
   /** Removes an expired key in steps, so that it can be written again; undefined if there is none with this name. */
   removalOf(key: string): Steps<void> | undefined {
     const expiryCell = this.#access.expiryCell(key);
-    return expiryCell !== NO_CELL && this.#hideKeyIfDue(expiryCell) ? this.#removeInSteps(key, expiryCell) : undefined;
+    return expiryCell !== NO_CELL && this.#hideKeyIfDue(expiryCell)
+      ? this.#removeForWriter(key, expiryCell)
+      : undefined;
   }
 
-  *#removeInSteps(key: string, expiryCell: number): Steps<void> {
-    const steps = this.#remove(key);
+  *#removeForWriter(key: string, expiryCell: number): Steps<void> {
+    const steps = this.#deletionSteps(key);
     try {
-      while (this.#withExpiredVisible(() => this.#continueSteps(expiryCell, steps))) yield;
+      while (this.#withExpiredVisible(() => this.#runOneStep(expiryCell, steps))) yield;
     } finally {
       steps.return();
     }
   }
 
   /**
-   * Runs one step of a removal. Returns whether more steps follow. A key that refuses to be deleted stays hidden, and
-   * is tried again later.
+   * Runs one step of a removal. Returns whether more steps follow. If the store refuses a write, the key stays hidden,
+   * and is tried again later.
    */
-  #continueSteps(expiryCell: number, steps: Steps<void>): boolean {
+  #runOneStep(expiryCell: number, steps: Steps<void>): boolean {
     try {
       if (this.#hideKeyIfDue(expiryCell)) return steps.next().done !== true;
       // The key was written again, or another region kept it from expiring.
@@ -188,7 +203,7 @@ export class ExpiryCleanup {
   }
 
   /** Removes a key that has a separate expiry cell. Large containers are emptied first, and stay hidden meanwhile. */
-  *#remove(key: string): Steps<void> {
+  *#deletionSteps(key: string): Steps<void> {
     const { cells } = this.#replica;
     // Regions may have created the key as several types.
     const types = cells
@@ -202,6 +217,7 @@ export class ExpiryCleanup {
       if (handle instanceof ContainerHandle) yield* handle.clearInSteps();
     }
     removeExpiry(this.#access, key);
+    // Containers are empty now, and have no state of their own.
     for (const type of types) if (!type.hasChildren) dataTypeOf(type.name).remove(open(type));
   }
 }

@@ -6,16 +6,19 @@
  * the context to interpret a write that the local state lacks: if the context covers the write, it was seen and
  * removed; otherwise it is new.
  *
- * Several frames are applied together if each leaves out writes that another one brings. The version vector must then
- * not rise between them (H4 in docs/replication.md). Example: the first frame has a `top` that covers eu:1, but leaves
- * that write to the second frame. Under the raised vector, eu:1 would count as seen and removed. So each cell of a
- * causal type has its own context: the version vector before the step, joined with the `top` of each frame that has
- * contained the cell so far.
+ * Several frames are applied together if each leaves out writes that another one brings. That happens when a node
+ * receives the changes of different nodes from different peers (sync/replication/source-selection.ts). The version
+ * vector must then not rise between them (H4 in docs/replication.md). Example: the first frame has a `top` that covers
+ * eu:1, but leaves that write to the second frame. Under the raised vector, eu:1 would count as seen and removed. So
+ * each cell of a causal type has its own context: the version vector before the step, joined with the `top` of each
+ * frame that has contained the cell so far.
  *
- * A *full frame* has all cells of its sender. If the sender has dropped tombstones that this replica lacks, the frame
- * also removes content from the cells that it omits (`removesOmitted`), and raises the context of every cell.
+ * A *full frame* has all cells of its sender. If the sender has dropped ghosts (traces of removals) that this replica
+ * lacks, the frame also removes content from the cells that it omits (`removesOmitted`), and raises the context of
+ * every cell.
  *
- * A large frame raises the version vector at once, but stays in an *overlay* (overlay.ts). Each of its cells is merged
+ * A frame is *applied* when the version vector covers it, and *merged* when its states are in the cells. A large frame
+ * is applied at once, but stays in an *overlay* (overlay.ts). Each of its cells is merged
  * ("resolved") before its next use, or in the background.
  */
 import { NEVER } from '../../base/expiry-time.js';
@@ -86,6 +89,7 @@ export class FrameMerger implements MergeTarget {
     /** The context of cells that no frame has contained so far. */
     let defaultContext = replica.vv;
     for (const frame of frames) {
+      // `raised.raise(context)` is the context joined with `top`.
       const raised = new RaisedContexts(frame.top);
       // Raised contexts are only of use to later frames. The usual frame is the only one, and so the last.
       const isLast = frame === frames.at(-1);
@@ -142,9 +146,9 @@ export class FrameMerger implements MergeTarget {
   }
 
   /** Merges or cleans up this many cells. */
-  advance(cells: number): void {
-    if (this.overlay === undefined) return this.#abandoned.cleanUp(cells);
-    this.overlay.advance(cells);
+  advance(maxCells: number): void {
+    if (this.overlay === undefined) return this.#abandoned.cleanUp(maxCells);
+    this.overlay.advance(maxCells);
     if (this.overlay.pending === 0) this.overlay = undefined;
   }
 
@@ -171,8 +175,8 @@ export class FrameMerger implements MergeTarget {
   }
 
   /**
-   * Cleans up after a frame that will not be applied. Empty cells that were created for it are listed as ghosts, and so
-   * dropped later (ghosts.ts).
+   * Cleans up after a frame that will not be applied. `reindex` lists the empty cells that were created for it as
+   * ghosts, so that they are dropped later (ghosts.ts).
    * @param cells the cells of the frame
    */
   abandon(cells: StagingArea | readonly number[]): void {
@@ -180,9 +184,7 @@ export class FrameMerger implements MergeTarget {
     else for (const cell of cells) this.#replica.reindex(cell);
   }
 
-  // The `MergeTarget` of the overlay. While these methods change a cell, they set `beforeImages.mergedOverlay`: a
-  // snapshot that was opened after the frames were applied includes them, and must not keep the state from before the
-  // merge.
+  // Callbacks for the overlay (`MergeTarget`).
 
   /** The staging area of a frame. Creates one for a small frame that is applied together with a large frame. */
   areaOf(frame: DecodedFrame): StagingArea {
@@ -200,6 +202,10 @@ export class FrameMerger implements MergeTarget {
     return this.#replica.containers.children(cell);
   }
 
+  /**
+   * Merges a cell of the overlay. This method and the next two set `mergedOverlay` meanwhile: a snapshot that was
+   * opened after the frame was applied includes the frame, and must not keep the state from before the merge.
+   */
   merge(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void {
     const { beforeImages } = this.#replica;
     beforeImages.mergedOverlay = this.overlay?.id;
@@ -238,7 +244,7 @@ export class FrameMerger implements MergeTarget {
   /** @param otherHead the first slot of the received state, in `frame.slots` */
   #mergeCell(cell: number, context: VersionVector, frame: DecodedFrame, otherHead: number): void {
     const { slots, cells } = this.#replica;
-    // Stored values can be moved together only between changes of cells.
+    // Compaction moves stored values, so it is safe only between changes of cells, as here.
     slots.compact();
     // `hasNewDots` is a second result of `type.merge`, kept in `slots` so that no object is allocated for each cell.
     // `home` is the preferred place for a new slot, which `slots` uses if the type allocates one.
@@ -276,8 +282,8 @@ export class FrameMerger implements MergeTarget {
   }
 
   /**
-   * Removes from a cell that a full frame omits the writes that the sender's ghost floor covers. The sender has seen
-   * and removed these writes, and has dropped the ghost (tombstone) of the cell since.
+   * For a cell that a full frame omits: removes the writes that the sender's ghost floor covers. The sender has seen
+   * and removed these writes, and has dropped the ghost of the cell since.
    */
   #removeFromOmittedCell(cell: number, { ghostFloor }: DecodedFrame): void {
     const { slots, cells, changes, beforeImages } = this.#replica;

@@ -1,6 +1,13 @@
 /**
  * The sending side of a bulk transfer: a frame with many cells, encoded in slices while the store continues to change.
  *
+ *   chunk   one CHUNK message
+ *   slice   the number of cells that one step may encode
+ *   round   one pass over the cells that have changed
+ *   part    a piece of one long cell
+ *
+ * send-scheduler.ts calls `encodeChunk` until `prepareLastStep` returns true, and then `encodeCommit`.
+ *
  * The changes feed, which lists the cells in the order of their last change, is read from where the previous frame
  * ended (cell-cursor.ts). Each cell is sent in its current state. A cell that changes after it was sent moves to the
  * end of the feed and is sent again, in the next round. When the remaining cells fit into one slice, they are sent with
@@ -20,12 +27,7 @@
  * change of a cell restores (a). At COMMIT no cell is in state (a). The receiver keeps the last version of each cell
  * and uses none before COMMIT (hole H6 in docs/replication.md).
  *
- * A long log would take seconds to encode, so it is sent in *parts*, one per chunk (`Crdt.divide`). The parts have its
- * state at the time of the first one, which counts as the time of sending. The receiver merges all that it gets of such
- * a cell, so later rounds send only what has changed since. Example: of a log of 200 MB, the first round sends 8,000
- * parts, and the second one the 50 entries that were appended meanwhile.
- *
- * Three things can happen meanwhile:
+ * During any transfer, three things can happen:
  *
  *   - The peer receives changes from elsewhere, so the base rises. A cell that was sent must still be sent again after
  *     a change that the peer already has: its staged state is older, and merging that would undo the change.
@@ -33,6 +35,11 @@
  *     harmless if the peer has the removal. Otherwise the transfer restarts (`hasSent`).
  *   - The link is lost. The cells of unconfirmed chunks, and those of an unacknowledged COMMIT, are then sent again
  *     over the next link, in their current state (`resume`).
+ *
+ * A long log would take seconds to encode, so it is sent in parts, one per chunk (`Crdt.divide`). All parts show the
+ * log as it was when the first part was encoded; a later change puts it back into state (a). The receiver merges the
+ * versions of such a cell instead of keeping the last one, so later rounds send only the new entries. Example: of a log
+ * of 200 MB, the first round sends 8,000 parts, and the second one the 50 entries that were appended meanwhile.
  *
  * Source: fuzzy checkpoints (Hagmann, ICDE 1986); pre-copy rounds of live migration (Clark et al., NSDI 2005).
  */
@@ -85,14 +92,14 @@ export class BulkSend {
   readonly id: number;
   /** Whether the frame contains all cells, instead of recent changes. */
   readonly full: boolean;
-  /** Selects the actors whose changes the transfer includes; fixed at the start. */
+  /** Selects the actors whose changes the transfer includes (../replication/lazy-push.ts); fixed at the start. */
   readonly isIncluded: ActorFilter;
   readonly startedAt: number;
   /** Number of cells to send, counted at the start. */
   readonly expectedCells: number;
   /** Number of chunks encoded so far. */
   chunks = 0;
-  /** The cells whose keys the transfer has sent over its present link. */
+  /** The cells whose keys the transfer has sent over its present link. Later messages refer to them by number. */
   definedCells: CellBitSet;
   /** The version vector that the peer must cover; it can rise until COMMIT. */
   readonly base: VersionVector = new VersionVector();
@@ -107,8 +114,9 @@ export class BulkSend {
   readonly #inMessage = new CellBitSet();
   /** The number after the last cell at the start. */
   readonly #initialEnd: number;
-  /** Long cells that are sent next, before their turn, and all that have been among them (`prepareLastStep`). */
+  /** Long cells that must be sent in parts before COMMIT, ahead of their turn (`prepareLastStep`). */
   readonly #longCells: number[] = [];
+  /** Every cell that was ever in `#longCells`. Each is taken only once. */
   readonly #takenEarly = new CellBitSet();
   /** The cell of which only some parts were sent. */
   #divided: { readonly cell: number; readonly rest: StateParts } | undefined;
@@ -238,14 +246,17 @@ export class BulkSend {
     if (this.#inMessage.has(cell)) return false;
     // A cell that was sent before is sent again even if the peer has its change (see the header).
     const isRequired = this.#sent.has(cell);
-    const base = this.full ? undefined : peerVector;
-    const inParts = isRequired ? this.#sentInParts.get(cell) : undefined;
-    if (base !== undefined) inParts?.join(base);
-    if (!encoder.write(cell, inParts ?? base, isRequired)) return false;
+    // The encoder omits what the peer has, and what earlier parts of the cell have contained.
+    const peerHas = this.full ? undefined : peerVector;
+    const alreadySent = isRequired ? this.#sentInParts.get(cell) : undefined;
+    if (peerHas !== undefined) alreadySent?.join(peerHas);
+    if (!encoder.write(cell, alreadySent ?? peerHas, isRequired)) return false;
     this.#inMessage.add(cell);
     const { rest } = encoder;
     if (rest !== undefined) this.#divided = { cell, rest };
-    if (rest !== undefined || inParts !== undefined || this.#takenEarly.has(cell)) this.#noteSentInParts(cell);
+    // A cell is long if it is divided now, was divided before, or was taken early for its length.
+    const isLong = rest !== undefined || alreadySent !== undefined || this.#takenEarly.has(cell);
+    if (isLong) this.#noteSentInParts(cell);
     return true;
   }
 

@@ -3,10 +3,11 @@
  * two running processes can have one name.
  *
  *   - A new incarnation replaces an earlier one only after that has ended (`Members.isGone`). While the earlier one
- *     shows signs of life, the newcomer is refused and accepts no writes: it has none to lose, but the running process
- *     may have.
- *   - An incarnation is the start time of a process. After the clock of a machine was set back, a later incarnation of
- *     its node can be known already. A new process then takes a still later one, as long as it has written nothing.
+ *     shows signs of life, the new process is refused and accepts no writes. The new process has no writes yet, whereas
+ *     the running one may have writes that no other node has.
+ *   - An incarnation is the start time of a process. If the clock was set back, a process can start at 11:00 while its
+ *     peers remember one from 12:00. It then renumbers itself to just after 12:00, unless another node may have its
+ *     writes.
  *
  * Two processes are told apart by `key`, the public key that each process generates at its start. A *row* is the entry
  * of a node in the gossiped member table (member-table.ts).
@@ -16,6 +17,9 @@
  *   a peer opens a link             `decideConnection`: may it take part under its name?
  *   a row of another node arrives   `decideReplacement`: has its process replaced the known one?
  *   a peer refuses this process     `receiveRefusal` and `receiveDuplicate`: take a later incarnation, or stop?
+ *   an unknown process appears      `refuseForgotten`: could it be a member that has ended and was forgotten?
+ *
+ * Whether a new process continues with the actor of the earlier one is decided in ../replication/actor-reuse.ts.
  *
  * Example with the default times (`downAfterMs` 3 s, `heartbeatMs` 1 s): the node `eu-1` crashes and is started
  * again. Its new process connects to `us-1`, which has not noticed the crash.
@@ -25,8 +29,9 @@
  *           and the new one is admitted.
  *
  * If the earlier process still runs, because two nodes have the same name by mistake, the new one is refused with
- * DUPLICATE_NODE. That happens at the first message that `us-1` receives from the earlier process after 0.5 s. If they
- * have no link, the earlier process refutes the suspicion through other members, and the refusal follows after 3 s.
+ * DUPLICATE_NODE. That happens at the first message that `us-1` receives from the earlier process after half of
+ * `heartbeatMs`. If they have no link, the earlier process refutes the suspicion through other members, and the refusal
+ * follows after `downAfterMs`.
  */
 import { INITIAL_ACTOR } from '../../base/actor.js';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
@@ -69,7 +74,7 @@ export class NameOwnership {
   readonly #parts: Parts;
   /** For each link, when its peer first requested a name that another process has. */
   readonly #requestedAt = new WeakMap<Link, number>();
-  /** Set if another process runs under the name of this node, which therefore does not serve clients. */
+  /** The error message if another process runs under the name of this node, which therefore serves no clients. */
   duplicate: string | undefined;
 
   constructor(store: Engine, options: NameOwnershipOptions, links: Links, parts: Parts) {
@@ -91,7 +96,7 @@ export class NameOwnership {
     if (this.duplicate !== undefined) throw new MerganserError('DUPLICATE_NODE', this.duplicate);
     if (hasEnded(own)) throw new MerganserError('PEER_LEFT', `${own.node} was ${own.state}`);
     if (node === own.node) this.#refuseNamesake(hello.key);
-    this.#checkOwnIncarnation(link, hello, now);
+    this.#renumberIfSuperseded(link, hello, now);
     // Is the peer the rightful process of its node?
     const known = this.#parts.table.get(node);
     this.refuseForgotten(hello, known);
@@ -101,13 +106,14 @@ export class NameOwnership {
       return 'admit';
     }
     if (incarnation <= known.incarnation) throw staleProcess(node, incarnation, `was followed by ${known.incarnation}`);
-    return hasEnded(known) || this.#decideTakeover(known, link, now) ? 'admit' : 'wait';
+    if (hasEnded(known)) return 'admit';
+    return this.#decideTakeover(known, link, now);
   }
 
   /**
    * Refuses a process that may be a forgotten member. Members that have ended are forgotten after a while
    * (forgetting.ts), so an unknown process that started before the last forgotten one may be one of them. If the
-   * refused process is new, and only its clock is late, it takes a later incarnation.
+   * refused process is new, and only its clock is behind, it takes a later incarnation.
    *
    * Example: the members have forgotten all ended processes that started up to 12:00. An unknown process that started
    * at 11:30 is refused, one from 12:30 is not. While the members are about to raise that time to 13:00, the second
@@ -120,8 +126,9 @@ export class NameOwnership {
     const { node, incarnation, complete } = process;
     const own = this.#own;
     const isKnown = known !== undefined && isSameProcess(process, known);
-    // A node is *complete* if its table names every node that has ever written. An incomplete node may have chosen
-    // that time without a member that it does not know, and that still runs. So it does not refuse a complete one.
+    // A node is *complete* if its table names every node that has ever written. If this node is incomplete, its
+    // cut-off (`refusedUpTo`) may ignore a running member of which it has never heard. So the cut-off does not apply to
+    // a complete peer.
     const peerKnowsBetter = complete && !own.complete;
     if (!isKnown && !peerKnowsBetter && incarnation <= refusedUpTo(own, known))
       throw staleProcess(node, incarnation, 'is not a member, and older than members that have ended');
@@ -146,7 +153,8 @@ export class NameOwnership {
     if (row.key === known.key) return true;
     if (members.isGone(member, now, this.#refutationMs)) return true;
     members.probe(member, now);
-    // The known process gets the received row. If it has not written yet, it then takes a still later incarnation.
+    // The known process may be the newer one, with a clock that was set back. It gets the row, so that it can renumber
+    // itself.
     const link = this.#links.to(member);
     if (link !== undefined) gossip.forward(link, row);
     return false;
@@ -214,8 +222,8 @@ export class NameOwnership {
     if (state === 'joining' && isFresh) return true;
     // Former members are still in the table, unless some were forgotten.
     const hasMetNoNode = this.#parts.table.size === 1 && forgotten === 0;
-    // INITIAL_ACTOR is the new actor with which each process starts. An actor that was reused or saved is known to
-    // other processes under its present name.
+    // INITIAL_ACTOR is the new actor with which each process starts. An actor that was reused or saved is known
+    // outside this process, so its incarnation must not change.
     const isActorInMemoryOnly = self === INITIAL_ACTOR && !isActorOnDisk;
     return isNameUnknown && hasMetNoNode && isActorInMemoryOnly;
   }
@@ -253,10 +261,11 @@ export class NameOwnership {
   }
 
   /**
-   * Takes a later incarnation if the peer has writes that a later incarnation of this node made. Errors:
-   * STALE_INCARNATION.
+   * Takes a later incarnation if the peer has writes that a later incarnation of this node made, and if that is still
+   * possible. Errors: STALE_INCARNATION after it has done so, because the handshake of this link has the old
+   * incarnation.
    */
-  #checkOwnIncarnation(link: Link, { vv }: Hello, now: number): void {
+  #renumberIfSuperseded(link: Link, { vv }: Hello, now: number): void {
     const { node, incarnation } = this.#own;
     for (const actor of vv) {
       // The issuers are the incarnations that have written as this actor, oldest first.
@@ -270,21 +279,21 @@ export class NameOwnership {
   }
 
   /**
-   * Decides whether the peer of `link` may take over the name of the known process. Returns false, and requests a sign
+   * Decides whether the peer of `link` may take over the name of the known process. Returns 'wait', and requests a sign
    * of life, while it is uncertain whether the known process has ended. Errors: DUPLICATE_NODE if the known process
    * runs.
    */
-  #decideTakeover(known: MemberRow, link: Link, now: number): boolean {
+  #decideTakeover(known: MemberRow, link: Link, now: number): 'admit' | 'wait' {
     const { members } = this.#parts;
     const member = members.get(known.node);
     // With an equal key, the peer is the known process itself, which has taken a later incarnation.
-    if (member === undefined || link.process?.key === known.key) return true;
-    if (members.isGone(member, now, this.#refutationMs)) return true;
+    if (member === undefined || link.process?.key === known.key) return 'admit';
+    if (members.isGone(member, now, this.#refutationMs)) return 'admit';
     members.probe(member, now);
     const requestedAt = this.#requestedAt.get(link) ?? now;
     this.#requestedAt.set(link, requestedAt);
     // A known process that is stopping or leaving will free its name soon, so the peer waits instead of being refused.
-    if (isEnding(known) || !this.#hasShownLife(member, requestedAt, now)) return false;
+    if (isEnding(known) || !this.#hasShownLife(member, requestedAt, now)) return 'wait';
     const { node, region, addresses } = known;
     const where = addresses.length === 0 ? '' : ` at ${addresses.join(', ')}`;
     throw new MerganserError(

@@ -1,6 +1,10 @@
 /**
  * Commands for hashes, which are maps in the store. A field is a register or a counter, as a string is (../strings.ts).
  * SDK clients can also create fields that are sets or flags; Redis clients see these as JSON.
+ *
+ * Each entry is a `Command` (../command.ts), usually made by `read`, `write` or `readAndWrite` below. Their number
+ * counts the arguments: argument 0 is the command, and 1 is the key. A generator pauses at each `yield`, so that other
+ * clients are served (base/steps.ts). `splitting` lets a very long request run as several short ones.
  */
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { LATER, listInSteps, type Steps } from '../../../base/steps.js';
@@ -27,9 +31,11 @@ import {
 } from '../strings.js';
 import { checkType } from '../types.js';
 
+/** A `mergeNote` is the text for the table of commands in docs/redis.md. */
 const LAST_WINS = 'fields merge one by one; of each, the last write wins';
 
 export const HASHES: Commands = {
+  // HSET key field value [field value …]
   hset: {
     ...write(atLeast(4), (map, request, { reply }) => setFields(map, request, (created) => reply.integer(created))),
     splitting: { firstItem: 2, itemLength: 2, combine: 'sum' },
@@ -38,11 +44,13 @@ export const HASHES: Commands = {
     ...write(atLeast(4), (map, request, { reply }) => setFields(map, request, () => reply.ok())),
     splitting: { firstItem: 2, itemLength: 2, combine: 'last' },
   },
+  // HSETNX key field value
   hsetnx: write(4, (map, request, { reply }) => {
     const isAbsent = !map.has(request.name(2));
     if (isAbsent) map.set(request.name(2), storedValueOf(request.bytesAt(3)));
     reply.oneOrZero(isAbsent);
   }),
+  // HINCRBY key field increment
   hincrby: readAndWrite(
     4,
     (map, request, { reply }) => {
@@ -104,9 +112,11 @@ export const HASHES: Commands = {
       reply.bulk(value);
     });
   }),
+  // HRANDFIELD key [count [WITHVALUES]]
   hrandfield: read(atLeast(2), (map, request, { reply }) =>
     randomItems(request, reply, map, { option: 'withvalues', of: (field) => fieldOf(map, field) ?? '' }),
   ),
+  // HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]
   hscan: {
     arity: atLeast(3),
     keys: ONE_KEY,
@@ -145,7 +155,7 @@ function readAndWrite(arity: number, run: Run, mergeNote?: string): Command {
 }
 
 function fieldOf(map: MapHandle, field: string): Text | undefined {
-  // A long value stays encoded, which is faster to convert.
+  // For a register, `getInSteps` returns the value at once. A long one stays encoded, which is faster to convert.
   return textOf(map.type(field) === 'register' ? map.getInSteps(field) : map.get(field));
 }
 
@@ -154,6 +164,7 @@ function* fieldsOf(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: T
   const fields: (readonly [Text, Text])[] = [];
   let bytes = 0;
   for (const batch of map.entriesInSteps()) {
+    // LATER means that the store must finish other work first. An undefined batch is a pause without entries.
     if (batch === LATER) {
       yield LATER;
       continue;
@@ -170,7 +181,10 @@ function* fieldsOf(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: T
   return fields;
 }
 
-/** Sets the pairs FIELD VALUE … after the key. Then passes the number of new fields to `done`. */
+/**
+ * Sets the pairs FIELD VALUE … after the key. Then passes the number of new fields to `done`. The usual HSET needs no
+ * generator, so this function changes to steps only at the first field that is a set.
+ */
 function setFields(map: MapHandle, request: Request, done: (created: number) => void): Steps<void> | void {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
   let created = 0;
