@@ -134,6 +134,7 @@ export class Objects implements ObjectStore {
       storeBody: (bucket, body, bodyOptions, writeRecord) => this.#storeBody(bucket, body, bodyOptions, writeRecord),
       writeObject: (bucket, key, record, writeOptions) => this.#writeObject(bucket, key, record, writeOptions),
       release: (blobs) => this.#release(blobs),
+      abandon: (blob) => this.#abandon(blob),
     });
     const storage = {
       records: this.#records,
@@ -551,9 +552,7 @@ export class Objects implements ObjectStore {
       } catch (error) {
         // An error can also follow after the record was written. The bytes must stay then.
         const isRecorded = this.#objectRecord(bucket, name)?.blobs[0]?.id === blob.id;
-        if (isRecorded) throw error;
-        this.#release([blob]);
-        void this.#copies.release(blob);
+        if (!isRecorded) this.#abandon(blob);
         throw error;
       }
     });
@@ -700,6 +699,12 @@ export class Objects implements ObjectStore {
   /** Errors: VERSION_CHANGED. */
   #checkCondition(bucket: string, key: string, condition: Condition): void {
     checkCondition(key, this.#objectRecord(bucket, key), condition);
+  }
+
+  /** Allows all nodes to evict a blob whose record was not written. */
+  #abandon(blob: Blob): void {
+    this.#release([blob]);
+    void this.#copies.release(blob);
   }
 
   /** Allows the eviction of blobs. Their bytes stay until room is short, so readers that have begun can continue. */

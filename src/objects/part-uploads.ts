@@ -57,6 +57,8 @@ interface Storage {
   writeObject(bucket: string, key: string, record: ObjectRecord, options: WriteOptions): Promise<ObjectInfo>;
   /** Allows the eviction of blobs that are no longer needed. */
   release(blobs: readonly Blob[]): void;
+  /** Allows all nodes to evict a blob whose record was not written. */
+  abandon(blob: Blob): void;
 }
 
 export class PartUploads implements Uploads {
@@ -112,7 +114,7 @@ export class PartUploads implements Uploads {
       this.#requireUpload(bucket, id);
       this.#records.write(() => register.set(record));
     } catch (error) {
-      this.#storage.release([record.blob]);
+      this.#storage.abandon(record.blob);
       throw error;
     }
     await this.#storage.saved();
