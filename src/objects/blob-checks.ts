@@ -75,13 +75,16 @@ export class BlobChecks {
     let position = 0;
     try {
       for await (const chunk of bytes) {
+        // Only the last chunk must wait for the hash.
+        const isLast = position + chunk.length === blob?.size;
+        if (!isLast) yield chunk;
         // Hashes only the bytes that no faster reader has hashed.
         if (check !== undefined && check.position < position + chunk.length) {
           check.hash.update(chunk.subarray(check.position - position));
           check.position = position + chunk.length;
         }
         position += chunk.length;
-        if (blob !== undefined && position === blob.size) {
+        if (blob !== undefined && isLast) {
           if (check !== undefined && !this.#finish(blob, check)) {
             await discard(blob);
             const message = `the backing store sent other bytes than those with the MD5 ${blob.md5}`;
@@ -91,8 +94,8 @@ export class BlobChecks {
           blob = rest.next().value;
           check = this.#join(blob);
           position = 0;
+          yield chunk;
         }
-        yield chunk;
       }
     } finally {
       this.#leave(blob, check);

@@ -219,7 +219,7 @@ export class S3Backing implements BackingStore {
       // The SDK can repeat such a request by itself.
       const chunks: Uint8Array[] = [];
       for await (const chunk of requireLength(size, read())) chunks.push(chunk);
-      const request = requestWith({ Body: Buffer.concat(chunks), ...lengthAndMd5 }) as PutObjectCommand;
+      const request = requestWith({ Body: joined(chunks), ...lengthAndMd5 }) as PutObjectCommand;
       return this.#client.send(request, { abortSignal: signal });
     }
     // A longer body is streamed. If reading it fails, the request is aborted, and that failure is reported.
@@ -346,6 +346,18 @@ function percentEncoded(value: string): string {
   return bytesOf(value)
     .toString('latin1')
     .replace(NOT_ASCII, (c) => `%${c.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`);
+}
+
+/** Joins chunks. Those of a slice follow each other in memory, and need no copy. */
+function joined(chunks: readonly Uint8Array[]): Buffer {
+  const [first] = chunks;
+  if (first === undefined) return Buffer.alloc(0);
+  let end = first.byteOffset;
+  for (const { buffer, byteOffset, length } of chunks) {
+    if (buffer !== first.buffer || byteOffset !== end) return Buffer.concat(chunks);
+    end += length;
+  }
+  return Buffer.from(first.buffer, first.byteOffset, end - first.byteOffset);
 }
 
 /** Passes on bytes. Throws if there are fewer than `size`, because S3 would wait for the missing ones. */
