@@ -1,6 +1,13 @@
 /**
- * The handles of the built-in types. Their methods and documentation are those of the store's handles, with promises as
- * results and call options as the last argument. This file contains only the methods that differ.
+ * The client's handles of the built-in types. A handle, such as `db.counter('calls')`, stands for one key. Each of its
+ * methods sends an operation to the node through `this.calls` (calls.ts).
+ *
+ * The methods and their documentation are those of the store's handles (store/handles), with promises as results and
+ * call options as the last argument. `Handle.for` (handle.ts) generates most of them. This file has three parts:
+ *
+ *   1. handwritten classes, with the methods that convert their arguments or results
+ *   2. `newHandle`, which combines a handwritten class with the generated methods
+ *   3. the TypeScript types of the combined classes (`ClientHandle`)
  */
 import { checkFunction, checkSafeInteger } from '../base/argument.js';
 import { unitsOf } from '../base/decimal.js';
@@ -102,6 +109,7 @@ class LogHandle<T> extends Handle {
     let end: Unsubscribe;
     const subscribeFrom = (start: string | undefined): void => {
       const received = (page: LogPage<T>): void => {
+        // A page without entries is still delivered if it reports that entries were missed.
         if (page.entries.length === 0 && !page.missed) return;
         end();
         subscribeFrom(page.cursor);
@@ -127,6 +135,8 @@ class WindowHandle extends Handle {
 export interface MembersOptions extends CallOptions, PageOptions {}
 
 class PresenceHandle extends Handle {
+  // `Handle.for` generates `join` and `leave`. They are declared here for their types and documentation.
+
   /**
    * The member is present until it leaves or this client's session ends. After a reconnect it is present again. Joining
    * again replaces `meta`, which is JSON of at most 4 kB.
@@ -205,6 +215,7 @@ const HANDWRITTEN_CLASSES: {
   presence: PresenceHandle,
 };
 
+// Each number is the position of the method's options, from 0. The build for web pages omits this check.
 if (!IN_PAGE) {
   refuseSecondOptions(CounterHandle.prototype, { increment: 1, decrement: 1 });
   refuseSecondOptions(BoundedHandle.prototype, { increment: 1, decrement: 1 });
@@ -214,10 +225,10 @@ if (!IN_PAGE) {
   refuseSecondOptions(MapHandle.prototype, { fields: 0, entries: 0, value: 0, subscribe: 1 });
 }
 
-/** The classes of the types that were used so far. */
+/** A cache of the results of `Handle.for`, by type. */
 const CLASSES = new Map<TypeName, HandleClass>();
 
-/** A handle of a type, built-in or registered. */
+/** Creates the handle of a key. Its type is built-in or registered. */
 export function newHandle(calls: Calls, target: Target): Handle {
   const { type } = target;
   let Class = CLASSES.get(type);
@@ -236,15 +247,19 @@ export function newHandle(calls: Calls, target: Target): Handle {
 type Arguments<M> = M extends (...given: infer A) => unknown ? A : never;
 type Result<M> = M extends (...given: never[]) => infer R ? R : never;
 /**
- * The client's options, if `P` is the type of a parameter for options; never for any other parameter. Example: the
- * store's `set(value, options?: ExpiryOptions)` becomes `set(value, options?: WriteOptions & ExpiryOptions)`.
+ * Maps the type `P` of a parameter of the store's method to the client's options. The result is `never` if the
+ * parameter takes no options. Example: the store's `set(value, options?: ExpiryOptions)` becomes
+ * `set(value, options?: WriteOptions & ExpiryOptions)`.
+ *
+ * The brackets keep a union from being tested member by member. The second condition tests that `P` and `ExpiryOptions`
+ * are assignable to each other.
  */
 type ClientOptions<Options, P> = [P] extends [NoOptions]
   ? Options | undefined
   : [ExpiryOptions, P] extends [P, ExpiryOptions]
     ? (Options & ExpiryOptions) | undefined
     : never;
-/** The arguments of a store's method, with call options in the place of its own. */
+/** The arguments `A` of a store's method, with the client's options in place of the store's options. */
 type WithClientOptions<Options, A> = {
   [I in keyof A]: [ClientOptions<Options, Exclude<A[I], undefined>>] extends [never]
     ? A[I]

@@ -1,17 +1,26 @@
 /**
  * A client session: numbers the calls of a client, and assigns the node's answers to them. It outlives connections.
  *
- * A write keeps its number for ever. After a reconnect, the node reports the last number that it has seen, and the
- * client sends exactly the unanswered writes above it again, in their original order with the reads. Unanswered writes
- * up to that number are done; if they require durability, the client requests only the confirmation again.
+ * Reads and writes are numbered separately, and a write keeps its number (`id`) for ever. After a reconnect, the node's
+ * first answer, the *welcome*, reports `done`: the number of the last write that the node has seen. The client sends
+ * exactly the unanswered writes above `done` again, in their original order with the reads. Unanswered writes up to
+ * `done` are complete; if they require durability, the client requests only the confirmation again.
  *
  * Example: the session has sent the writes 1 to 5, and the connection breaks after the answer to 2. The next welcome
  * reports 4. Then 3 and 4 are done, and the client sends 5 again.
  *
- * After a move to another node, session-reads.ts decides when reads are sent. That node reports the last number that
- * replication has brought to it, so writes still in transit are executed again there (docs/client.md).
+ * After a move to another node, session-reads.ts decides when reads are sent. The new node's `done` covers only the
+ * writes that replication has brought to it, so unanswered writes still in transit are executed again there
+ * (docs/client.md).
  *
- * Invariants: numbers are sent in order; at most `maxQueued` operations wait for an answer.
+ *   the application makes a call   `write`, `read`, `subscribe`: queue it in the outbox (outbox.ts)
+ *   the turn ends                  `flush`: sends the queued calls
+ *   the node answers               `writesDone`, `readDone` and the other handlers: settle the promises
+ *   a connection opens or ends     `attach`, then `welcome` and `#resume`; `detach`
+ *   the client changes its node    `pause`, then `detach` or `unpause`
+ *
+ * Invariants: writes are sent in the order of their numbers; at most `maxQueued` calls of the application wait for an
+ * answer.
  */
 import { MerganserError } from '../base/error.js';
 import { onAbort } from '../base/abort.js';
@@ -33,8 +42,8 @@ import { type Subscription, SubscriptionTable } from './subscriptions.js';
 import { STORE_TARGET, type Target } from './target.js';
 
 /**
- * After this time without a message of its node, a client with `exactlyOnce` begins a new session, because the nodes
- * may have ended the old one. This is half of the time for which nodes keep a session, because clocks differ.
+ * After this time without a message from its node, a client with `exactlyOnce` begins a new session, because the nodes
+ * may have ended the old session. Nodes keep a session twice as long; the margin allows for clocks that differ.
  */
 const RENEW_AFTER_MS = EXACTLY_ONCE_MS / 2;
 
@@ -52,9 +61,9 @@ export type SessionOptions = Pick<
   'session' | 'durable' | 'durableTimeout' | 'timeout' | 'maxQueued' | 'read' | 'exactlyOnce'
 >;
 
-/** Events of a session for the client around it. */
+/** The callbacks through which a session reports to its owner (database.ts). */
 export interface SessionEvents {
-  /** A node has accepted the session. @param missing number of answered writes that it does not show */
+  /** A node has accepted the session. @param missing number of answered writes that this node has not received */
   welcomed(welcome: Welcome, missing: number): void;
   /** The error with which the node closes the connection. */
   closingError(error: MerganserError): void;
@@ -77,7 +86,7 @@ export class Session implements NodeMessageHandler {
   readonly #writes = new PendingCalls('write');
   readonly #reads = new PendingCalls('read');
   readonly #sessionReads: SessionReads;
-  /** This session's parts of gauges and presences, which it must send again to a new node. */
+  /** This session's *shares*: its contributions to gauges and presences. It must send them again to a new node. */
   readonly #shares = new Shares();
   /** With `exactlyOnce`: the sum of this session's increments of each counter, sent again in the same way. */
   #sums: Shares | undefined;
@@ -94,11 +103,14 @@ export class Session implements NodeMessageHandler {
   #receivedAt = 0;
   /** The error that ended the session. */
   #closeError: MerganserError | undefined;
-  /** The time of this turn of the event loop, in whole milliseconds. Defined exactly while a flush is scheduled. */
+  /**
+   * The start time of all calls in this turn of the event loop, in whole milliseconds. It also serves as a flag: it is
+   * defined exactly while a flush is scheduled.
+   */
   #turnTime: number | undefined;
   /** The `order` of the last call. Unlike ids, it counts reads and writes together. */
   #lastOrder = 0;
-  /** The highest write that a node has answered. */
+  /** The highest write number that a node has confirmed. */
   #highestAnswered = 0;
   /** The functions with which `#whenAnswered` checks its condition after each answer. */
   readonly #answerListeners = new Set<() => void>();
@@ -139,7 +151,7 @@ export class Session implements NodeMessageHandler {
     return this.#subscriptions.size;
   }
 
-  /** The number of the last write, and of the last one up to which all are answered. */
+  /** `last` is the number of the last write. All writes up to the number `acked` are answered. */
   get position(): { readonly last: number; readonly acked: number } {
     return this.#writes;
   }
@@ -248,6 +260,7 @@ export class Session implements NodeMessageHandler {
     return end;
   }
 
+  /** Why calls have not been sent, for the message of a timeout. */
   #whyUnsent(): string {
     const problem = this.#events.connectionProblem();
     if (!this.#isAccepted) return `no node could be reached${problem && ` (${problem})`}`;
@@ -267,6 +280,7 @@ export class Session implements NodeMessageHandler {
   #startCall<T>(call: Call, { timeout, signal }: CallOptions = {}): Promise<T> {
     call.order = this.#lastOrder += 1;
     this.#sessionReads.noteCall();
+    // `#queue` schedules a flush, which sets `#turnTime`.
     this.#queue(call);
     call.calledAt = this.#turnTime as number;
     call.timeout = timeout ?? this.#options[call.durable > 0 ? 'durableTimeout' : 'timeout'];
@@ -288,6 +302,7 @@ export class Session implements NodeMessageHandler {
   /** Queues a call, or the start or end of a subscription. With the welcome, all open ones are queued again. */
   #queue(item: Call | Subscription): void {
     this.#scheduleFlush();
+    // While a new node catches up, `keep` holds back reads and subscriptions. `#release` sends them later.
     if (item.kind === 'write' || !this.#sessionReads.keep(item)) this.#outbox.push(item, this.#isAccepted);
   }
 
@@ -304,6 +319,7 @@ export class Session implements NodeMessageHandler {
     if (this.#isAccepted) this.#sessionReads.endTurn();
     this.#outbox.endTurn();
     const channel = this.#channel;
+    // The outbox returns false if the socket has filled up before everything was sent.
     if (channel !== undefined && this.#state === 'accepted' && !this.#outbox.flush(channel))
       this.#events.flushWhenRoom();
   }
@@ -319,15 +335,15 @@ export class Session implements NodeMessageHandler {
 
   /**
    * Prepares a planned move to another node: sends nothing more, and waits until everything that was sent is answered.
-   * Returns whether that was so within `ms`. Shares of gauges and presences would count twice for a while, so a session
-   * that has some does not move.
+   * Returns whether all answers arrived within `ms`. A session with shares of gauges or presences does not move,
+   * because they would count at both nodes for a while.
    */
   async pause(ms: number): Promise<boolean> {
     if (!this.#isAccepted || this.#sessionReads.areWaiting || !this.#shares.isEmpty) return false;
     const tokenRead = this.#sessionReads.readToken();
     this.flush();
     this.#state = 'paused';
-    // Also true after the pause has ended, so that this check, which examines all calls, does not run for ever.
+    // `isEnough` scans all calls after each answer. It is also true once the pause has ended, which stops these scans.
     const isEnough = (): boolean => this.#state !== 'paused' || !this.#unanswered().some(({ sent }) => sent);
     const allAnswered = tokenRead.then(() => this.#whenAnswered(isEnough));
     return isFulfilledWithin({ timeout: ms }, allAnswered);
@@ -340,8 +356,8 @@ export class Session implements NodeMessageHandler {
   }
 
   /**
-   * With `exactlyOnce`, continues under a new session id, because the nodes may have ended the old session. They have
-   * then added its sums to the counters, so sending the sums again would count them twice. Increments that were sent
+   * With `exactlyOnce`, continues under a new session id, because the nodes may have ended the old session. Ending it
+   * adds its sums to the counters, so sending the sums again would count them twice. Increments that were sent
    * but not answered are rejected, because it is unknown whether those sums contain them.
    */
   #renew(): void {
@@ -385,10 +401,11 @@ export class Session implements NodeMessageHandler {
     for (const { from, to, code, message } of welcome.failures) {
       for (let id = Math.max(from, this.#writes.acked + 1); id <= to; id += 1) this.writeFailed(id, code, message);
     }
+    // The failures come first, so that refused writes do not count as executed.
     this.#noteExecuted(welcome.done);
     this.#state = 'accepted';
     this.#resume(channel, welcome);
-    // The node lacks the writes after `done` that another process has answered.
+    // If another process has answered writes after `done`, this node lacks them, and they are not sent again.
     this.#events.welcomed(welcome, Math.max(0, this.#highestAnswered - welcome.done));
     this.#scheduleFlush();
   }
@@ -411,10 +428,11 @@ export class Session implements NodeMessageHandler {
     this.#sessionReads.resume(isOtherProcess, [...subscriptions, ...reads]);
     if (this.#sessionReads.areWaiting) this.#outbox.restart(unseen);
     else this.#outbox.restart([...subscriptions, ...[...reads, ...unseen].sort((a, b) => a.order - b.order)]);
-    // A process that does not know the session lacks its shares. After a return from elsewhere, they may be outdated.
+    // A process that does not know the session lacks its shares. If the session returns to an earlier process, the
+    // shares there may be outdated.
     if (!isKnown || isOtherProcess)
       for (const shares of [this.#shares, this.#sums]) if (shares) this.#outbox.repeatShares(channel, shares.all());
-    // The other unanswered writes, which come first, have reached the node.
+    // `unanswered` is sorted by number, so it begins with the writes that the node has seen.
     this.#confirm(channel, unanswered.slice(0, unanswered.length - unseen.length));
     if (this.#sessionReads.areWaiting) void this.#sessionReads.catchUp();
   }
@@ -430,8 +448,9 @@ export class Session implements NodeMessageHandler {
   }
 
   /**
-   * Completes unanswered writes that the node has already seen, in runs with the same `durable`. Writes that need no
-   * durability are done. For the others, the node is requested to confirm their durability.
+   * Completes unanswered writes that the node has already seen. Writes that need no durability are done. For the
+   * others, the node is requested to confirm their durability: one message for each run of writes with the same
+   * `durable`.
    */
   #confirm(channel: Channel, seen: readonly Call[]): void {
     for (let i = 0; i < seen.length;) {
@@ -476,6 +495,7 @@ export class Session implements NodeMessageHandler {
     this.#noteAnswer();
   }
 
+  /** Adds the writes up to `id` to the shares and sums, which are sent again after a reconnect. */
   #noteExecuted(id: number): void {
     this.#shares.noteExecuted(id);
     this.#sums?.noteExecuted(id);
@@ -486,6 +506,7 @@ export class Session implements NodeMessageHandler {
     this.#sums?.noteRefused(id);
   }
 
+  /** Stores the value that a write returns. `writesDone` later resolves the write's promise with it. */
   writeResult(id: number, value: unknown): void {
     const write = this.#writes.get(id);
     if (write !== undefined) write.result = value;
@@ -502,6 +523,7 @@ export class Session implements NodeMessageHandler {
   }
 
   subscriptionValue(subscription: number, value: unknown): void {
+    // The value counts as a read. With `read: 'session'`, the next flush requests a session token that covers it.
     this.#sessionReads.noteCall();
     if (this.#sessionReads.isAlwaysOn) this.#scheduleFlush();
     this.#subscriptions.deliver(subscription, value);
@@ -530,7 +552,7 @@ export class Session implements NodeMessageHandler {
   ready(): void {}
 }
 
-/** The part of checked options that the node needs for each write. */
+/** The expiry in a write's checked options; undefined if they contain none. */
 export function expiryIn({ ttl, expireAt }: KeyWriteOptions = {}): ExpiryOptions | undefined {
   return ttl === undefined && expireAt === undefined ? undefined : { ttl, expireAt };
 }

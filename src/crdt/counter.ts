@@ -1,9 +1,10 @@
 /**
  * Counter: a sum to which all regions add. A reset removes exactly the increments that it has observed.
  *
- * Each actor has one slot with the sum of its own increments and the dot of its last change. A reset stores the sums
- * that it observed in BASE slots, each with the dot at which the sum was observed. value = Σ sums − Σ bases. An
- * increment that is concurrent with a reset has a later dot than the base and survives exactly.
+ * Each actor (a writing node) has one slot with the *sum* of its own increments, and the dot (sequence number) of its
+ * last change. A reset leaves the sums unchanged. Instead it copies each sum, with its dot, into a second slot of that
+ * actor: the *base*. value = Σ sums − Σ bases. An increment that is concurrent with a reset has a later dot than the
+ * base and survives exactly.
  *
  * Example: `us` has added 5 and `eu` 3, so the value is 8. `eu` resets the counter: the bases are 5 and 3, the value is
  * 0. An increment of 2 that `us` made at the same time raises its sum to 7. After merging, the value is 7 + 3 − 5 − 3 =
@@ -12,10 +13,10 @@
  * Only its actor writes a sum, so of two versions of a slot the one with the later dot is newer. A base is "the sum at
  * this dot", which is the same number wherever it was observed.
  *
- * The slots of a counter that was reset completely may be dropped, while another replica still has them. If an actor
- * increments it again, its new slot therefore starts with a base of zero just below its first dot. Example: `us` has
- * dropped its sum 5 with the base 5, and adds 2 with its dot 12. Without a new base, `eu` would compute 2 − 5. The base
- * 0 at dot 11 replaces the old one there.
+ * A counter that was reset completely is a tombstone. One replica may drop its slots while another still has them. An
+ * actor that increments the counter again then restarts its sum from zero, so it must also replace its old base: it
+ * writes a base of zero, just below its new dot. Example: `us` has dropped its sum 5 with the base 5, and adds 2 with
+ * its dot 12. Without a new base, `eu` would compute 2 − 5. The base 0 at dot 11 replaces the base 5 there.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -83,10 +84,12 @@ function checkRange(slots: Slots, head: number, sum: number, n: number): void {
 /** Resets to zero all increments observed so far. Concurrent increments survive. */
 export function reset(slots: Slots, head: number, actor: number, dot: number): number {
   let newHead = head;
+  // The actor's own slot records the dot of the reset, so that frames include this change.
   const ownSlot = slots.find(head, actor);
   if (ownSlot === NO_SLOT) newHead = slots.push(head, actor, dot, 0);
   else slots.setDot(ownSlot, dot);
   for (let slot = newHead; slot !== NO_SLOT; slot = slots.next(slot)) {
+    // The kind of a sum's slot is the number of its actor.
     const kind = slots.actor(slot);
     if (!isBaseKind(kind)) newHead = setBase(slots, newHead, kind, slots.dot(slot), slots.value(slot));
   }
@@ -142,13 +145,17 @@ function merge(
   otherHead: number,
   otherContext: VersionVector,
 ): number {
-  // Only a whole state shows which actors the other side has removed.
+  // A frame has either the whole state or only the changed slots. Only in a whole state does a missing slot mean
+  // removal.
   const isWhole = isSentWhole(otherSlots, otherHead);
   const remaining = isWhole ? dropRemoved(slots, head, otherSlots, otherHead, otherContext) : head;
   return mergeSums(slots, remaining, localContext, otherSlots, otherHead, mergeBase);
 }
 
-/** Keeps the later of two bases of an actor. Also records whether the other side has large numbers. */
+/**
+ * Keeps the later of two bases of an actor. Also sets `slots.hasLargeSums` if the other side has a large number.
+ * `otherSum` and `otherBase` are the actor's two slots in `otherSlots`.
+ */
 const mergeBase: MergeBase = (slots, head, otherSlots, otherSum, otherBase, isSumLater) => {
   if (isLarge(otherSlots, otherSum) || (otherBase !== NO_SLOT && isLarge(otherSlots, otherBase)))
     slots.hasLargeSums = true;

@@ -8,7 +8,8 @@
  *
  * In the signatures below, L is the local state of a cell and R the state of the same cell on another replica. The
  * version vectors of the two replicas, `localContext` and `otherContext`, serve as causal contexts. A dot is covered by
- * a context if it is at or below it. ⊔ is the merge of two states, and ⊥ the empty state.
+ * a context if its number is at most the context's entry for its actor. ⊔ is the merge of two states, and ⊥ the empty
+ * state.
  *
  * A replica's state is a function of the set of transactions that are visible to it. The laws follow from that rule,
  * and `merganser/testing` checks them for every type:
@@ -67,14 +68,14 @@ export interface Crdt {
   /** Whether the state is spread over field cells below the key's own cell, which then has no state. */
   readonly hasChildren: boolean;
   /**
-   * Whether a missing element means removal: an element that a state lacks although its context covers the element's
-   * dot was removed. Such a type is always encoded whole, and the merged state is valid at the join of both contexts.
-   * Other types merge by a plain join, so they can be sent in parts.
+   * Whether a missing element means removal. If a replica's context covers the dot of an element, but its state lacks
+   * the element, that replica has removed it. Such a type is always encoded whole, and the merged state is valid at the
+   * join of both contexts. Other types merge by a plain join, so they can be sent in parts.
    */
   readonly causal: boolean;
   /** Whether a reader sees a value. */
   isLive(slots: Slots, head: number): boolean;
-  /** Whether only traces of removals are left. Such a cell is dropped once every member has seen the removals. */
+  /** Whether the state is only a tombstone. Such a cell is dropped once every member has seen the removals. */
   isGhost(slots: Slots, head: number): boolean;
   /**
    * L := L ⊔ R. Sets `slots.hasNewDots` if R holds a dot that `localContext` does not cover. Returns the new head.
@@ -110,7 +111,7 @@ export interface Crdt {
    * the first step finds. Between steps, the caller may remove bytes from the writer.
    */
   readonly canonicalInSteps?: (slots: Slots, head: number, w: Writer) => Steps<void> | undefined;
-  /** Encodes which writes the state contains. Versions of keys use it instead of `canonical`, which would take long. */
+  /** A cheaper `canonical` for computing the version of a key. It encodes only which writes the state contains. */
   readonly version?: Pick<Crdt, 'canonical'>;
   /** Returns an independent copy in the same slots; used to roll back transactions. */
   clone(slots: Slots, head: number): number;
@@ -143,8 +144,8 @@ export interface Crdt {
   /** Whether the value depends on which nodes are up, and so can change without a write. */
   readonly dependsOnLiveness?: true;
   /**
-   * Whether a state can be a sum that still includes increments which another replica has removed. The traces of a
-   * removal are then kept until every replica that could send such a sum has seen the removal.
+   * Whether a state can be a running sum that still includes increments which another replica has removed, as in a
+   * counter. A tombstone is then kept until every replica that could send such a sum has seen the removal.
    */
   readonly cumulative?: true;
   /**
@@ -174,8 +175,8 @@ export interface Crdt {
   // For speed only.
 
   /**
-   * Whether a merge into an empty cell would only copy a received state that consists of one new slot with this value.
-   * Large frames then write the slot to its final place at once. Absent if a merge always does more.
+   * Concerns a received state of one new slot with this value, for an empty cell. Returns whether `merge` would only
+   * copy the slot. Large frames then skip `merge`, and write the slot directly. Absent if `merge` always does more.
    */
   isSlotKept?(value: number): boolean;
 }

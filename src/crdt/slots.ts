@@ -78,9 +78,9 @@ const KIND_BITS = 16;
 const KIND_MASK = 0xffff;
 const TWO_32 = 2 ** 32;
 
-/** In place of a reference to a block of the arena. */
+/** The result of `soleBlock` if there is no reference to a block of the arena (byte-arena.ts). */
 export const NO_BLOCK: number = 0;
-/** References to blocks begin here, because they contain the length of the block's content (byte-arena.ts). */
+/** The smallest reference to a block: a reference has the length of the content above its lower 32 bits. */
 const FIRST_BLOCK = TWO_32;
 
 /** Reused to encode each recent value. */
@@ -108,8 +108,8 @@ export class Slots {
   // These flags concern all states, and are never cleared. While they are false, writes skip some work.
 
   /**
-   * Whether the slots of any counter or score were ever dropped here. From then on, a new slot begins with a base that
-   * replaces the dropped one at other replicas (counter.ts, `wasDropped`).
+   * Whether the slots of any counter or score were ever dropped here. From then on, each new sum gets a BASE slot of
+   * zero, which replaces the old BASE slot at replicas that still have it (counter.ts, `wasDropped`).
    */
   hasDroppedSums = false;
   /** Whether some value is so large that a sum over all actors could exceed the safe integers. */
@@ -144,7 +144,7 @@ export class Slots {
 
   // Chains.
 
-  /** Adds a slot at the front of a chain. Returns the new head. */
+  /** Adds a slot at the front of a chain, using the home slot if it is vacant. Returns the new head. */
   push(head: number, actor: number, dot: number, value: number): number {
     const isHomeVacant = this.home !== NO_SLOT && this.next(this.home) === VACANT;
     const slot = isHomeVacant ? this.home : this.#takeSlot();
@@ -153,8 +153,8 @@ export class Slots {
   }
 
   /**
-   * Adds a slot that will be written often at the front of a chain: it takes the home slot, and the previous occupant
-   * moves to the pool. Returns the new head.
+   * Like `push`, for a slot that will be written often. If the chain begins with the home slot, that content moves to
+   * the pool, so that the new content can take the home slot. Returns the new head.
    */
   pushHome(head: number, actor: number, dot: number, value: number): number {
     if (head === NO_SLOT || head !== this.home) return this.push(head, actor, dot, value);
@@ -224,8 +224,8 @@ export class Slots {
   }
 
   /**
-   * Gives a slot that refers to a block a new dot, and a part of `bytes` as its value. Returns false without changing
-   * anything if the slot belongs to another actor.
+   * Overwrites a slot whose value refers to a block: stores the dot, and `length` bytes from `start` as the new value.
+   * Returns false without changing anything if the slot belongs to another actor.
    */
   rewrite(slot: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
     const words = this.#wordsOf(slot);
@@ -267,8 +267,14 @@ export class Slots {
     }
   }
 
-  // Encoded values. The value of such a slot is a reference to bytes in the arena, or a place in the cache of recent
-  // values, whose bytes are written to the arena only when they are needed.
+  // Encoded values, as in registers. The parameter `value` below is the number in a slot. Its range tells its meaning:
+  //
+  //   below 0          a reference to bytes that are long or on disk (byte-arena.ts)
+  //   0                no value, after a removal
+  //   between 0 and 1  the value was evicted from a cache (evicted.ts)
+  //   1 to 2,048       a *place*: an index into the cache of recent values (recent-values.ts). Its bytes are
+  //                    written to the arena only when they are needed
+  //   from 2^32        a reference to a block of the arena
 
   /** Copies a part of `bytes` for a slot of the cell that is about to change. Returns the slot's value. */
   storeBytes(bytes: Uint8Array, start: number, length: number): number {
@@ -334,7 +340,7 @@ export class Slots {
   }
 
   /**
-   * Moves some encoded values together if released ones have left many gaps. Must be called only between changes of
+   * Compacts a part of the arena if released values have left many gaps. Must be called only between changes of
    * cells, because references change.
    */
   compact(): void {
@@ -360,7 +366,7 @@ export class Slots {
     return this.home === NO_SLOT ? NO_OWNER : this.home - HOME;
   }
 
-  /** Changes the cell's reference to an encoded value that the arena moves. */
+  /** Called by compaction: finds the cell's reference to the block at `address`, and replaces it with the new one. */
   readonly #relocate: Relocate = (cell, address, move) => {
     for (let slot = headIn(this.#records, cell); slot !== NO_SLOT; slot = this.next(slot)) {
       const value = this.value(slot);
@@ -374,7 +380,7 @@ export class Slots {
     return false;
   };
 
-  /** Keeps only the bytes of a recent value, and changes the slots that refer to it. */
+  /** Evicts a value from the cache of recent values. Its slot then refers to its bytes in the arena. */
   readonly #uncache = (place: number): void => {
     const reference = this.reference(place);
     const { owner } = this.#recents.get(place) as Recent;

@@ -3,14 +3,18 @@
  * messages and at intervals, and carries out its outputs: messages to send, links to close, events to report.
  *
  * The work is done in steps. Each step sends new changes to other regions, begins to write them to disk, and notifies
- * watchers, in this order. A write or a message from a peer requests a step, which runs as soon as the event loop is
- * free. Steps use at most a twentieth of the time, so under load many writes share one frame (a message with changes).
- * `flushMs` limits the delay that this causes. Example: a step takes 0.1 ms, so the next step begins 2 ms later, and
- * sends everything that was written in between. Without any request, a step runs every IDLE_MS, for heartbeats and
- * timeouts.
+ * watchers, in this order. A write or a message from a peer requests a step.
  *
- * Changes from peers notify watchers in the next turn of the event loop, regardless of `flushMs`. Work that is too
- * large for one step, such as merging a frame of a million keys, is done between steps, a few milliseconds at a time.
+ * Steps are throttled, so that under load many writes share one frame (a message with changes). The next step waits for
+ * twenty times the duration of the last one: at least 1 ms, but never longer than `flushMs`. Example: a step takes
+ * 0.1 ms, so the next step begins 2 ms later, and sends everything that was written in between.
+ *
+ *   a local write              `wake`: schedules `step`
+ *   a message from a peer      `received`: passes it to the replicator, and calls `wake`. Watchers are notified in the
+ *                              next turn of the event loop, regardless of `flushMs`
+ *   no step for IDLE_MS        `step`, for heartbeats and timeouts
+ *   work too large for a step  `#continueLargeWork`: does a few milliseconds of it in each turn. Example: merging a
+ *                              frame of a million keys
  *
  * Invariants: a step never interrupts other code, so everything written in one turn (one callback of the event loop)
  * leaves together. Only the driver passes messages and the time to the replicator, and it carries out the outputs after
@@ -57,7 +61,9 @@ const PAUSE_FACTOR = 20;
 const LEAST_PAUSE_MS = 1;
 /** Interval of steps without other cause. Heartbeats, silence and lag are measured in seconds. */
 const IDLE_MS = 100;
-/** The longest time for merging in one turn of the event loop. The number of cells in a slice adapts to it. */
+/**
+ * A large frame is merged in *slices*, one per turn of the event loop. Their size adapts, to take at most this long.
+ */
 const SLICE_MS = 6;
 const FIRST_SLICE_CELLS = 1000;
 /** A version vector that covers no removal, so that `collectGhosts` drops no tombstone. */
@@ -69,7 +75,7 @@ export class Driver implements TransportEvents {
   #immediateStep: NodeJS.Immediate | undefined;
   /** A requested step that runs after the pause. */
   #delayedStep: NodeJS.Timeout | undefined;
-  /** The step that runs if none is requested. */
+  /** Runs a step after IDLE_MS without one. Each step restarts this timer. */
   #idleSteps: NodeJS.Timeout | undefined;
   /** The next notification of watchers outside a step. */
   #nextNotification: NodeJS.Immediate | undefined;
@@ -187,7 +193,7 @@ export class Driver implements TransportEvents {
     return comparisons;
   }
 
-  /** The number of other regions that have acknowledged this node's writes, which are numbered, up to `dot`. */
+  /** The number of other regions that have acknowledged this node's writes up to the sequence number `dot`. */
   countRegionsCovering(dot: number): number {
     return this.#options.replicator.countRegionsCovering(dot);
   }
@@ -197,7 +203,7 @@ export class Driver implements TransportEvents {
     return this.#options.replicator.otherRegions;
   }
 
-  /** A test whether the writes of this node up to number `dot` are on disk; undefined without a journal. */
+  /** A function that tests whether this node's writes up to `dot` are on disk; undefined without a journal. */
   get isOnDisk(): ((dot: number) => boolean) | undefined {
     const { journal, store } = this.#options;
     if (journal === undefined) return undefined;
@@ -267,7 +273,7 @@ export class Driver implements TransportEvents {
       replicator.advance(this.now());
     }
     this.#carryOutOutputs();
-    // Once the large work is done, the replicator can build new frames again.
+    // `#carryOutOutputs` has set `#nextLargeWork` if work is left. If not, a step sends the frames that had to wait.
     const isDone = this.#nextLargeWork === undefined;
     if (isDone) this.wake();
   }
@@ -283,12 +289,13 @@ export class Driver implements TransportEvents {
     if (!hasMore) this.#options.replicator.advance(this.now());
   }
 
-  /** Carries out what the replicator has returned, and schedules `#continueLargeWork` if large work is left. */
+  /** Carries out the replicator's outputs, and schedules `#continueLargeWork` if large work is left. */
   #carryOutOutputs(): void {
     const { members, replicator, store } = this.#options;
     const hasLargeWork = store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
     if (hasLargeWork && !this.#isStopped) this.#nextLargeWork ??= setImmediate(() => this.#continueLargeWork());
-    // All outputs wait until the disk has a changed member table (storage/member-file.ts).
+    // If the member table has changed, all outputs stay in the replicator until the table is on disk. `ensureSaved`
+    // then calls this method again (storage/member-file.ts).
     const maySend = members?.ensureSaved(replicator.membership, this.now(), () => this.#carryOutOutputs()) ?? true;
     if (!maySend) return;
     for (const output of replicator.outputs()) {

@@ -6,9 +6,18 @@
  * Example: `counter.increment(5)` finds cell 7 of the key. `mutate` adds 5 to its state under the next dot of this
  * node, and records cell 7 in the changes feed.
  *
+ * An increment has three paths. The first two return false if they do not apply, and the caller tries the next:
+ *
+ *   `incrementFast`      this node has incremented the counter before; bypasses `mutate`
+ *   `incrementInPlace`   the same after the caller has checked the key's expiry; used while memory is short
+ *   `incrementCell`      any counter; falls back on `mutate`
+ *
  * Several cells can have one name: keys that regions created as different types, and the expiry of a key. The methods
- * first try the usual case of a single cell, and examine all of them (same-name.ts) only if there are more. After
- * `cells.find`, `cells.rival` is a cell of another type with the same name, or NO_CELL.
+ * first try the usual case of a single cell, and examine all cells of the name (same-name.ts) only if there are more.
+ * After a `cells.find` without a result, `cells.rival` is a cell of another type with the same name, or NO_CELL.
+ *
+ * A `tag` is the number of a data type. While `replica.overlay` is defined, a large frame from a peer is only partly
+ * merged, and its changes to a cell must be merged before the cell is used (frames/overlay.ts).
  *
  * Invariants: a write validates everything before it changes anything; a refused write leaves no cell behind.
  * Cost: finding a key is one hash and one lookup; `incrementCell` is a store into typed arrays.
@@ -74,7 +83,7 @@ export class Access {
     this.#watch = new Watch(replica);
   }
 
-  /** Validates a key for which a handle is opened (handle-source.ts). Errors: BAD_KEY, KEY_TOO_LONG. */
+  /** Validates a key, and returns this object for its new handle (handle-source.ts). Errors: BAD_KEY, KEY_TOO_LONG. */
   accessTo(key: string): this {
     checkKey(key);
     return this;
@@ -99,7 +108,7 @@ export class Access {
     if (cell !== NO_CELL && this.isUsable(cell)) return cell;
     checkNewKey(tag, key);
     this.#checkType(tag);
-    // Three cells: the key, its expiry, and its first child if it is a container.
+    // A default expiry makes a new key take up to three cells: its own, its expiry, and the first child of a container.
     if (this.defaultExpiry !== undefined) checkCapacity(cells, 3);
     if (cell !== NO_CELL || cells.rival !== NO_CELL) return this.#examinedWritableCell(tag, key, length, NO_PARENT);
     return this.replica.findOrCreate(tag, length, NO_PARENT);
@@ -120,9 +129,9 @@ export class Access {
   }
 
   /**
-   * The cell of a key that readers see, and that has no other cell of its name, such as an expiry. NO_CELL in all other
-   * cases. Errors: BAD_KEY, KEY_TOO_LONG.
-   * @param fields the number of children that the caller is about to use
+   * A fast path for reads: the cell of a live key that is the only cell of its name, so that it has no expiry cell
+   * either. NO_CELL in all other cases. Errors: BAD_KEY, KEY_TOO_LONG.
+   * @param fields the number of children that the caller is about to use; their records are prefetched
    */
   plainCell(tag: number, key: string, fields: number): number {
     const { cells, overlay } = this.replica;
@@ -133,14 +142,14 @@ export class Access {
 
   /**
    * Whether a key's cell can be used as it is: no large frame waits to be merged, no other type uses the name, and the
-   * key has not expired.
+   * key has not expired. If its expiry is due, this call marks the key as expired.
    */
   isUsable(cell: number): boolean {
     const { cells, expiryIndex, overlay } = this.replica;
     if (overlay !== undefined) return false;
     const flags = cells.flags(cell);
     if ((flags & CHECKED) === 0) return true;
-    // A live key that has an expiry, but no rival of another type, is usable until it expires.
+    // CHECKED is CONTESTED | EXPIRES. A live key that has an expiry, but is not contested, is usable until it expires.
     return (flags & (CHECKED | LIVE)) === (EXPIRES | LIVE) && !expiryIndex.expireIfDue(cell);
   }
 
@@ -178,7 +187,7 @@ export class Access {
   }
 
   /**
-   * The cell of a map's field with one type, which is created if necessary. Errors: BAD_ARGUMENT, KEY_TOO_LONG,
+   * The cell of a map's field for a write, which is created if necessary. Errors: BAD_ARGUMENT, KEY_TOO_LONG,
    * TYPE_CONFLICT.
    */
   fieldCell(tag: number, parent: number, name: string): number {
@@ -228,7 +237,8 @@ export class Access {
     const { guard } = this;
     const { cells, changes, self, slots, vv } = this.replica;
     if (slots.hasLargeSums || !Number.isSafeInteger(n)) return false;
-    // An open snapshot only needs a copy of the state. A transaction, or a store that refuses writes, needs `mutate`.
+    // The guard is active during a snapshot, during a transaction, and while writes are refused. For a snapshot,
+    // `saveForSnapshots` copies the state. In the other two cases it returns false, because they need `mutate`.
     if (guard.isActive && !guard.saveForSnapshots(cell)) return false;
     const { dots } = vv;
     const dot = (dots[self] as number) + 1;
@@ -253,6 +263,7 @@ export class Access {
    */
   mutate(cell: number, change: (head: number, dot: number) => number): void {
     const { replica } = this;
+    // Compaction moves encoded values, so it must run before `change` holds references to them.
     replica.slots.compact();
     if (this.guard.isActive) this.guard.beforeChange(cell);
     const head = replica.cells.head(cell);
@@ -267,6 +278,7 @@ export class Access {
     replica.cells.setHead(cell, newHead);
     replica.changes.touch(cell);
     const createdKey = replica.reindex(cell);
+    // `showsExpired` means that this change is part of the removal of an expired key.
     if (createdKey !== NO_CELL && this.defaultExpiry !== undefined && !this.showsExpired)
       this.#expireByDefault(createdKey);
   }
@@ -331,7 +343,7 @@ export class Access {
     if (hasExpired(this.replica, named, cell)) this.removeExpired(name);
     if (cell !== NO_CELL) return cell;
     const { cells } = this.replica;
-    // The examination may have encoded another name.
+    // The calls above may have overwritten the name buffer of `cells`, so the name is encoded again.
     return this.replica.findOrCreate(tag, cells.encode(name, parent), parent);
   }
 
@@ -355,7 +367,7 @@ export class Access {
 
   /** Encodes a key for a lookup. Returns its length in bytes. Errors: BAD_KEY, KEY_TOO_LONG. */
   #encodeKey(key: string): number {
-    // The checks are called only to throw the right error.
+    // `checkStart` and `checkText` run only for an invalid key, to throw the right error.
     if (typeof key !== 'string') checkStart(key);
     const length = this.replica.cells.encode(key, NO_PARENT);
     if (length > (isReservedName(key) ? MAX_RESERVED_KEY_BYTES : MAX_KEY_BYTES)) checkText(key);
@@ -366,13 +378,14 @@ export class Access {
   #encodeElement(parent: number, element: string): number {
     const length = typeof element === 'string' ? this.replica.cells.encode(element, parent) : 0;
     if (length > 0 && length <= MAX_ELEMENT_BYTES + PARENT_BYTES) return length;
-    // The name is invalid. If the parent was created for this write only, `reindex` lists it to be dropped.
+    // The name is invalid, so `checkElement` throws. If the parent was created for this write only, `reindex` lists it
+    // to be dropped.
     this.replica.reindex(parent);
     checkElement(element);
     return length;
   }
 
-  /** Errors: UNKNOWN_TYPE if a member does not know the type, and so could not receive any data that follows. */
+  /** Errors: UNKNOWN_TYPE if a member has not registered the type. That member could not apply any later frame. */
   #checkType(tag: number): void {
     if (tag < FIRST_REGISTERED_TAG) return;
     const { cluster, node } = this.replica;

@@ -4,20 +4,24 @@
  *
  * A cell is identified by a number. Its record is one cache line outside the heap, 16 Int32 *words*:
  *
- *   0        META: the length of the key in bytes (16 bits), the tag (8 bits), the flags (8 bits)
+ *   0        META: the length of KEY in bytes (high 16 bits), the tag (8 bits), the flags (low 8 bits); 0 if free
  *   1        FEED_ENTRY: the cell's place in the list of cells by their last change (changes.ts)
  *   2        HEAD: the first slot of the state, which is a chain of slots (crdt/slots.ts)
  *   3 to 7   the *home slot*: room for one of these slots, so that most writes touch only the record
  *   8 to 15  KEY, padded with zeros, so that keys of equal length can be compared word by word. Of a key over 32 bytes,
  *            the first 28 and a reference to the rest (key-arena.ts)
  *
- * The key of a child cell, such as a set element, starts with the number of its parent cell. Example: the set `tags` is
- * cell 7. The cell of its element `red` has the key (7, `red`). One index over names finds cells by (name, type), so a
- * lookup also encounters cells of other types under the same name.
+ * KEY holds the *encoded name* of any cell, not only of a user's key. For a child cell, such as a set element, it
+ * starts with the number of the parent cell. Example: the set `tags` is cell 7. The cell of its element `red` has the
+ * encoded name (7, `red`). One hash index (indexes/key-index.ts) finds all cells. It hashes only the name, so a lookup
+ * also encounters cells of other types under the same name.
+ *
+ * Records lie in arrays of equal size, the *segments*. The record of a cell begins at the word `recordAt(cell)` of the
+ * segment `cell >>> RECORDS_BITS`.
  *
  * A look-up takes two calls: `encode` writes the name into a buffer, and `find` compares it with the names of cells.
- * The buffer is an implicit argument of `find`, `create` and `cellsNamed`, and `rival` a second result of `find`,
- * because each read and write needs a look-up, and none may allocate memory. Example:
+ * The buffer is an implicit argument of `find`, `create` and `cellsNamed`, and `rival` is a second result of `find`.
+ * The reason is speed: each read and write needs a look-up, so a look-up must not allocate memory. Example:
  *
  *   const length = cells.encode('calls', NO_PARENT);
  *   const cell = cells.find(counter.tag, length, NO_PARENT);   // NO_CELL if there is no counter of this name
@@ -64,9 +68,9 @@ export const NO_PARENT: number = 0;
 export const LIVE = 1;
 /** The cell belongs to a parent cell: it is an element of a set or a field of a map. */
 export const CHILD = 2;
-/** Cells of two types have this name, so operations must take the slow path. */
+/** Cells of two types have this name, so operations must examine all cells of the name (same-name.ts). */
 export const CONTESTED = 4;
-/** The cell has only traces of removals, and is in the list of cells to drop. */
+/** The cell is a tombstone, and is in the list of cells to drop (ghosts.ts). */
 export const GHOST = 8;
 /** The changes of the key are reported to watchers (watch.ts). */
 export const WATCHED = 16;
@@ -76,7 +80,7 @@ export const INTERNAL = 32;
 export const EXPIRES = 64;
 /** The key has expired and is no longer visible. */
 export const EXPIRED = 128;
-/** Operations on a key with one of these flags take the slow path. */
+/** A mask, not a flag: a key with one of these flags must be checked before each use (`Access.isUsable`). */
 export const CHECKED: number = CONTESTED | EXPIRES;
 
 /** Fields of a record, in Int32 words. META contains the key length, the tag and the flags. */
@@ -89,7 +93,7 @@ const TAIL = KEY + INLINE - 1;
 /** Records are allocated in segments of SEGMENT_CELLS. The first segment begins with FIRST_CELLS, and grows. */
 const SEGMENT_CELLS = 1 << RECORDS_BITS;
 const FIRST_CELLS = 32;
-/** The places of the length and the tag in META. */
+/** The bit offsets of the length and the tag in META. */
 const LENGTH_SHIFT = 16;
 const TAG_SHIFT = 8;
 /** The bits of META that must match for two cells to have the same name. */
@@ -115,7 +119,7 @@ export class Cells {
   #capacity = 0;
   /** The first cell number that was never used. */
   #end = 1;
-  /** Head of the free list. A free record links to the next one through its state head. */
+  /** Head of the free list. The word HEAD of a free record has the number of the next free cell. */
   #free = NO_CELL;
   /** Number of cells that can still be created. */
   room: number;
@@ -124,7 +128,10 @@ export class Cells {
     prefetch: (cells, from, to) => this.#prefetchKeys(cells, from, to),
     hashOf: (cell) => this.#hashOf(cell),
   });
-  /** Depends on all keys that `#prefetchKeys` reads, so that the compiler does not remove the reads. */
+  /**
+   * JavaScript has no prefetch instruction, so prefetching reads the memory. The result is stored here only to keep the
+   * compiler from removing those reads.
+   */
   prefetchedKeys = 0;
 
   constructor(maxCells: number = MAX_CELLS) {
@@ -134,8 +141,9 @@ export class Cells {
   }
 
   /**
-   * Encodes a name for the next `find`, `cellsNamed` or `create`. Returns its length in bytes with the parent number,
-   * which these take as `length`. For a name that is too long or not well-formed, the length exceeds every limit.
+   * Encodes a name for the next `find`, `cellsNamed` or `create`. Returns the `length` that these methods take: the
+   * bytes of the name and, for a child, of the parent number. For a name that is too long or not well-formed, the
+   * length exceeds every limit.
    */
   encode(name: string, parent: number): number {
     return this.#name.encode(name, parent);
@@ -196,7 +204,7 @@ export class Cells {
     return this.cellsNamed(this.encode(key, NO_PARENT), NO_PARENT);
   }
 
-  /** The cells, of any type, with the same name as the cell of a key, which is among them. Encodes the name. */
+  /** All cells, of any type, with the same name as `keyCell`, including `keyCell` itself. Encodes the name. */
   cellsWithNameOf(keyCell: number): number[] {
     return this.cellsNamed(this.encodeBytes(this.keyBytes(keyCell), NO_PARENT), NO_PARENT);
   }
@@ -219,6 +227,7 @@ export class Cells {
     if (guess > 0 && guess < this.#end && length <= INLINE * 4) {
       const segment = this.#segments[guess >>> RECORDS_BITS] as Int32Array;
       const base = recordAt(guess);
+      // XOR gives 0 for equal words, so `differences` stays 0 only if META, the parent and the name all match.
       const expected = (length << LENGTH_SHIFT) | (tag << TAG_SHIFT) | CHILD;
       let differences = ((segment[base + META] as number) & (NAME_BITS | TAG_BITS)) ^ expected;
       differences |= (segment[base + KEY] as number) ^ parent;
@@ -232,7 +241,8 @@ export class Cells {
 
   /**
    * The cell of the encoded key if it has this type and certainly shares its name with no other cell, otherwise NO_CELL.
-   * Also loads the following records into the processor's cache, so that it waits once for a map and its fields.
+   * @param following the number of records after the cell's record to prefetch. The fields of a map often lie there, so
+   *   the processor waits for memory only once
    */
   findSole(tag: number, length: number, following: number): number {
     const hash = this.#name.hash;
@@ -312,9 +322,12 @@ export class Cells {
   }
 
   /**
-   * Fast path of an increment: the cell is live and has none of the flags `obstacles`, and its state starts in the home
-   * slot with the actor's own sum. Adds `n` under a new dot. Returns false without changing anything if a condition
-   * fails or the sum would leave ±`limit`. It is part of this class because it touches only one record.
+   * The fast path of an increment: adds `n` to the sum in the home slot, and stores the dot. It is part of this class
+   * because it touches only one record. Returns false without changing anything, unless all of these hold:
+   *
+   *   - the cell is live, and has none of the flags `obstacles`
+   *   - its state begins with the home slot, and that slot belongs to `actor`
+   *   - the new sum is within ±`limit`
    */
   incrementInRecord(cell: number, actor: number, dot: number, n: number, limit: number, obstacles: number): boolean {
     const words = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
@@ -392,7 +405,7 @@ export class Cells {
     return ((segment[base + META] as number) & CHILD) === 0 ? NO_PARENT : (segment[base + KEY] as number);
   }
 
-  /** Four bytes of the key, parent number included, first byte lowest. */
+  /** Word `i` of the encoded name, little-endian. Word 0 of a child is the number of its parent. */
   keyWord(cell: number, i: number): number {
     if (i < INLINE - 1 || this.keyLength(cell) <= INLINE * 4) return this.#get(cell, KEY + i);
     const tail = this.#get(cell, TAIL);
@@ -425,6 +438,7 @@ export class Cells {
     const first = (recordAt(cell) + KEY) * 4 + skip;
     const at = w.extend(1 + length - skip);
     const { buffer } = w;
+    // A length byte, then the name. Each byte is shifted out of its little-endian word.
     buffer[at] = length - skip;
     for (let i = 0; i < length - skip; i += 1)
       buffer[at + 1 + i] = (segment[(first + i) >>> 2] as number) >>> (((first + i) & 3) * 8);
@@ -525,8 +539,9 @@ export class Cells {
   }
 
   /**
-   * Uses a SharedArrayBuffer although no other thread reads it, because V8 does not count shared memory. With ordinary
-   * buffers, V8 collects the whole heap after every 20 MB or so, which takes a tenth of the time of creating cells.
+   * Uses a SharedArrayBuffer although no other thread reads it, because shared memory triggers no garbage collection.
+   * With ordinary buffers, V8 collects the whole heap after every 20 MB or so, which takes a tenth of the time of
+   * creating cells.
    */
   #addSegment(cells: number): void {
     const memory = new SharedArrayBuffer((FRONT_WORDS + cells * RECORD_WORDS) * 4);

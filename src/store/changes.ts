@@ -3,21 +3,28 @@
  * A reader, such as a connection to a peer or the watchers, remembers its position and later scans everything that has
  * changed since. Nothing is stored per reader and nothing is truncated, so a slow reader never loses its place.
  *
- * Example: the cells 3, 5, 3 and 8 change. The feed then contains 5, 3, 8. A reader scans it. After another change of
- * 5, the feed contains 3, 8, 5, and the reader scans only 5.
+ * Example: the cells 3, 5 and 8 change, and a reader scans them. After another change of 5, the feed contains 3, 8, 5,
+ * and the reader scans only 5.
  *
- * The feed consists of segments of cell numbers, and a position is the number of a segment. A cell knows the index of
- * its entry; when the cell moves, the old entry becomes 0. While a cell is in the open segment, further changes cost
- * one comparison. `seal` closes the open segment before a scan. Sealed segments of similar size are merged, as in a
- * tiered LSM tree; this removes empty entries and keeps the number of segments logarithmic. A merged segment takes the
- * later position, so a reader in between scans some cells twice, which is harmless.
+ * The feed consists of *segments*: arrays of cell numbers. A *position* is the sequence number of a segment. Changes go
+ * to the last segment, the *open* one, and a reader closes it with `seal` before it scans. The end of the example:
+ *
+ *   position   1, sealed      2, open
+ *   entries    [3, 0, 8]      [5]
+ *
+ * Each cell's record points to its entry. When the cell moves, its old entry becomes 0. A cell in the open segment does
+ * not move again, so further changes cost one comparison, and the order is exact only from segment to segment.
+ *
+ * Compaction: sealed segments of similar size are merged, as in a tiered LSM tree. This removes empty entries and keeps
+ * the number of segments logarithmic. A merged segment takes the latest of the positions, so a reader that had stopped
+ * between them scans some cells twice, which is harmless.
  *
  * Cost: 4–8 bytes per cell in the feed and 4 in the cell's record. A change writes to the end of an array and to the
  * old entry.
  */
 import { assert } from '../base/assert.js';
 
-/** The number of an entry consists of the index of its segment and, in this many low bits, its offset there. */
+/** A cell points to its entry with an *entry number*: `Segment.index << OFFSET_BITS | offset in the segment`. */
 const OFFSET_BITS = 16;
 /** The capacity of a full segment, and the capacity with which a segment begins. */
 const SEGMENT_ENTRIES = 1 << OFFSET_BITS;
@@ -25,8 +32,8 @@ const FIRST_ENTRIES = 16;
 /** Allocating an array takes as long as a hundred changes, so the open segment grows in few steps. */
 const GROWTH = 16;
 /**
- * A merge writes to the record of each cell, which is usually a cache miss. So segments wait until this many can be
- * merged together, unless two of them have only FEW_ENTRIES.
+ * A merge writes to the record of each cell, which is usually a cache miss. So segments wait until MERGED_AT_ONCE can
+ * be merged together. Two segments with at most FEW_ENTRIES in total are merged without waiting.
  */
 const MERGED_AT_ONCE = 16;
 const FEW_ENTRIES = 128;
@@ -34,7 +41,7 @@ const FEW_ENTRIES = 128;
 interface Segment {
   /** Increases from segment to segment. */
   position: number;
-  /** Index in the segment table; part of the entry numbers of its cells. */
+  /** Index in `#table`; part of the entry numbers of its cells. Unlike a position, it is reused after a merge. */
   readonly index: number;
   /** Cell numbers; 0 for an entry whose cell has moved. */
   entries: Int32Array;
@@ -59,7 +66,7 @@ export class Changes {
   #segments: Segment[] = [];
   #open: Segment;
   #lastPosition = 0;
-  /** Called when the open segment receives its first entry, and by `requestStep`. */
+  /** Wakes the driver (node/driver.ts). Called when the open segment receives its first entry, and by `requestStep`. */
   onFirstChange: (() => void) | undefined;
 
   /** Called with each cell that changes for the first time since the last `seal`, or is removed. */
@@ -75,7 +82,7 @@ export class Changes {
     this.onFirstChange?.();
   }
 
-  /** Records a change of the cell: moves it to the end. */
+  /** Records a change of the cell: moves it to the end, unless it is already in the open segment. */
   touch(cell: number): void {
     const entry = this.#feedEntries.feedEntry(cell);
     if (entry >>> OFFSET_BITS !== this.#open.index) this.#move(cell, entry);
@@ -111,7 +118,8 @@ export class Changes {
   seal(): number {
     if (this.#open.used === 0) return this.#open.position - 1;
     const { position } = this.#open;
-    // The closing segment is not merged yet. Otherwise a reader that is up to date would scan older changes again.
+    // Compaction comes first, so that it leaves out the segment that is being sealed. Otherwise a reader that is up to
+    // date would scan older changes again.
     this.#compact();
     this.#open = this.#openSegment();
     return position;
@@ -138,8 +146,8 @@ export class Changes {
   }
 
   /**
-   * The oldest cells that have changed since `position`, for readers that work in slices, and the position from which
-   * to continue. Undefined if there are no changes.
+   * For readers that scan one segment at a time: the cells of the next segment after `position`, and the position from
+   * which to continue. Undefined if there are no changes. Seals the open segment if that is the next one.
    */
   nextAfter(position: number): { readonly position: number; readonly cells: Int32Array } | undefined {
     // Later changes must not be added to a segment that the reader has finished.
@@ -210,8 +218,9 @@ export class Changes {
   }
 
   /**
-   * How many of the newest sealed segments are to be merged. They are those of a similar size: none is more than twice
-   * as large as all after it. Returns 0 if they should wait for more.
+   * How many of the newest sealed segments are to be merged; 0 if they should wait for more. The count goes back from
+   * the newest one, and stops before a segment that is more than twice as large as the largest one so far, or that
+   * would overfill the merged segment.
    */
   #countToMerge(): number {
     let count = 0;

@@ -1,6 +1,9 @@
 /**
  * The store with the methods that only replication and the node need: the replica, reserved keys, refusal of writes,
  * background work and statistics. Applications receive `publicStore`, which lacks these methods.
+ *
+ * A method that returns `Steps` is a generator for long work (base/steps.ts). Its caller can serve others at each
+ * `yield`. `yield LATER` waits for other work, here until no large frame is partly merged (`replica.overlay`).
  */
 import { checkString, checkWhole } from '../base/argument.js';
 import type { MerganserError } from '../base/error.js';
@@ -103,7 +106,8 @@ export class Engine extends Store {
   }
 
   /**
-   * The names of up to `limit` reserved keys with a prefix, after the name `after`. Names lack the reserved character.
+   * The names of up to `limit` reserved keys with a prefix, after the name `after`. The arguments and the results are
+   * without the leading RESERVED character.
    */
   *reservedNamesInSteps(prefix: string, after: string, limit: number): Steps<string[]> {
     while (this.replica.overlay !== undefined) yield LATER;
@@ -129,8 +133,8 @@ export class Engine extends Store {
   // Refusing reads and writes.
 
   /**
-   * Must be called before a write under a reserved name that clients cause, or one that is prepared in steps. Errors:
-   * OUT_OF_MEMORY.
+   * Refuses a write if memory is full. Writes to reserved keys skip this check, so it must be called before a client
+   * causes one. It must also be called before a write that is prepared in steps. Errors: OUT_OF_MEMORY.
    */
   checkMemory(): void {
     this.#access.guard.checkMemory();
@@ -151,7 +155,7 @@ export class Engine extends Store {
     this.#access.guard.refuseReads(error);
   }
 
-  /** Sets the function that admits writes which need memory (`WriteGuard.admitWrites`). */
+  /** Sets the memory check. `admit` throws, or returns how many writes may follow before it is called again. */
   set admitWrites(admit: () => number) {
     this.#access.guard.admitWrites = admit;
   }
@@ -183,18 +187,19 @@ export class Engine extends Store {
   #changeSums(counter: Counter, session: string, change: (sums: SessionSums) => void): void {
     const sums = new SessionSums(this.#access, counter.key);
     const write = (): void => {
-      // Creates the counter, or refuses the write, and notifies the watchers.
+      // Adding 0 has the side effects of an increment: it creates the counter or throws, and notifies the watchers.
       counter.incrementUnits(0);
       change(sums);
     };
-    // The first write needs memory for an entry, and can be refused after it has created the counter.
+    // A session's first write needs memory for its entry, so it can fail after it has created the counter. A
+    // transaction then undoes that.
     if (sums.has(session)) write();
     else this.#access.guard.atomically(write);
   }
 
   /**
-   * Adds everything that an ended session has added to counters to the sums of this node, and removes the entries of
-   * the session. Only one node may call this, and only when it has all writes of the session and no node can add more.
+   * Moves the sums of an ended session into the counters, as increments of this node, and removes the entries of the
+   * session. Only one node may call this, and only when it has all writes of the session and no node can add more.
    * Waits until large frames are merged.
    */
   *takeOverSums(session: string): Steps<void> {
@@ -203,6 +208,7 @@ export class Engine extends Store {
     for (const sumsCell of sessionSums.keys()) {
       if (++count % ITEMS_PER_STEP === 0) yield;
       while (this.replica.overlay !== undefined) yield LATER;
+      // The cell may have been dropped during a `yield`.
       if (!sessionSums.has(sumsCell)) continue;
       const key = counterOfSums(cells.name(sumsCell));
       this.#access.guard.atomically(() => {
@@ -245,7 +251,7 @@ export class Engine extends Store {
     return yield* this.replica.keyOrder.page(prefix, after, limit);
   }
 
-  /** Deletes a key in steps. Elements that are added meanwhile may stay, with an expiry that is set meanwhile. */
+  /** Deletes a key in steps. Elements that are added meanwhile may stay. If so, an expiry set meanwhile stays too. */
   *deleteInSteps(key: string): Steps<void> {
     const type = this.type(key);
     const handle: unknown = type === undefined ? undefined : this.open(type, key);
@@ -276,7 +282,8 @@ export class Engine extends Store {
   }
 
   /**
-   * Runs a write and gives its key the expiry in the options, or neither. If `write` returns steps, they are returned.
+   * Runs a write and gives its key the expiry in the options, in one transaction. If `write` returns steps, this method
+   * returns steps that also set the expiry; the caller runs them, outside the transaction.
    */
   writeExpiring(type: TypeName, key: string, options: ExpiryOptions, write: () => unknown): Steps<void> | undefined {
     const time = requestedExpiry(this.#access, options);
@@ -296,6 +303,7 @@ export class Engine extends Store {
    */
   *#expiringSteps(steps: Steps<void>, expire: () => void): Steps<void> {
     let hasWritten = false;
+    // A step has written if it has raised this node's dot. Others write between steps, so `before` is read again.
     let before = this.dot;
     for (const step of steps) {
       if (!hasWritten && this.dot !== before) {
@@ -327,7 +335,7 @@ export class Engine extends Store {
     this.#access.defaultExpiry = new DefaultExpiry(ttls);
   }
 
-  /** The beginnings of keys whose values may be evicted. Must be set before the first write. */
+  /** The prefixes of keys whose values may be evicted. Must be set before the first write. */
   set cachePrefixes(prefixes: readonly string[]) {
     this.replica.caches = new Caches(this.replica, prefixes);
   }
@@ -349,7 +357,9 @@ export class Engine extends Store {
     return named;
   }
 
-  /** Follows whether this replica has all writes that a session token names. Errors: BAD_TOKEN. */
+  /**
+   * Returns an object that tracks whether this replica has all writes that a session token names. Errors: BAD_TOKEN.
+   */
   coverageOf(token: string): TokenCoverage {
     return new TokenCoverage(this.replica, token);
   }
@@ -369,7 +379,7 @@ export class Engine extends Store {
     this.updateIndexes();
   }
 
-  /** Whether the indexes of collections need many calls of `updateIndexes`. */
+  /** Whether the indexes of collections have a backlog. The driver then calls `updateIndexes` between its steps too. */
   get hasIndexWork(): boolean {
     const catalog = catalogOf(this.#access);
     return catalog.isBuilding || catalog.isBehind || catalog.isIndexingArrays;

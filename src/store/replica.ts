@@ -2,16 +2,20 @@
  * The data of one replica: its cells (keys, elements and fields), their states, and the version vector `vv`, which
  * records the writes that all these states reflect.
  *
- * Two files change the state of cells: access.ts for local operations, and frames/frame-merger.ts for the frames of
- * other replicas. This file creates the cells, and updates everything that is derived from their states (`reindex`).
+ * Other files change the states of cells: mainly access.ts for local operations, and frames/frame-merger.ts for the
+ * frames of other replicas; also rollbacks (undo-log.ts) and repairs (repair.ts). This file creates the cells
+ * (`findOrCreate`), and updates everything that is derived from a state after its change (`reindex`).
+ *
+ * Every write has a *dot*: its actor (the writing node) and a sequence number. A version vector *covers* a write if its
+ * entry for that actor is at least this number.
  *
  * Example: the first element is added to a set. `reindex` marks the cell of the element as live, and raises the number
  * of live elements of the set to 1. So the set is live as well, and the number of keys rises.
  *
  * Invariants:
- *   - the state is a function of the transactions that `vv` covers; `vv` changes only through local dots and `apply`;
- *   - every change that `vv` covers is recorded in its cell, by its own or a later dot of that actor, or the cell was
- *     dropped and `ghostFloor` covers the change;
+ *   - the state is a function of the transactions that `vv` covers; `vv` changes only through local writes and `apply`;
+ *   - for every change that `vv` covers, the changed cell has the dot of that change or a later dot of the same actor.
+ *     The exception is a cell that was dropped; then `ghostFloor` covers the change;
  *   - after `reindex`, the LIVE flag of a cell, the live count of its parent and the number of keys agree.
  */
 import { ActorTable, INITIAL_ACTOR } from '../base/actor.js';
@@ -96,7 +100,10 @@ export class Replica {
   /** The keys whose values may be evicted; undefined if there are none. */
   caches: Caches | undefined;
   readonly docMemory: DocMemory = new DocMemory();
-  /** The most bytes of one log or `top`. Some work handles such a key as a whole, and needs its memory once more. */
+  /**
+   * The size limit for a key of the types `log` and `top`, in bytes. Some work handles such a key as a whole, and so
+   * needs as much memory again.
+   */
   maxCellBytes: number = Number.POSITIVE_INFINITY;
   /** Live keys that users see; excludes large frames that are not yet merged. */
   readonly keyCounts: KeyCounts = new KeyCounts();
@@ -108,7 +115,10 @@ export class Replica {
   readonly scaleConflicts: ScaleConflicts = new ScaleConflicts();
   /** Tags of the registered types that have had keys here since the start (sync/membership/known-types.ts). */
   readonly registeredTypes: number[] = [];
-  /** Cell of a reserved map with the increments of client sessions (handles/session-sums.ts) → sum of its entries. */
+  /**
+   * The increments of client sessions with `exactlyOnce` are stored beside their counter, in a reserved map
+   * (handles/session-sums.ts). Cell of such a map → sum of its entries.
+   */
   readonly sessionSums: Map<number, SessionTotal> = new Map();
   /** Presence keys → value of `actors.visibilityVersion` at which their visible members were last updated. */
   readonly presenceSeenAt: Map<number, number> = new Map();
@@ -135,9 +145,12 @@ export class Replica {
    * replicas receive either the old content or the new one.
    */
   keysInReplacement = 0;
-  /** The memory of the elements that containers have listed since a reader has reset this, in bytes. */
+  /**
+   * Containers add the memory of each element that a read returns, in bytes. node/redis/large-reads.ts resets and reads
+   * this counter, to measure the memory of a command.
+   */
   listedBytes = 0;
-  /** True during a change of the state. If it remains true after an exception, the state is inconsistent. */
+  /** True while `change` runs a repair. If it remains true after an exception, the state is inconsistent. */
   isChanging = false;
 
   // Set by the layers above.
@@ -248,7 +261,7 @@ export class Replica {
     const existing = this.cells.find(tag, length, parent);
     if (existing !== NO_CELL) return existing;
     const isKey = parent === NO_PARENT;
-    // A key may be a container, and then needs room for its first child as well.
+    // A key may be a container, and then needs room for its first child as well. An expiry cell has no children.
     checkCapacity(this.cells, isKey && tag !== expiry.tag ? 2 : 1);
     // The second result of `find`: the cell of another type with this name.
     const { rival } = this.cells;
@@ -282,7 +295,7 @@ export class Replica {
     const type = this.type(cell);
     const head = this.cells.head(cell);
     if (type.tag >= FIRST_REGISTERED_TAG && head !== NO_SLOT) this.#noteRegisteredType(type.tag);
-    // This comes first, because it can set the flag EXPIRED.
+    // The expiry is updated before the flags are read, because the update can set the flag EXPIRED.
     if (this.slots.mayExpire) this.#updateExpiry(cell, type, head);
     const flags = this.cells.flags(cell);
     // A container has no state, and is live if one of its children is.
@@ -292,6 +305,7 @@ export class Replica {
     const isChild = (flags & CHILD) !== 0;
     if (isChild && type.score !== undefined)
       this.orderTrees.update(this.cells.parent(cell), cell, isLive ? type.score(this.slots, head) : undefined);
+    // The entries of session sums are register fields of a reserved map.
     if (isChild && this.sessionSums.size > 0 && type.tag === register.tag) this.#updateSessionSum(cell, head, isLive);
     const createdKey = isLive === wasLive ? NO_CELL : this.#setLive(cell, flags, isLive);
     if ((flags & INTERNAL) !== 0) {
@@ -337,15 +351,15 @@ export class Replica {
   #setChildLive(cell: number, isLive: boolean): number {
     const parent = this.cells.parent(cell);
     this.containers.setLive(parent, cell, isLive);
-    // Lists a presence key when its first member appears.
+    // Starts to track a presence key when its first member appears (handles/presence.ts).
     if (this.type(cell).dependsOnLiveness === true && !this.presenceSeenAt.has(parent))
       this.presenceSeenAt.set(parent, this.actors.visibilityVersion);
     return this.reindex(parent);
   }
 
   #setKeyLive(cell: number, isLive: boolean): void {
-    // Snapshots must be informed here too: a key that expires, or belongs to a node that is down, disappears without a
-    // change of its state.
+    // Open snapshots need a before-image here too: a key that expires, or belongs to a node that is down, disappears
+    // without a change of its state.
     this.beforeImages.save(cell);
     this.keyCounts.add(this.cells.tag(cell), this.cells.keyWord(cell, 0), isLive ? 1 : -1);
     this.caches?.note(cell, isLive);
@@ -365,12 +379,18 @@ export class Replica {
 
   // Frames of other replicas (frames/frame-merger.ts).
 
-  /** Merges frames in one step. A large one becomes visible at once, but its cells are merged later. */
+  /**
+   * Merges frames in one step.
+   * @param isDeferred for large frames: they become visible at once, but their cells are merged later (`overlay`)
+   */
   apply(frames: readonly DecodedFrame[], isDeferred?: boolean): void {
     this.merger.apply(frames, isDeferred);
   }
 
-  /** Large frames that are applied but not yet merged. Call `resolve` before the state of a cell is read or changed. */
+  /**
+   * Large frames that are applied but not yet merged; usually undefined. Call `overlay.resolve(cell)` before the state
+   * of a cell is read or changed.
+   */
   get overlay(): Overlay | undefined {
     return this.merger.overlay;
   }
@@ -394,8 +414,8 @@ export class Replica {
   }
 
   /**
-   * Merges this many cells of large frames, or cleans up after abandoned ones and closed snapshots. Returns whether
-   * work remains.
+   * Processes this many cells: merges large frames, or frees the memory of abandoned frames and closed snapshots.
+   * Returns whether work remains.
    */
   runDeferredWork(cells: number): boolean {
     if (this.merger.hasWork) this.merger.advance(cells);
@@ -410,7 +430,7 @@ export class Replica {
 
   // Changes, and cells that are dropped.
 
-  /** Runs a change of the state outside of `apply`; see `isChanging`. */
+  /** Runs a repair of cells (sync/scrub/cell-repair.ts). If `work` throws, `isChanging` deliberately stays true. */
   change<T>(work: () => T): T {
     this.isChanging = true;
     const result = work();
@@ -418,7 +438,10 @@ export class Replica {
     return result;
   }
 
-  /** Collects the cells that are dropped until `end` is called. Their numbers may have been reused for other names. */
+  /**
+   * Collects the numbers of the cells that are dropped from now until `end` is called. Work in steps must not trust
+   * these numbers, because they may have been reused for other names.
+   */
   watchDrops(): { readonly cells: ReadonlySet<number>; readonly end: () => void } {
     const cells = new Set<number>();
     const note = (dropped: ReadonlySet<number>): void => {

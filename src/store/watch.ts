@@ -15,7 +15,7 @@ export class Watch {
   #watchers = new Map<number, Map<() => void, number>>();
   /** The position in the feed up to which watchers were called. */
   #deliveredUpTo = 0;
-  /** `actors.visibilityVersion` at the last delivery. */
+  /** `actors.visibilityVersion` at the last delivery. That number changes when a node goes down or returns. */
   #visibilityVersion = 0;
 
   constructor(replica: Replica) {
@@ -50,6 +50,7 @@ export class Watch {
     if (this.#watchers.size === 0) return;
     const changedKeys = this.#changedKeys(from);
     if (actors.visibilityVersion !== this.#visibilityVersion) {
+      // Such a change has no position in the feed. Infinity is after the start of every watcher.
       this.#visibilityVersion = actors.visibilityVersion;
       for (const key of this.#watchers.keys())
         if (this.#replica.type(key).dependsOnLiveness === true) changedKeys.set(key, Number.POSITIVE_INFINITY);
@@ -62,6 +63,7 @@ export class Watch {
     const replica = this.#replica;
     const { cells, changes } = replica;
     const changedKeys = new Map<number, number>();
+    // If there are fewer watched keys than changes, testing each watched key is cheaper, and may save the scan.
     if (this.#watchers.size < changes.countAfter(from) && !this.#mayHaveChanged(from)) return changedKeys;
     changes.scan(from, (cell, position) => {
       const key = replica.keyOf(cell);
@@ -71,8 +73,9 @@ export class Watch {
   }
 
   /**
-   * Whether a watched key has changed, or has children that may have. Every node watches some of its own settings,
-   * which must not cost a scan of all changes.
+   * Whether any watched key has changed. A container, such as a set, always counts as changed, because only a scan
+   * finds the changes of its elements. Every node watches some of its own settings, which must not cost a scan of all
+   * changes.
    */
   #mayHaveChanged(from: number): boolean {
     const replica = this.#replica;

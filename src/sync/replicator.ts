@@ -17,6 +17,9 @@
  * periodic work (`tick`). The classes write their messages and events to links.ts. Invalid input closes the link that
  * it came from, with a code, and never changes the data.
  *
+ * A *link* is a connection to another node (link.ts). `link.member` is undefined until the handshake has admitted the
+ * peer. Any class can close a link; `#releaseClosed` then informs the others, which is why it follows most calls.
+ *
  * Source: delta-state anti-entropy by Almeida, Shoker, Baquero (JPDC 2018), algorithm 2; DottedDB (SRDS 2017); the
  * shape is that of etcd's raft library.
  */
@@ -108,7 +111,7 @@ export class Replicator {
     this.actorReuse = new ActorReuse(replica, settings, links, membership, this.barriers);
     this.#ghostCollection = new GhostCollection(replica, membership, settings);
 
-    // The replica calls these.
+    // Callbacks through which the store, a lower layer, reaches replication.
     this.#clusterView = new MemberClusterView(replica, membership, this.barriers, settings.disk);
     replica.cluster = this.#clusterView;
     replica.checkMemory = () => {
@@ -116,7 +119,7 @@ export class Replicator {
     };
     replica.onDrop.add((dropped) => {
       this.receiver.noteDropped(dropped);
-      // Cells are dropped during `collectGhosts`, so the start of its round stands in for the present time.
+      // This callback has no `now`. Cells are dropped during `collectGhosts`, so the start of its round serves instead.
       sender.noteDropped(dropped, this.#ghostCollection.roundStartedAt);
     });
   }
@@ -150,6 +153,7 @@ export class Replicator {
     const isValid = this.#attempt(link, now, () => this.#dispatch(link, this.#links.receive(link, bytes), now));
     if (!isValid) return;
     this.#applyFrames(now);
+    // The message is a sign of life of the member, unless the link has just been closed or replaced.
     if (link.isCurrent) this.membership.members.noteMessage(link.admittedMember, now);
   }
 
@@ -191,6 +195,7 @@ export class Replicator {
     this.#releaseClosed();
     this.receiver.finishTick(now);
     this.#sender.expire(now);
+    // Records which position in the changes feed corresponds to the present version vector.
     this.#checkpoints.note(replica.changes.seal(), replica.vv);
     this.actorReuse.tick(now);
     this.membership.tick(now);
@@ -338,17 +343,18 @@ export class Replicator {
 
   /** Starts replication with a peer that has just been admitted. */
   #startReplication(link: Link, peerVector: VersionVector, now: number): void {
-    // This link may replace an older one, which must first release its bulk transfers, so that they can continue here.
+    // This link may replace an older link. The older link first releases its bulk transfers, so that this one can
+    // resume them.
     this.#releaseClosed();
     this.#sender.open(link, peerVector, this.#hasOtherSources(link), now);
-    // The table comes before any data: its receiver must know all nodes that the sender knows (actor-reuse.ts).
+    // The member table precedes all frames: the peer must know all nodes that this node knows (actor-reuse.ts).
     this.membership.gossip.send(link, now, this.#options.heartbeatMs);
     this.receiver.open(link, now);
   }
 
   /**
    * Whether the peer may receive changes from a third node: another member that is up, or a node that is just
-   * connecting. A joining node may not know all members yet.
+   * connecting. While this node is joining, the answer is always yes, because it may not know all members yet.
    */
   #hasOtherSources(link: Link): boolean {
     const { members, own } = this.membership;
@@ -404,7 +410,8 @@ export class Replicator {
     if (silentMs > this.#options.silenceMs)
       return this.#links.close(link, 'PEER_SILENT', `no message for ${Math.round(silentMs)} ms`, now);
     if (member === undefined) return this.#continueHandshake(link, now);
-    // The peer may have writes that a restarted node has replaced since (diverged-writes.ts).
+    // A node that lost its last writes in a crash may have reused their dots. If the peer still has the lost writes,
+    // this check throws and the link is closed (diverged-writes.ts).
     const mayReplicate = this.#attempt(link, now, () => link.actors.recheckDivergedWrites(member.acknowledged));
     if (!mayReplicate) return;
     // Barriers are answered before frames are sent, which could make the link unwritable again.
@@ -432,7 +439,7 @@ export class Replicator {
     if (stallMs <= STALL_MS) return;
     this.receiver.excludeStall(stallMs);
     this.#sender.excludeStall(stallMs);
-    // Only a stall of more than two heartbeats is also excluded from the silence by which failures are detected.
+    // The timeouts of failure detection are extended only after a stall of more than two heartbeats.
     if (stallMs <= 2 * this.#options.heartbeatMs) return;
     this.#heartbeats.excludeStall(stallMs, now);
     this.membership.members.excludeStall(stallMs, now);
@@ -450,8 +457,9 @@ export class Replicator {
   }
 
   /**
-   * Processes input of a peer with `run`, and returns whether that succeeded. An error goes to `#handleError`, unless
-   * it has interrupted a change of the data. It is then thrown: the process must not replicate half a change.
+   * Processes input of a peer with `run`, and returns whether that succeeded. An error goes to `#handleError`. Only an
+   * error that has interrupted a change of the data is thrown again, because the process must not replicate half a
+   * change.
    */
   #attempt(link: Link, now: number, run: () => void): boolean {
     try {
@@ -474,10 +482,12 @@ export class Replicator {
     const { member, process } = link;
     if (code === 'OUT_OF_MEMORY' && member !== undefined) return this.receiver.postpone(link, now);
     if (error instanceof DivergedWrites) {
+      // `holder` is the node that has the diverged writes.
       const { holder } = error;
       if (holder === this.#store.replica.node) this.membership.divergence = message;
       this.#links.report('diverged', holder, message);
     }
+    // A process that is refused as outdated learns the known incarnations of its node, so that it can take a later one.
     const isStale = code === 'STALE_INCARNATION' && process !== undefined;
     const known = isStale ? this.membership.nameOwnership.knownIncarnations(process.node) : undefined;
     this.#links.close(link, code, member === undefined ? message : `${member.node}: ${message}`, now, known);

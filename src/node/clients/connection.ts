@@ -5,17 +5,26 @@
  * A message is usually executed when it arrives, in one turn of the event loop: its operations in order, and then one
  * message with all answers. Two causes interrupt it between two operations, or between two steps of a long one:
  *
- * - The client has used up its few milliseconds (turn-share.ts). It continues after other clients were served.
- * - The client does not read its answers. Its requests continue when it reads again. They cost no memory until then,
- *   because the node does not read from its socket either. Only a long operation that has begun is completed before.
+ * - The client has used up its time slice of a few milliseconds (turn-share.ts). The connection is *paused*, and
+ *   continues after other clients were served.
+ * - The client does not read its answers (back-pressure). The node then stops reading from the socket, so further
+ *   requests cost no memory. A long operation that has begun is still completed.
+ *
+ * The *outlet* (outlet.ts), the sending side of the connection, tracks both causes. It is *busy* during either of them,
+ * and while the node stops.
+ *
+ *   a message arrives            `receive`: executes it, or adds it to `#waitingMessages`
+ *   the outlet is ready again    `#continue`: resumes the work that waits
+ *   a subscribed value changes   `requestPush`, and `push` in the next step of the driver
+ *   the process was suspended    `verify`, then `receivePong`
+ *   the node ends a connection   `fail` (with an error for the client), `terminate` (without)
+ *   the socket has closed        `closed`
  *
  * Example: a client sends the messages [read a large set, increment] and [get]. After 5 ms, the unfinished read is
  * `#interruptedOperation`, and `#waitingMessages` has the rest of the first message and the whole second one. They
- * continue in this order. Changed values are sent when nothing else waits, and one at a time between two messages that
- * wait.
+ * continue in this order. If changed values of subscriptions also wait, one value and one message take turns.
  *
- * Invariant: nothing waits unless the outlet, the sending side of the connection (outlet.ts), is busy, or the client
- * must first answer a ping (`verify`).
+ * Invariant: no request waits unless the outlet is busy, or the client must first answer a ping (`verify`).
  *
  * When the connection ends, everything that waits is dropped, except a write that is half done (long-writes.ts).
  *
@@ -48,7 +57,7 @@ export interface ConnectionGateway extends RequestGateway {
 /** Interval of signs of life during long work. The SDK gives up a connection that is silent for seconds. */
 const SIGN_OF_LIFE_MS = 200;
 
-/** Messages up to this size are executed at once, however many clients are busy. */
+/** A client's first message of a turn does not wait for other clients if it has at most this size. */
 const SHORT_MESSAGE_BYTES = 1024;
 
 interface ReceivedMessage {
@@ -68,13 +77,13 @@ export class ClientConnection implements RequestConnection {
   readonly #outlet: Outlet;
   readonly #requests: ClientRequests;
   readonly #turnShare: TurnShare;
-  /** The long operation that was interrupted. */
+  /** The long operation that is running or was interrupted. */
   #interruptedOperation: SteppedOperation | undefined;
   /** Messages that wait, oldest first. The first one may be executed in part. */
   #waitingMessages: ReceivedMessage[] = [];
   /** Whether the next message comes before the next changed value. If both wait, they take turns. */
   #isMessageNext = false;
-  /** Whether changed values are sent in a later turn of the event loop, because clients have used up this turn. */
+  /** Whether `#pushLater` has scheduled a call of `push`. */
   #isPushWaiting = false;
   #isClosed = false;
   /** The callback of `closed`, until it is called. */
@@ -83,7 +92,7 @@ export class ClientConnection implements RequestConnection {
   #arrivedAt: number | undefined;
   /** The time of the last message from the client, or of the last sign of life during long work. */
   #aliveAt = 0;
-  /** Whether anything has arrived since the last `probe`. */
+  /** Whether the client has shown a sign of life since the last `probe`. If not, the gateway terminates it. */
   isActive = true;
   /** The turn of the event loop in which the last message arrived. */
   #lastTurn = -1;
@@ -127,7 +136,7 @@ export class ClientConnection implements RequestConnection {
     // A paused socket still delivers the messages that it has already read.
     if (this.#mustWait) this.#waitingMessages.push(message);
     else this.#runAndAnswer(() => this.#execute(message));
-    // Called last, because it may pause the client, and an earlier pause would interrupt this message.
+    // `noteReceived` may pause the connection. It comes last, so that the pause does not interrupt this message.
     this.#outlet.noteReceived(bytes.length);
   }
 
@@ -154,6 +163,7 @@ export class ClientConnection implements RequestConnection {
       if (operation !== undefined) {
         if (!this.#mayContinue(operation)) break;
         this.#runAndAnswer(() => {
+          // Throws if another node has executed this write during the pause.
           operation.write?.checkNotMoved();
           this.#continueOperation(operation);
         });
@@ -171,8 +181,10 @@ export class ClientConnection implements RequestConnection {
     this.push();
   }
 
+  /** Whether an interrupted operation may run its next steps. `write` is undefined for a read. */
   #mayContinue({ write }: SteppedOperation): boolean {
-    // After a suspension, the client may have repeated the write at a node whose data has not arrived yet.
+    // After a suspension, a write waits for the client's pong. The client may have left and repeated the write at
+    // another node, whose changes have not arrived here yet.
     if (write !== undefined && this.#expectedPong !== undefined) return false;
     const isEnding = this.#isClosed || this.#outlet.isStopping;
     return !isEnding || write?.mustComplete() === true;
@@ -181,6 +193,7 @@ export class ClientConnection implements RequestConnection {
   /** Executes a message, or the rest of it, until it is done or interrupted. */
   #execute(message: ReceivedMessage): void {
     this.#arrivedAt = message.arrivedAt;
+    // Decoding and executing are one pass: the decoder calls a method of `#requests` for each operation.
     const rest = message.rest === undefined ? this.#begin(message) : message.rest.read(this.#requests);
     if (rest !== undefined) this.#waitingMessages.unshift({ ...message, rest });
   }
@@ -199,7 +212,7 @@ export class ClientConnection implements RequestConnection {
   #runAndAnswer(work: () => void): void {
     this.#turnShare.beginWork();
     const workError = this.#catchError(work);
-    // Also after an error: earlier writes of the message were executed.
+    // `finishTurn` also runs after an error, because earlier writes of the message were executed.
     const answerError = this.#catchError(() => this.#requests.finishTurn());
     this.#turnShare.endWork();
     this.#measureMessage();
@@ -247,7 +260,7 @@ export class ClientConnection implements RequestConnection {
     this.#continueOperation(operation);
   }
 
-  /** Executes further steps until the operation is done or paused, also if the client does not read its answers. */
+  /** Executes steps until the operation is done or the connection is paused. Back-pressure does not stop it. */
   #continueOperation({ steps, done, failed }: SteppedOperation): void {
     try {
       for (;;) {
@@ -257,6 +270,7 @@ export class ClientConnection implements RequestConnection {
           done(step.value);
           return;
         }
+        // A step that yields LATER waits for other work of the node, so the next one must run in a later turn.
         if (step.value === LATER) this.#outlet.pauseForOthers();
         else this.#pauseIfTimeIsUp();
         if (this.#outlet.isPaused) return;
@@ -274,8 +288,8 @@ export class ClientConnection implements RequestConnection {
   }
 
   /**
-   * Shows both sides that the connection works. During long work the socket is not read, so the answers to pings are
-   * late in both directions.
+   * Keeps both sides from giving up the connection during long work. The node does not read the socket then, so it sees
+   * neither the client's pings nor its pongs. It therefore sends a pong unprompted, and counts the client as active.
    */
   #sendSignOfLife(): void {
     const now = performance.now();
@@ -289,7 +303,7 @@ export class ClientConnection implements RequestConnection {
     this.#gateway.requestPush(this);
   }
 
-  /** Sends the answers so far and, as far as the socket accepts them, changed values. */
+  /** Sends the answers so far and, as far as the socket accepts them, the changed values of subscriptions. */
   push(): void {
     if (this.#isClosed) return;
     this.#turnShare.beginWork();
@@ -299,6 +313,7 @@ export class ClientConnection implements RequestConnection {
         this.#pushLater();
         break;
       }
+      // Sending a value is an operation in steps, because a large value can take several turns.
       const operation = this.#requests.nextChangedValue();
       if (operation === undefined) break;
       this.#isMessageNext = true;
@@ -332,8 +347,8 @@ export class ClientConnection implements RequestConnection {
   }
 
   /**
-   * Executes no further requests, because the node stops. The client repeats them at another node. That includes an
-   * interrupted one, unless it is half done: the node waits for those before it sends its clients away.
+   * Executes no further requests, because the node stops. The client repeats them at another node, including an
+   * interrupted operation. Only a write that is half done continues: the node completes it before it disconnects.
    */
   stopExecuting(): void {
     this.#outlet.stopExecuting();
@@ -391,7 +406,10 @@ export class ClientConnection implements RequestConnection {
     this.#dropWork();
   }
 
-  /** Drops all work, except a write that must be completed. `#continue` then calls this again. */
+  /**
+   * Drops all work, and calls `#onEnded` if the socket has closed. If a write must be completed first, only the waiting
+   * messages are dropped, and `#continue` calls this method again later.
+   */
   #dropWork(): void {
     this.#isClosed = true;
     this.#waitingMessages = [];

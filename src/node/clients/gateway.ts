@@ -1,9 +1,16 @@
 /**
- * Serves the clients of a node. It holds everything that their connections share: sessions, topics (the values that
+ * Serves the SDK clients of a node. It holds everything that their connections share: sessions, topics (the values that
  * clients subscribe to), the writes that wait for other regions, and the connections that have changes to send.
  *
+ *   a WebSocket opens            `accept`: creates its connection (connection.ts)
+ *   the client sends its hello   `openSession`
+ *   the client leaves            `closeSession` after its goodbye; `loseSession` if the connection just ends
+ *   the driver finishes a step   `step`: answers the writes that became durable, and pushes changed values
+ *   every PROBE_MS               `#probeClients`: disconnects silent clients
+ *   the node stops               `stopExecuting`, `stop`, `waitForClients`
+ *
  * Invariants: sessions are accepted only after the node is ready, because only then does the store have their exact
- * state. Changes are sent once per step of the driver, after they were sent to other regions.
+ * state. A changed value is sent once, however often it has changed since the driver last notified the watchers.
  */
 import type { WebSocket } from 'ws';
 import type { AccessControl, Identity } from '../access/access-control.js';
@@ -41,7 +48,7 @@ export interface GatewayOptions {
   readonly copies: Copies;
   readonly waits: NodeWaits;
   readonly isReady: () => boolean;
-  /** Whether the node became ready so recently that a peer may still deliver a session's results. */
+  /** Whether the node became ready so recently that the record of a session may still be on its way from a peer. */
   readonly isSettling: () => boolean;
   readonly connectionMemory: ConnectionMemory;
   readonly access: AccessControl;
@@ -186,6 +193,7 @@ export class Gateway implements ConnectionGateway {
   openSession(hello: ClientHello, connection: SessionConnection, { name: owner }: Identity): FoundSession {
     const error = this.refusal;
     if (error !== undefined) throw error;
+    // `isCurrent`: this process was the last one to serve the session.
     const { session, isCurrent } = this.sessions.find(hello.session, hello.acked);
     session.checkOwner(owner);
     session.checkOpen();
@@ -197,17 +205,20 @@ export class Gateway implements ConnectionGateway {
       throw new MerganserError('NOT_READY', 'the node has just started and has not received this session yet');
     }
     this.sessions.attach(session, connection, hello.page);
-    // The session comes from another process. Saving it makes a new write here, after all that the session wrote there.
-    // A region that acknowledges this write therefore has the session's earlier writes too, as `durable` requires.
+    // `durable` waits only for acknowledgements of this node's own writes. So a session that comes from another process
+    // is saved here. That write causally follows the session's earlier writes, so a region that acknowledges it has
+    // them too.
     const hasMovedHere = !isCurrent && session.isStored;
     if (hasMovedHere) session.save();
     return { session, isCurrent };
   }
 
+  /** Ends a session that its client has closed. */
   closeSession(session: ClientSession, connection: SessionConnection): void {
     this.sessions.close(session, connection);
   }
 
+  /** Keeps a session whose connection has ended for a grace period, in which its client may return. */
   loseSession(session: ClientSession, connection: SessionConnection): void {
     this.sessions.detach(session, connection);
   }
@@ -303,7 +314,7 @@ export class Gateway implements ConnectionGateway {
     });
   }
 
-  /** Probes all clients, and refreshes what can change without an event. */
+  /** Probes all clients and editors. Also refreshes topics that can change without a write, and frees unused docs. */
   #probeClients(): void {
     for (const connection of this.#connections) {
       if (!connection.isActive) connection.terminate();

@@ -3,15 +3,19 @@
  * and removes the client's shares when the client ends. A share is the part of a gauge or presence that one client has
  * contributed.
  *
- * The result window of a session records how many of its writes are done and which failed. The store keeps the window
- * under a key that clients cannot see. The window changes in the same turn of the event loop as the writes, so both
- * replicate together: a node that shows a write also knows that the write is done.
+ * The *result window* (result-window.ts) is the replicated record of a session: how many of its writes are done, and
+ * which failed. The store keeps the window in a register that clients cannot see. This object is its working copy:
+ * `refresh` loads the window, and `save` writes it. The window changes in the same turn of the event loop as the
+ * writes, so both replicate together: a node that shows a write also knows that the write is done.
  *
  * Example: a client has sent the writes 1 to 3, and its node crashes before it answers. Another node has received the
  * first two, together with the result window "2 are done". The client continues there and repeats only write 3.
  *
  * The client owns its shares. This node holds a copy, which counts as part of the node's own share and ends with this
- * process. The client states its shares again to every process that has no current copy.
+ * process. The client sends its shares again to every process that has no current copy.
+ *
+ * This class holds state, and other files act on it: writes.ts raises `done` and fills `failures` and `results`;
+ * sessions.ts assigns `connection`, and decides when the session ends.
  *
  * Invariant: `done` only rises.
  */
@@ -67,7 +71,7 @@ export class ClientSession {
   page: string;
   /** The name of the session's access token; empty if there is none. */
   #owner = '';
-  /** The number of the last write whose effect is visible here. */
+  /** The number of the last write that was executed or refused: here, or at a node whose changes have arrived. */
   done = 0;
   /** The number of the last write whose answer the client has received. */
   #acked = 0;
@@ -124,7 +128,7 @@ export class ClientSession {
     if (reason !== undefined) throw reason;
   }
 
-  /** Binds a new session to its access token, and refuses another token later. Errors: NOT_ALLOWED. */
+  /** The first call binds the session to an access token. Later calls refuse any other token. Errors: NOT_ALLOWED. */
   checkOwner(tokenName: string): void {
     if (this.#owner !== '' && this.#owner !== tokenName)
       throw new MerganserError('NOT_ALLOWED', 'this session belongs to another access token');
@@ -154,8 +158,9 @@ export class ClientSession {
   }
 
   /**
-   * Creates the window before the first write is executed. If that failed only after the write, no node would know that
-   * the write is done, and the client could repeat it. Errors: those of a write; nothing changed.
+   * Creates the window before the first write is executed, because creating it can fail. After the write, a failure
+   * would leave no record that the write is done, and the client could repeat it. Errors: those of a write; then
+   * nothing has changed.
    */
   ensureStored(): void {
     if (!this.isStored) this.save();
@@ -163,7 +168,8 @@ export class ClientSession {
 
   /**
    * Whether nodes may execute writes of the session. A session with `exactlyOnce` ends for all nodes when one node
-   * closes it, because its separate sums then become part of the counters (session-closing.ts).
+   * closes it. Its increments, which are stored as one *sum* per counter, then move into the counters themselves
+   * (session-closing.ts).
    */
   get isOpen(): boolean {
     if (!this.countsOnce || !this.isStored) return true;
@@ -178,13 +184,14 @@ export class ClientSession {
   /** Whether another node has executed the write with this number, or has closed the session. */
   hasMoved(number: number): boolean {
     const windows = this.#window.values();
+    // If a window was stored and is gone, another node has deleted it.
     return windows.length === 0 ? this.isStored : windows.some(({ done }) => done >= number);
   }
 
   /**
-   * Ends the connection if the session `hasMoved`. The network can deliver a message long after the client has given up
-   * its connection and repeated the writes elsewhere. A client that is still here connects again, and so learns which
-   * writes are done. Errors: NOT_READY.
+   * Throws if the session `hasMoved`, which ends the connection. The network can deliver a message long after the
+   * client has given up its connection and repeated the writes elsewhere. A client that is still here connects again,
+   * and so learns which writes are done. Errors: NOT_READY.
    */
   checkNotMoved(number: number): void {
     if (!this.hasMoved(number)) return;
@@ -194,7 +201,7 @@ export class ClientSession {
     throw new MerganserError('NOT_READY', 'another node has continued this session; connect again');
   }
 
-  /** Whether this process has written the window last. */
+  /** Whether the latest version of the window comes from this process. */
   get isOwn(): boolean {
     return this.#window.get()?.process === this.#context.process;
   }

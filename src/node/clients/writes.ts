@@ -1,12 +1,19 @@
 /**
  * Executes the writes of one client, and answers them once they are as durable as the client requires.
  *
- * The client numbers the writes of its session. After an interruption it repeats those without an answer, so writes up
- * to the session's `done` are not executed again. A write that fails counts as done, and its error is kept until the
- * client has received it.
+ * The client numbers the writes of its session, and repeats the unanswered ones after an interruption. The session
+ * (session.ts) records `done`, the number of the last executed write, so that no write up to `done` is executed again.
+ * A write that fails counts as done, and the session keeps its error until the client has received it.
  *
  * Example: the session has `done` 4, and the client sends the writes 3 to 6. The node answers 3 and 4 from the
  * session's record, executes 5 and 6, saves `done` 6, and confirms all four.
+ *
+ * For each *batch*, the writes of one message, requests.ts calls:
+ *
+ *   1. `beginBatch`
+ *   2. `write` for each write. A result or an error is answered at once; success is not.
+ *   3. `finishTurn`, at the end and at each interruption. It saves the session in the store, and confirms the range of
+ *      executed writes with one answer, once they are durable.
  *
  * Invariant: the results of writes are saved in the same turn of the event loop as the writes (`finishTurn`), so that
  * both reach other regions together.
@@ -41,7 +48,10 @@ export interface WriteGateway {
   countWrite(code: number, bytes: number): void;
   /** The error for writes that require copies which can never exist. */
   checkDurability(durable: number): MerganserError | undefined;
-  /** Calls `becameDurable` once so many other regions, or the disk, have everything written so far. */
+  /**
+   * Calls `waiter.becameDurable(from, to)` once `durable` other regions, or the disk for ON_DISK, have everything
+   * written so far.
+   */
   awaitDurability(durable: number, waiter: DurabilityWaiter, from: number, to: number): void;
 }
 
@@ -63,7 +73,7 @@ export class ClientWrites {
   #firstUnanswered = 0;
   /** The option `durable` of the batch: the number of other regions that must have its writes, or ON_DISK. */
   #requiredCopies = 0;
-  /** The error for all new writes of the batch, if they can never have these copies. */
+  /** The error for all new writes of the batch, if `#requiredCopies` can never be reached. */
   #durabilityError: MerganserError | undefined;
   /** Whether the session's results have changed since they were saved. */
   #hasUnsavedResults = false;
@@ -90,8 +100,8 @@ export class ClientWrites {
 
   /**
    * Executes the next write of the batch, unless it is a repeated one.
-   * Errors: QUEUE_FULL, SESSION_EXPIRED, NOT_READY, and NOT_ALLOWED for a kept result, which end the connection. All
-   * others become answers.
+   * Errors: QUEUE_FULL, SESSION_EXPIRED, NOT_READY; NOT_ALLOWED if the client may not read the stored result of a
+   * repeated write. These end the connection. Any other error becomes the answer to the write.
    * @param bytes the encoded size of the write
    */
   write(target: Target, operation: Operation, bytes: number): void {
@@ -101,8 +111,9 @@ export class ClientWrites {
     if (number <= session.done) return this.#answerRepeated(number);
     const countsOnce = session.countsOnce && operation.code === Op.counter.increment;
     if (countsOnce) session.checkOpen();
-    // Once per turn, because the writes of other nodes arrive only between turns.
-    if (!this.#hasUnsavedResults) session.checkNotMoved(session.done + 1);
+    // Another node may have executed this write. One check per turn suffices: its changes arrive only between turns.
+    const isFirstWriteOfTurn = !this.#hasUnsavedResults;
+    if (isFirstWriteOfTurn) session.checkNotMoved(session.done + 1);
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
     this.#gateway.countWrite(operation.code, bytes);
@@ -128,7 +139,10 @@ export class ClientWrites {
     if (isTimed) slowLog.note(operation.code, target.key, performance.now() - began, this.#connection.address);
   }
 
-  /** Answers the writes `from` to `to`, which were executed earlier. Errors: MALFORMED_MESSAGE, QUEUE_FULL. */
+  /**
+   * Answers the writes `from` to `to` once they are durable. A client requests this after a reconnect, for writes that
+   * were executed but not answered. Errors: MALFORMED_MESSAGE, QUEUE_FULL.
+   */
   confirm(from: number, to: number): void {
     const { done, doneElsewhere } = this.session;
     if (to > done) throw new MerganserError('MALFORMED_MESSAGE', `write ${to} was not executed here`);
@@ -155,7 +169,7 @@ export class ClientWrites {
   #perform(target: Target, operation: Operation): unknown {
     const { store } = this.#gateway;
     if (operation.code === Op.store.take) return this.#take(operation);
-    // A change of a gauge or presence is a share of the session, which removes it when the client ends.
+    // A write to a gauge or presence changes the session's *share*, which is removed when the session ends.
     if (!isShare(operation.code)) return performWrite(store, target, operation);
     return writeAfterExpiry(store, target, () => this.session.writeShare(target, operation));
   }
@@ -194,7 +208,7 @@ export class ClientWrites {
       done: (result) => this.#noteResult(number, result, code, key),
       failed: (error) => this.#refuse(number, error),
       ended: () => {
-        // Each pause has saved the session without this write. Another node would execute it again.
+        // Each pause has saved a `done` below this write. Without another save, other nodes would execute it again.
         this.#hasUnsavedResults = true;
         slowLog.note(code, key, performance.now() - began, address);
       },

@@ -1,7 +1,10 @@
 /**
  * Counter: integers that all regions can add to concurrently without losing an increment (crdt/counter.ts). A counter
  * with a `scale` counts in units of 10^-scale, such as cents, so that sums of decimals are exact. The scale is stored
- * beside the counter and replicated.
+ * in a replicated register under a reserved name.
+ *
+ * A handle with a scale compares it with the stored scale before its first use, and again whenever a stored scale has
+ * changed (scale-conflicts.ts). In between, the scale is *confirmed*. A handle without a scale never compares.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { unitsOf } from '../../base/decimal.js';
@@ -60,6 +63,7 @@ export class Counter extends Handle {
     if (this.#isScaleConfirmed && this.access.incrementFast(this.lastCell, n)) return;
     checkCount(n);
     if (!this.#isScaleConfirmed) this.#confirmScale();
+    // While memory is short, `writableCell` may refuse the write. An increment that needs no memory avoids that check.
     const mustAvoidMemory = this.#isScaleConfirmed && this.access.guard.mayLackMemory;
     if (mustAvoidMemory && this.access.incrementInPlace(this.readableCell(), n)) return;
     this.access.incrementCell(this.writableCell(), n);
@@ -89,6 +93,7 @@ export class Counter extends Handle {
     if (this.#scale !== 0 && scaleConflicts.disputed.has(this.key)) this.#scaleRegister.set(this.#scale);
     if (cell === NO_CELL || !cells.hasFlag(cell, LIVE)) return;
     this.access.mutate(cell, (head, dot) => type.reset(slots, head, self, dot));
+    // `sessionSums` covers all counters. It is empty unless clients use `exactlyOnce`.
     if (this.access.replica.sessionSums.size > 0) this.#sums.reset();
   }
 

@@ -1,17 +1,19 @@
 /**
- * Applies received frames to the replica. They wait (are *parked*) in one queue per peer. A frame takes four steps:
+ * Applies received frames to the replica. They wait (are *parked*) in one queue per peer. A frame has four stages:
  *
  *   1. It waits until the replica covers its *base*, the version vector that it builds on. Usually that is at once.
  *   2. Its claims about other nodes, such as "eu has made 500 writes", are verified (frame-claims.ts).
  *   3. All of its cells are decoded and checked. The replica does not change yet.
- *   4. It is merged in one step.
+ *   4. It is merged, and becomes visible as a whole.
  *
- * Frames of several peers can wait for each other (parked-frames.ts). They then take each step together. If a frame
- * fails in step 2 or 3, all parked frames of its peer are discarded.
+ * `#applyHead` takes one frame through these stages. Frames of several peers can also wait for each other
+ * (parked-frames.ts); `#applyJointly` takes them through each stage together. If a frame fails in stage 2 or 3, all
+ * parked frames of its peer are discarded.
  *
  * A *full* frame contains all cells of its sender instead of recent changes. It can also remove local cells that it
- * omits, because the sender may have dropped the tombstones of those cells. A *large* frame is merged in several steps
- * (store/frames/overlay.ts): every bulk transfer, and a full frame for a large store.
+ * omits, because the sender may have dropped the tombstones of those cells. A *large* frame is a bulk transfer, or a
+ * full frame for a large store. It also becomes visible at once, but its cells are merged later
+ * (store/frames/overlay.ts).
  */
 import { asMerganserError, type MerganserError } from '../../base/error.js';
 import { Reader } from '../../base/bytes.js';
@@ -37,9 +39,9 @@ export type Outcome =
   | { readonly kind: 'unusable'; readonly link: Link }
   | { readonly kind: 'invalid'; readonly link: Link; readonly error: MerganserError };
 
-/** The result of step 2 or 3 if it failed. The peer's queue is empty then. */
+/** The result of stage 2 or 3 if it failed. The peer's queue is empty then. */
 const DISCARDED = 'discarded';
-/** The result of step 2 if the frame must wait for an answer of another node. */
+/** The result of stage 2 if the frame must wait for an answer of another node. */
 const WAITING = 'waiting';
 const VERIFIED = 'verified';
 
@@ -63,7 +65,7 @@ export class FrameApplier {
   /** Holds the decoded states of a small frame until they are merged. Reused for each frame. */
   readonly #staging: Slots;
   #outcomes: Outcome[] = [];
-  /** Whether the last search for frames that apply together found none. It is repeated only after a change. */
+  /** Whether the last call of `selectJoint` found no frames. It is called again after a frame was parked or merged. */
   #isBlocked = false;
 
   constructor(
@@ -88,6 +90,7 @@ export class FrameApplier {
   apply(streams: Streams, now: number): readonly Outcome[] {
     const queues = [...streams].filter(([, { parked }]) => parked.length > 0);
     if (queues.length === 0) return [];
+    // Frames that were applied jointly can unblock single frames, so the two alternate until nothing changes.
     do this.#applySingly(queues, now);
     while (this.#applyJointly(queues, now));
     const outcomes = this.#outcomes;
@@ -113,13 +116,13 @@ export class FrameApplier {
     const claims = this.#verifyClaims(link, stream, frame, now);
     if (claims === WAITING) return false;
     if (claims === DISCARDED) return true;
-    // A large frame keeps its slots until all of its cells are merged, so it cannot use the shared ones.
+    // A large frame needs its decoded states until all of its cells are merged, so it cannot use `#staging`.
     const isLarge = this.#isLarge(frame);
     const staging = isLarge ? new Slots(this.#replica.actors) : this.#staging;
     const staged = this.#decode(link, stream, frame, staging, now);
     if (staged === DISCARDED) return true;
     stream.unpark(1);
-    // There was memory for this frame, so a pause for lack of memory is over.
+    // There was memory for this frame, so the receiver can stop postponing the peer's frames (receiver.ts).
     stream.postponed = undefined;
     this.#merge([{ link, frame, staged }], isLarge);
     return true;
@@ -162,14 +165,15 @@ export class FrameApplier {
     this.#isBlocked = false;
     for (const { link, frame, staged } of decoded) {
       this.#replica.clock.observe(frame.hlc);
+      // For statistics. The cells of a large frame are in its staging area instead of `cells`.
       const cells = staged.area?.unmerged ?? staged.cells.length;
       this.#outcomes.push({ kind: 'applied', link, top: staged.top, cells });
     }
   }
 
   /**
-   * Whether cells that a full frame omits may have to be removed here: only if the sender has dropped removals that
-   * this replica has not seen.
+   * Whether cells that a full frame omits may have to be removed here. That is so only if the sender has dropped the
+   * tombstones of removals that this replica has not seen; `ghostFloor` covers the sender's dropped tombstones.
    */
   #removesOmitted({ full, ghostFloor }: ParkedFrame): boolean {
     return full && !this.#replica.vv.covers(ghostFloor);
@@ -181,9 +185,9 @@ export class FrameApplier {
   }
 
   /**
-   * Delays a large frame until the previous one is merged. A received bulk transfer also waits while this node sends a
-   * smaller transfer to the same peer: applying the received one first would touch cells that both sides have written,
-   * and they would be sent again.
+   * Whether a bulk transfer or full frame must wait. Both wait until the previous large frame is merged. A received
+   * bulk transfer also waits while this node sends a smaller transfer to the same peer: applying the received transfer
+   * first would change the cells that both sides have written, and this node would send those cells again.
    */
   #mustWait(link: Link, { transfer, full }: ParkedFrame, now: number): boolean {
     if (transfer === undefined && !full) return false;
@@ -212,6 +216,7 @@ export class FrameApplier {
       for (const { actor, top } of frame.entries) stream.actors.checkRaised(actor, top);
       const r = new Reader(frame.body);
       const removesOmitted = this.#removesOmitted(frame);
+      // Such a frame causes a scan of all local cells. `noteInspected` limits the rate of these scans for each peer.
       if (removesOmitted) stream.noteInspected(this.#replica.cells.end, now);
       const staged = frame.transfer
         ? frame.transfer.finish(r, stream, frame, removesOmitted)

@@ -10,8 +10,8 @@
  *
  * A peer numbers its frames from 0 within an *epoch*. If a frame is missing, or waits too long for changes from other
  * peers, this node *refuses* the epoch with a NACK. The peer then begins the next epoch from this node's version
- * vector. If memory is short, the NACK is *postponed*, and frames are ignored meanwhile. A node never stops reading a
- * link.
+ * vector. If memory is short, the peer's frames are *postponed*: this node ignores them, and sends the NACK only after
+ * a pause. A node never stops reading a link.
  */
 import { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -38,8 +38,8 @@ import type { SourceSelection } from './source-selection.js';
 const FREED_SHARE = 0.05;
 
 /**
- * If a frame has waited for others for longer than this share of `lateAfterMs`, its sender is requested to send
- * everything.
+ * If a frame has waited for changes from other peers for longer than this share of `lateAfterMs`, its sender is
+ * requested to include the changes of all nodes.
  */
 const LONG_WAIT = 0.2;
 
@@ -85,6 +85,7 @@ export class Receiver {
     const stream = new ReceiveStream(link.actors);
     this.#streams.set(link, stream);
     this.#bulk.open(link);
+    // The first ACK has the whole version vector. A new link also changes which peer is the best source for each node.
     this.#feedback.ackAll(link, stream, now);
     this.#sources.noteLinkChange(link.member?.node);
     this.#feedback.requestSources(this.#streams, now);
@@ -119,7 +120,7 @@ export class Receiver {
     return outcomes;
   }
 
-  /** Records the peer's version vector. The first one defines when this node has caught up with the peer. */
+  /** Records the version vector in the peer's first ACK. Once this node covers it, the link `isSynced`. */
   noteAck(link: Link, vv: VersionVector): void {
     this.#stream(link).initialVector ??= vv;
   }
@@ -129,7 +130,7 @@ export class Receiver {
     return this.#streams.get(link)?.isSynced === true;
   }
 
-  /** Handles frames that have waited too long, and acknowledges others. */
+  /** Handles parked frames that have waited too long, and acknowledges applied frames. */
   tick(link: Link, now: number): void {
     const stream = this.#stream(link);
     this.#checkSynced(link, stream);
@@ -195,6 +196,7 @@ export class Receiver {
 
   /** FRAGMENT: collects the fragments of a large message. */
   #receiveFragment(link: Link, stream: ReceiveStream, fragment: Fragment, now: number): void {
+    // The complete message; or 'more' if further fragments follow, 'gap' if one is missing.
     const message = stream.fragments.add(fragment);
     if (fragment.index === 0 && !this.#options.memory.hasRoomFor(fragment.length))
       return this.#postponeEpoch(link, fragment.epoch, now);
@@ -230,6 +232,7 @@ export class Receiver {
     if (followsGap) return this.#refuse(link, stream, epoch, now);
     const isRepeated = index < transfer.chunks;
     if (isRepeated) return;
+    // A chunk is unusable if it has a cell number without a definition.
     const isUsable = transfer.receiveChunk(r, link.actors, bytes);
     if (!isUsable) return this.#refuse(link, stream, epoch, now);
     const { stagedBytes } = stream;
@@ -257,8 +260,8 @@ export class Receiver {
     const lacksChunks = isCommit && transfer?.hasAllChunks(seq, sentChunks) !== true;
     if (!stream.isNext(epoch, seq) || lacksChunks) return this.#refuse(link, stream, epoch, now);
 
-    // Is there room for it? Each new frame is compared with all waiting ones, so the length of the queue is limited
-    // between two ticks as well.
+    // Is there room for it? The length of the queue is checked here as well as in `tick`, because each new frame causes
+    // a search through all parked ones (`jointCover`).
     if (!this.#options.memory.hasRoomFor(bytes)) return this.#postponeEpoch(link, epoch, now);
     if (stream.isStuck(this.#replica.vv, now, this.#lengthLimits)) return this.#refuse(link, stream, epoch, now);
 
@@ -285,8 +288,8 @@ export class Receiver {
   }
 
   /**
-   * NACK: makes the peer start again, and ignores the rest of the epoch. Repeated once per heartbeat at most, and
-   * delayed while frames are postponed for lack of memory.
+   * Sends a NACK, which makes the peer begin a new epoch, and ignores the rest of this epoch. The NACK is repeated once
+   * per heartbeat at most. While frames are postponed for lack of memory, `#resumePostponed` sends it later.
    */
   #refuse(link: Link, stream: ReceiveStream, epoch: number, now: number): void {
     if (stream.joinRunningPause(epoch, now)) return;
@@ -319,8 +322,9 @@ export class Receiver {
     if (now < postponed.until) return;
     // This NACK was delayed by the pause. It makes the peer send the frames again.
     if (stream.isRefused) this.#refuse(link, stream, postponed.epoch, now);
-    // Usually the next applied frame ends the postponement. But no frame comes if other peers have sent all changes
-    // meanwhile, so it also ends when the frames were requested again and this node lacks nothing of the peer.
+    // Usually the next applied frame ends the postponement (frame-applier.ts). But no frame comes if other peers have
+    // sent all changes meanwhile. So the postponement also ends once the NACK is sent and this node has all the peer's
+    // data.
     const isRequested = !stream.isRefused || stream.lastNack.at >= postponed.until;
     if (isRequested && this.#replica.vv.covers(link.admittedMember.acknowledged)) stream.postponed = undefined;
   }

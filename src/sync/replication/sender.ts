@@ -9,6 +9,16 @@
  * Frames are numbered from 0 within an *epoch* (send-stream.ts). A new epoch begins when the peer refuses frames, or
  * when it needs a *full* frame: one with all cells. A frame of very many cells is sent over many steps, as a *bulk
  * transfer* (bulk/send-scheduler.ts).
+ *
+ * The changes of an actor are *eager* if this node sends them at once, and *lazy* if it holds them back because the
+ * peer receives them from another node (lazy-push.ts).
+ *
+ *   each step of the driver   `tick`, then `flush`: encodes and sends at most one frame
+ *   between steps             `advance`: continues a bulk transfer
+ *   ACK                       `receiveAck`: makes room for further frames
+ *   NACK                      `receiveNack`: begins a new epoch from the peer's version vector
+ *   WANT                      `receiveWant`: the peer selects whose changes are eager
+ *   RESUME                    `receiveResume`: the peer reports how much of a bulk transfer it has
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
@@ -29,7 +39,7 @@ import type { ActorFilter } from './sent-changes.js';
 const FIRST_EPOCH = 0;
 /**
  * A frame that is longer than this share of `maxInFlightBytes` becomes a bulk transfer, however few cells it has. As
- * one message, it could be as large as the store, and both nodes would need that memory once more.
+ * one message, it could be as large as the store, which would double the memory use of both nodes.
  */
 const FRAME_SHARE = 0.5;
 
@@ -70,7 +80,7 @@ export class Sender {
     const { lateAfterMs } = this.#options;
     const { acknowledged } = link.admittedMember;
     // Changes of third nodes that the peer lacks for too long are *late*, and this node sends them too (lazy-push.ts).
-    // While the link is stalled, that would not help, and the peer may have them when the link recovers.
+    // While the peer acknowledges nothing, sending more would not help, so the waiting time starts again.
     if (stream.isStalled(now, lateAfterMs / 2)) stream.lazyPush.restartWaiting(now);
     else stream.lazyPush.findLate(this.#replica.vv, acknowledged, now, lateAfterMs);
     this.flush(link, now);
@@ -86,11 +96,13 @@ export class Sender {
     // A frame with many cells is sent as a bulk transfer instead, which `advance` continues.
     const isBulk = this.#bulk.takeOver(link, stream, now);
     if (isBulk) return;
+    // Equals `wanted`, except that a full frame includes all actors.
     const included = stream.eagerActors();
     const { epoch, seq, full } = stream;
     const { confirmedDefinitions } = link.actors;
     const header = { epoch, seq, full, confirmedDefinitions, base };
     const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_SHARE);
+    // The frame has few cells, but too many bytes.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);
     stream.noteSent(included, this.#replica.vv, bytes.length, now);
     for (const fragment of fragmentsOf(bytes, epoch, stream.messageCount++, this.#options.fragmentBytes))
@@ -102,8 +114,8 @@ export class Sender {
     const { maxInFlight, maxInFlightBytes } = this.#options;
     // A peer that does not know one of the types here cannot apply frames (known-types.ts).
     if (unknownType(this.#replica, link.admittedMember.types) !== undefined) return false;
-    // No frame can pass a bulk transfer in progress. And while received cells are unmerged, the changes feed is
-    // incomplete.
+    // A frame must not overtake a bulk transfer in progress. And while a large received frame is only partly merged,
+    // the changes feed lacks changes that the version vector already covers.
     if (this.#bulk.current(link) !== undefined || this.#replica.unmergedCells > 0) return false;
     return link.writable && stream.unacked.length < maxInFlight && stream.unackedBytes < maxInFlightBytes;
   }
@@ -132,12 +144,10 @@ export class Sender {
     stream.lazyPush.includesAll = true;
   }
 
-  /** Processes a WANT. */
   receiveWant(link: Link, want: Want, now: number): void {
     this.#stream(link).lazyPush.receive(want, now);
   }
 
-  /** Processes a RESUME. */
   receiveResume(link: Link, resume: Resume, now: number): void {
     this.#bulk.receiveResume(link, resume, now);
   }
@@ -166,7 +176,7 @@ export class Sender {
     return this.#bulk.isSendingSmallerTransfer(link, cells, now);
   }
 
-  /** Drops interrupted bulk transfers that were kept long enough. */
+  /** Drops interrupted bulk transfers that were not resumed in time. */
   expire(now: number): void {
     this.#bulk.expire(now);
   }
@@ -202,9 +212,9 @@ export class Sender {
   }
 
   /**
-   * Decides which cells the next frame contains: those from `stream.feedPosition` on, or all (`stream.full`). If this
-   * node has dropped the tombstones of removals that the peer may lack, the peer can learn of them only from a full
-   * frame (hole H8 in docs/replication.md).
+   * Selects the cells of the next frame by setting `stream.feedPosition` (the cells from there on) or `stream.full`
+   * (all cells). If this node has dropped the tombstones of removals that the peer may lack, the peer can learn of them
+   * only from a full frame (hole H8 in docs/replication.md).
    * @param wanted the actors whose changes the peer wants from this node
    * @param base the version vector that the peer will have before the frame
    */

@@ -4,8 +4,15 @@
  *   FRAME = partition, epoch, seq, hlc, flags, actor definitions, count, entry…, [ghost floor], cells
  *   entry = actor, top − top of the previous frame, top − base
  *
- * The entries encode both version vectors. An actor has none if its `top` is unchanged and equals its `base`.
- * cell-encoder.ts explains the cells.
+ *   partition           always 0 (message.ts)
+ *   epoch, seq          the place of the frame in the sender's stream; see below
+ *   hlc                 the sender's hybrid logical clock
+ *   actor definitions   the nodes for which the sender's actor numbers stand (actor-numbers.ts)
+ *   count, entry…       both version vectors. An actor has no entry if its `top` is unchanged and equals its `base`
+ *   cells               see cell-encoder.ts
+ *
+ * The sender calls `encodeShortFrame`. The receiver reads a frame in three stages: `readFrameStart` (is it the next
+ * frame?), `readFrameVectors` (can it be applied yet?), and `decodeCells` (when it is applied).
  *
  * Example: the peer has the writes us:5 and eu:3, and this node has us:9 and eu:3. The frame has the base us:5 and the
  * top us:9, and contains the cells that us:6 to us:9 have changed, in their current state.
@@ -14,8 +21,8 @@
  * whose tombstones the sender has dropped.
  *
  * The frames of an *epoch*, a run of consecutive frames, are numbered and accepted in order only, so both sides agree
- * on the definitions and on the last `top`. A changed counter takes about nine bytes, regardless of the number of
- * increments.
+ * on the *definitions* (which number stands for which actor or cell) and on the last `top`. A changed counter takes
+ * about nine bytes, regardless of the number of increments.
  */
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -57,9 +64,11 @@ export interface FrameHeader {
 }
 
 /**
- * Encodes a frame in one synchronous step, valid at the replica's current version vector. Advances all three fields of
- * `sender`, so the frame must be sent. Gives up and returns undefined as soon as the frame exceeds `maxBytes`. Only
- * encoding tells the size of a cell for every data type.
+ * Encodes a frame in one synchronous step. Its `top` is the replica's current version vector. Advances all three fields
+ * of `sender`, so the caller must send the frame.
+ *
+ * Returns undefined as soon as the frame exceeds `maxBytes`; the caller then begins a bulk transfer. The size cannot be
+ * checked in advance, because the size of a cell is only known once it is encoded.
  */
 export function encodeShortFrame(
   replica: Replica,
@@ -70,9 +79,11 @@ export function encodeShortFrame(
   const w = draft;
   w.restart();
   w.byte(FRAME);
+  // `writeFrameStart` raises the vector that it receives. It gets a copy, because the frame may still be given up.
   writeFrameStart(w, replica, sender.lastTop.clone(), header);
   const feedEnd = replica.changes.seal();
   const encoder = new CellEncoder(replica, w, sender.definedCells, maxBytes);
+  // The encoder sets `rest` if it has written only the first part of a long cell.
   const isTooLong = (): boolean => w.length > maxBytes || encoder.rest !== undefined;
   const since = header.full ? undefined : header.base;
   const write = (cell: number): void => {
@@ -81,7 +92,8 @@ export function encodeShortFrame(
   if (header.full) replica.cells.forEach(write);
   else replica.changes.scan(sender.feedPosition, write);
   if (isTooLong()) {
-    // The peer never gets the definitions in this frame. It does no harm to repeat the others too.
+    // The encoder has marked cells as defined whose keys the peer will not receive. Clearing all marks is safe: it only
+    // makes later frames repeat some keys.
     sender.definedCells.clear();
     w.restart();
     return undefined;
@@ -94,7 +106,7 @@ export function encodeShortFrame(
   return frame;
 }
 
-/** All frames are encoded here. A new writer would grow ten times for a frame of 50 kB. */
+/** Reused for every frame. A new writer would have to grow ten times for a frame of 50 kB. */
 const draft = new Writer();
 
 /** Writes everything except the message kind and the cells. Raises `lastTop` to the replica's version vector. */
@@ -148,7 +160,7 @@ export interface FrameStart {
   readonly full: boolean;
 }
 
-/** Reads the start of a frame with its actor definitions, which is enough to decide whether the frame is usable. */
+/** Reads the start of a frame, and adds its actor definitions to `actors`. */
 export function readFrameStart(r: Reader, actors: ActorNumbers): FrameStart {
   checkPartition(r);
   const epoch = r.uint();
@@ -159,7 +171,7 @@ export function readFrameStart(r: Reader, actors: ActorNumbers): FrameStart {
   return { epoch, seq, hlc, full };
 }
 
-/** States that the frame brings a replica with the writes 1 to `base` of an actor up to `top`. */
+/** For one actor: a replica that has its writes up to `base` has them up to `top` after the frame. */
 interface FrameEntry {
   readonly actor: number;
   readonly base: number;
@@ -199,6 +211,7 @@ function readEntries(r: Reader, actors: ActorNumbers, lastTop: VersionVector): F
     const base = top - r.uint();
     if (base < 0 || top > MAX_DOT)
       throw new MerganserError('MALFORMED_MESSAGE', 'a version vector entry is out of range');
+    // Throws if the peer has writes that a restarted node has replaced since (replication/diverged-writes.ts).
     actors.checkClaimed(remote, top);
     lastTop.set(actor, top);
     entries.push({ actor, base, top });
@@ -218,8 +231,8 @@ function readFloor(r: Reader, actors: ActorNumbers): VersionVector {
 
 /**
  * Decodes the cells of a frame into `staging`. The replica's state does not change; new cells are created after
- * everything has been read. Returns undefined if the frame uses an undefined number. Errors: MALFORMED_MESSAGE,
- * UNKNOWN_TYPE, TOO_MANY_KEYS.
+ * everything has been read. Returns undefined if the frame uses a cell number without a definition. Errors:
+ * MALFORMED_MESSAGE, UNKNOWN_TYPE, TOO_MANY_KEYS.
  * @param removesOmitted whether local cells that this full frame omits may have to be removed
  */
 export function decodeCells(
