@@ -84,12 +84,15 @@ function wordAt(bytes: Uint8Array, at: number): number {
   return (high << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
 }
 
-/** An integer of up to 31 bits. The first byte has the sign and six bits, the others have seven bits each. */
+/**
+ * An integer. The first byte has the sign and six bits, the others have seven bits each. `Writer.any` writes up to 31
+ * bits, but other encoders may write more (encoded-items.ts), which a shift would lose.
+ */
 function integerAt(bytes: Uint8Array, start: number): number {
   const first = bytes[start] as number;
   let size = first & 63;
   let at = start;
-  for (let shift = 6; (bytes[at] as number) > 127; shift += 7) size |= ((bytes[++at] as number) & 127) << shift;
+  for (let scale = 64; (bytes[at] as number) > 127; scale *= 128) size += ((bytes[++at] as number) & 127) * scale;
   return (first & 64) === 0 ? size : -size;
 }
 
