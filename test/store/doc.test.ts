@@ -4,6 +4,7 @@ import { MAX_DOC_BYTES } from '../../src/base/limits.js';
 import { Access } from '../../src/store/access.js';
 import { Doc } from '../../src/store/handles/doc.js';
 import { Engine } from '../../src/store/engine.js';
+import { replicate } from '../../property-tests/store/exchange.js';
 
 function docOf(node: string): { store: Engine; doc: Doc; access: Access } {
   const store = new Engine({ node, incarnation: 1, clock: () => 1_700_000_000_000 });
@@ -171,4 +172,24 @@ describe('a document', () => {
     for (let i = 0; i < 10_000; i++) reference.getText('t').insert(i, 'x');
     expect(doc.update().length).toBeLessThan(2 * Y.encodeStateAsUpdate(reference).length);
   });
+});
+
+it('reports an update after a failed change, also if it builds on that of a later writer', () => {
+  const [a, b, c] = [docOf('a'), docOf('b'), docOf('c')];
+  const follower = new Y.Doc();
+  c.doc.observe((update) => Y.applyUpdate(follower, update!));
+  const append = (writer: typeof a, text: string): void => {
+    replicate(c.store, writer.store);
+    writer.doc.transact((page) => page.getText('body').insert(page.getText('body').length, text));
+    replicate(writer.store, c.store);
+    c.doc.toJSON();
+  };
+  append(a, '1');
+  append(b, '2');
+  replicate(c.store, a.store);
+  a.doc.transact((page) => page.getText('body').insert(2, '3'));
+  expect(() => c.doc.transact(() => Promise.resolve())).toThrow('returned a promise');
+  replicate(a.store, c.store);
+  expect(c.doc.toJSON()).toEqual({ body: '123' });
+  expect(follower.getText('body').toJSON()).toBe('123');
 });

@@ -123,10 +123,20 @@ export class LiveDoc {
     this.#generation = generation;
     // Completes an integration that was interrupted.
     if (this.#isPartial) yield* this.#integrate(skipOperation);
+    // A rebuilt document first gets the updates that were reported. Otherwise a new update could wait for one of them,
+    // and would then be integrated with it, without a report.
+    const doc = this.#doc;
+    yield* this.#applyLogs(logs, (actor) => this.#reported.get(actor) ?? 0);
+    if (this.#doc === doc) yield* this.#applyLogs(logs, () => Number.POSITIVE_INFINITY);
+  }
+
+  /** Applies the updates that the document lacks, up to the last dot for each actor. */
+  *#applyLogs(logs: DocSource['logs'], lastDotOf: (actor: number) => number): Steps<void> {
     for (const [actor, log] of logs) {
       const appliedDot = this.#applied.get(actor) ?? 0;
       const firstNew = log.findLastIndex((range) => range.dot <= appliedDot) + 1;
       for (const { dot, bytes } of log.slice(firstNew)) {
+        if (dot > lastDotOf(actor)) break;
         const docBeforePause = this.#doc;
         const decoded = yield* this.#whileBusy(this.#decode(bytes));
         // A synchronous call has rebuilt the document meanwhile, from everything that the cell contains.
