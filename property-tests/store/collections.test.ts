@@ -146,7 +146,7 @@ class World {
       () => collection.update(id, this.#document()),
       () => collection.update(id, { [random.pick(FIELDS)]: undefined }),
       () => collection.delete(id),
-      () => map.increment(random.pick(FIELDS), random.between(-2, 2)),
+      () => map.increment(random.pick(FIELDS), random.pick([-2, -1, 0, 1, 2, 2 ** 33])),
       () => map.add('tags', random.pick(['up', 'a'])),
       () => map.remove('tags', 'up'),
       () => store.expire(`c:${id}`, random.pick([1, 100])),

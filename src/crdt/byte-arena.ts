@@ -130,9 +130,10 @@ export class ByteArena {
     return length * TWO_32 + address;
   }
 
-  /** Loads a block into the processor's cache. */
+  /** Loads a block into the processor's cache. Accepts any number, because a large sum looks like a reference. */
   prefetch(reference: number): void {
-    this.prefetched ^= this.segmentOf(reference).words[(reference & OFFSET_MASK) + HEADER_WORDS] as number;
+    const segment = this.#segments[reference >>> OFFSET_BITS];
+    this.prefetched ^= segment?.words[(reference & OFFSET_MASK) + HEADER_WORDS] ?? 0;
   }
 
   /** Copies a string of any arena into this one. */

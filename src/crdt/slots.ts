@@ -206,7 +206,7 @@ export class Slots {
 
   /**
    * The usual state of a register is a single home slot that refers to a block of the arena. Returns this reference;
-   * NO_BLOCK for any other state. Reads the record once, where the methods above look it up for each field.
+   * NO_BLOCK for any other state of a register. Reads the record once, where the methods above look it up for each field.
    */
   soleBlock(head: number): number {
     if (head < HOME) return NO_BLOCK;
@@ -216,7 +216,7 @@ export class Slots {
     return value >= FIRST_BLOCK ? value : NO_BLOCK;
   }
 
-  /** Loads the blocks of these cells into the processor's cache, so that it waits for several of them at once. */
+  /** Loads the blocks of cells of any type into the processor's cache, so that it waits for several of them at once. */
   prefetchValues(cells: ArrayLike<number>): void {
     const count = Math.min(cells.length, PREFETCHED.length);
     for (let i = 0; i < count; i++) PREFETCHED[i] = this.soleBlock(headIn(this.#records, cells[i] as number));

@@ -64,13 +64,14 @@ export class PlainFields {
   }
 
   /**
-   * Sets all fields of a map. Returns false without changing anything if the map has other fields, or if a field or value
-   * does not allow it.
+   * Sets all fields of a map. Returns false without changing anything if the map has other fields, if a field or value
+   * does not allow it, or if the store has no room for the expiry that the caller may set next.
    * @param mapCell the cell of the map
    */
   overwrite(mapCell: number, names: readonly string[], values: readonly unknown[]): boolean {
     const count = names.length;
-    if (count > MAX_FIELDS || this.#replica.overlay !== undefined || !this.#guard.admitsAtOnce(count)) return false;
+    const { cells, overlay } = this.#replica;
+    if (count > MAX_FIELDS || overlay !== undefined || cells.room < 1 || !this.#guard.admitsAtOnce(count)) return false;
     this.#replica.slots.compact();
     if (!this.#locate(mapCell, names)) return false;
     if (this.#replica.containers.live(mapCell) !== count) return false;

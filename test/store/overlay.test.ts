@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
+import { finish, LATER } from '../../src/base/steps.js';
 import { SpilledBytes } from '../../src/crdt/spilled-bytes.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
@@ -39,6 +40,17 @@ describe('a large frame', () => {
       b.replica.keyCounts.total,
     ]).toEqual([false, 0, false, 100]);
     expect(b.digest()).toBe(a.digest());
+  });
+
+  it('is awaited by the query of a snapshot that is listing its collection', () => {
+    const [a, b] = [counters('a', 100), counters('b', 40_000)];
+    b.map('calls:c1').set('state', 'up');
+    const steps = b.snapshot().collection('calls').findInSteps();
+    steps.next();
+    b.replica.apply([large(a, b)]);
+    expect([steps.next().value, b.replica.unmergedCells]).toEqual([LATER, 100]);
+    b.replica.finishMerging();
+    expect(finish(steps)).toEqual([{ id: 'c1', doc: { state: 'up' } }]);
   });
 
   it('is merged before the whole store is looked at', () => {

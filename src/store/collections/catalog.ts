@@ -31,7 +31,7 @@
  */
 import { documentPrefix, readDocumentKey } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
-import { finish, type Steps } from '../../base/steps.js';
+import { finish, LATER, type Steps } from '../../base/steps.js';
 import { map } from '../../crdt/map.js';
 import type { Access } from '../access.js';
 import { CONTESTED, NO_CELL, NO_PARENT } from '../cells.js';
@@ -111,13 +111,13 @@ export class Catalog {
 
   /**
    * Lists a collection for a query that cannot wait for the background. Scanning the cells of other keys is fast, so it
-   * gives up only if the collection itself is large.
+   * gives up only if the collection itself is large. Waits until large frames are merged.
    */
   *listIfSmall(name: string): Steps<void> {
     for (;;) {
+      while (this.#access.replica.overlay !== undefined) yield LATER;
       const collection = this.#use(name);
       if (collection.isComplete || collection.size > MAX_SMALL_COLLECTION) return;
-      if (this.#access.replica.overlay !== undefined) return;
       this.#scanCells(CELLS_PER_STEP);
       yield;
     }

@@ -6,7 +6,8 @@
  * only its *policy*: the declared indexes and the expiry (policy.ts). Within this folder, a document is the number of
  * its cell.
  *
- *   write   →  handles/map.ts changes the fields. That is all: a write does not know of indexes.
+ *   write   →  handles/map.ts changes the fields; for `set`, usually the faster plain-fields.ts or register-fields.ts.
+ *              That is all: a write does not know of indexes.
  *   changes →  catalog.ts reads the changes feed, and lists documents and their values in the indexes. So it also
  *              covers frames of other regions, expiry, rollback and repair.
  *   query   →  query.ts checks it, the catalog brings its indexes up to date, search.ts chooses an index and reads

@@ -78,7 +78,6 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     const dropped = replica.watchDrops();
     try {
       for (;;) {
-        while (replica.overlay !== undefined) yield LATER;
         yield* catalogOf(this.#view.present).listIfSmall(this.name);
         this.#view.noteChanges();
         // Changed documents are dropped from this search's result, so its limit is raised by their number.

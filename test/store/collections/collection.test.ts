@@ -134,6 +134,21 @@ describe('a document', () => {
     );
   });
 
+  it.each([2 ** 32, 1_700_000_000_000, 2 ** 32 + 2 ** 31])('can have a counter with the value %d', (n) => {
+    const db = store();
+    db.map('files:a').increment('bytes', n);
+    expect(db.collection('files').find()).toEqual([{ id: 'a', doc: { bytes: n } }]);
+  });
+
+  it('stays as it is if the store has no room for its expiry', () => {
+    const db = store();
+    const collection = db.collection('calls');
+    collection.set('c1', { state: 'queued' });
+    db.replica.cells.room = 0;
+    expect(code(() => collection.set('c1', { state: 'up' }, { ttl: 1000 }))).toBe('TOO_MANY_KEYS');
+    expect(collection.get('c1')).toEqual({ state: 'queued' });
+  });
+
   it('cannot be changed through what get returns', () => {
     expect(Object.isFrozen(calls().get('c1'))).toBe(true);
   });
