@@ -1,4 +1,16 @@
-/** Creates a node: checks its options, opens its listener and data folder, chooses its name, and starts it. */
+/**
+ * Creates a node: checks its options, opens its listener and data folder, chooses its name, and starts it.
+ *
+ * The name is the first of these that exists:
+ *
+ *   1. the option `node`
+ *   2. the name saved in the data folder, even if the host, the region or the port has changed since
+ *   3. with a listener, a name derived from the region, the host and the port
+ *   4. the region with a random suffix
+ *
+ * A restart must lead to the same name, or the cluster sees a new member. If the name changes with each start, the node
+ * is *temporary*: it leaves the cluster when it is closed (node-exit.ts).
+ */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { NO_OPTIONS } from '../base/known-options.js';
@@ -46,15 +58,15 @@ async function startNode(options: ResolvedOptions): Promise<MerganserNode> {
   let folder: Folder | undefined;
   try {
     if (options.data !== undefined) folder = await Folder.open(options.data);
+    // Unlike `address`, this has the port that the system has selected.
     const listening = listener?.address;
-    // The data folder keeps a generated name, also if the host, the region or the port has changed since.
     const saved = folder && (await MemberFile.read(folder));
     const name = options.node ?? saved?.node ?? generateName(options.region, listening);
-    // Without a folder, a name that was generated without a fixed port changes with each start.
     const hasFixedPort = address !== undefined && address.port !== ANY_PORT;
+    const hasStableName = options.node !== undefined || folder !== undefined || hasFixedPort;
     const node = new MerganserNode(options, {
       name,
-      isTemporary: options.node === undefined && folder === undefined && !hasFixedPort,
+      isTemporary: !hasStableName,
       previousIncarnation: saved === undefined ? 0 : incarnationIn(saved, name),
       listening,
       folder,
@@ -82,9 +94,11 @@ async function openListener(
 ): Promise<Listener> {
   const { Listener } = await import('./http/listener.js');
   if (credentials.secret === undefined) return Listener.open(address, { ...options, credentials });
-  const places = connectionLimit(options.maxMemory, credentials.certificates?.isRequired === true).count;
-  // Only a node without credentials checks the host names of requests, against DNS rebinding (http/hosts.ts).
-  return Listener.open(address, { ...options, allowHosts: [...(options.allowHosts ?? []), '*'], credentials, places });
+  const maxConnections = connectionLimit(options.maxMemory, credentials.certificates?.isRequired === true).count;
+  // A node with a secret accepts every Host header. Only a node without one needs the defence against DNS rebinding
+  // (http/hosts.ts).
+  const allowHosts = [...(options.allowHosts ?? []), '*'];
+  return Listener.open(address, { ...options, allowHosts, credentials, places: maxConnections });
 }
 
 function generateName(region: string, listening: ListenAddress | undefined): string {

@@ -8,6 +8,18 @@
  * In each case, the node first tries to hand all data to another member; departure.ts says how long it waits. It then
  * disconnects its clients, which move to other nodes. Before the process ends, it finishes the uploads of objects to
  * their backing stores, unless its disk keeps them for the next start.
+ *
+ * `#close` has four phases:
+ *
+ *   1. `#secureDataWhileServing` announces the stop, saves the data, and sends the clients to other nodes
+ *   2. `#endWrites` makes the last writes, and *fences* the store: it refuses all further writes
+ *   3. the data is saved again, and the node closes its links with a goodbye message
+ *   4. `#releaseResources` closes the data folder and the sockets
+ *
+ * `leave` ends with `close`. A *temporary* node, one with a new name at each start, also leaves when it is closed.
+ *
+ * Three things are handed over, each by a `handOver` of its own: the data (departure.ts), the rights to bounded
+ * counters (store/escrow/rights.ts), and the bytes of objects (objects/objects.ts).
  */
 import { MerganserError } from '../base/error.js';
 import { membersLacking } from './cluster.js';
@@ -16,9 +28,9 @@ import type { NodeParts } from './node-parts.js';
 import { DRAINED } from './status.js';
 import { keepAlive } from './timers.js';
 
-/** The least time that linked members and backing stores get to receive the last writes. */
+/** The shortest timeout of a wait until linked members or backing stores have the last writes. */
 const LAST_WRITES_MS = 2_000;
-/** The most time that writes which are half done get to complete (clients/long-writes.ts). */
+/** The timeout for completing writes that take several steps and have begun (clients/long-writes.ts). */
 const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
 const DRAIN_NOTICE_MS = 500;
@@ -54,7 +66,7 @@ export class NodeExit {
     return (this.#closing ?? this.#draining) !== undefined;
   }
 
-  /** The reason why the node still runs although it ends its service; undefined if it does not. */
+  /** The reason why the node still waits while it closes, drains or leaves; undefined if it does none of these. */
   get waitReason(): string | undefined {
     const { waitReason } = this.#parts.departure;
     if (waitReason !== undefined) return waitReason;
@@ -72,9 +84,10 @@ export class NodeExit {
     const closedError = new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
     await this.#secureDataWhileServing();
     await this.#endWrites(closedError);
-    // Until the goodbye, a member that stops as well may hand its data to this node. So the data is saved once more,
-    // and nothing is awaited between that and the goodbye: no message may arrive after the data was saved.
-    admin.logDataAtRisk(await this.#saveData());
+    // Until `sayGoodbye`, a member that stops as well may hand its data to this node. So the data is saved once more.
+    // Nothing is awaited between saving and `sayGoodbye`, so that no further data can arrive.
+    const isSaved = await this.#saveData();
+    admin.logDataAtRisk(isSaved);
     if (this.#isTemporary) driver.changeMembership((membership, now) => membership.announceClosed(now));
     driver.sayGoodbye();
     driver.stop();
@@ -100,7 +113,10 @@ export class NodeExit {
     this.stopObjects();
   }
 
-  /** Makes the last writes, which pass on rights to bounded counters, and refuses further ones with the error. */
+  /**
+   * Makes the last writes, which keep this node's rights to bounded counters usable. Then refuses further writes with
+   * `error`.
+   */
   async #endWrites(error: MerganserError): Promise<void> {
     const { digests, driver, engine, waits } = this.#parts;
     waits.stop();
@@ -135,10 +151,11 @@ export class NodeExit {
     const { departure, driver, waits } = this.#parts;
     driver.changeMembership((membership, now) => membership.announceStopping(now));
     driver.step();
-    // Waits for the full time: two nodes that are drained at the same moment must learn of each other.
+    // Sleeps for the full time: two nodes that are drained at the same moment must learn of each other.
     await waits.waitUntil(() => false, DRAIN_NOTICE_MS);
     try {
-      if (!(await departure.handOver({ linkedMs: timeoutMs, absentMs: timeoutMs }))) {
+      const isHandedOver = await departure.handOver({ linkedMs: timeoutMs, absentMs: timeoutMs });
+      if (!isHandedOver) {
         const message = `no other node received all data of ${this.#name} within ${timeoutMs} ms, so it continues to serve`;
         throw new MerganserError('TIMEOUT', message);
       }
@@ -224,10 +241,10 @@ export class NodeExit {
   async #finishUploads(timeoutMs: number): Promise<void> {
     const { departure, objects } = this.#parts;
     await departure.finishUploads(objects, timeoutMs, LAST_WRITES_MS);
-    const slices = await objects.handOver(Math.max(timeoutMs, LAST_WRITES_MS));
-    if (slices > 0)
+    const undeliveredSlices = await objects.handOver(Math.max(timeoutMs, LAST_WRITES_MS));
+    if (undeliveredSlices > 0)
       this.#options.log.warn(
-        { slices },
+        { slices: undeliveredSlices },
         'stopping without having passed on all objects; those that no other node has are lost',
       );
   }

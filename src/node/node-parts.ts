@@ -3,14 +3,15 @@
  *
  *   engine       the data (src/store)
  *   replicator   the replication protocol (src/sync). It does no I/O
- *   driver       runs both: calls the replicator after changes, and sends its messages
+ *   driver       runs the engine and the replicator in *steps*: after changes, and on a timer. It sends their messages
  *   endpoints    the connections to clients, editors and other nodes, and HTTP
  *   stored       the data folder, which receives changes in the same format as other nodes
  *   objects      the object storage (src/objects)
  *   memory       frees memory, or refuses writes, while it is short
  *
- * Most other parts serve the methods of `MerganserNode`. Parts that need each other are connected by callbacks, which
- * run only after the constructor has returned.
+ * Most other parts serve the methods of `MerganserNode`. The constructor creates the parts in the order of their
+ * dependencies, the larger ones in the `#make…` methods. Parts that need each other are connected by callbacks, which
+ * run only after the constructor has returned. `#finishStep` lists the parts that run after each step of the driver.
  */
 import { MerganserError } from '../base/error.js';
 import { Objects } from '../objects/objects.js';
@@ -65,7 +66,7 @@ export interface NodeResources {
   /** The data folder; undefined if the data is in memory only. */
   readonly folder: Folder | undefined;
   readonly credentials: Credentials;
-  /** Where the bytes of objects are. */
+  /** The object storage: where the bytes of objects are. The data of keys is in `folder`. */
   readonly storage: OpenedStorage;
 }
 
@@ -88,22 +89,27 @@ export class NodeParts {
 
   /** Decides when the starting node may serve clients. */
   readonly readiness: Readiness;
+  /** Selects the members that this node dials besides its seeds. */
   readonly memberDialler: MemberDialler;
   /** Promises that wait for replication. */
   readonly waits: Waits;
+  /** Computes the digest of all data, on request. */
   readonly digests: Digests;
   readonly backups: Backups;
+  /** Lists and evicts members, for operators. */
   readonly admin: ClusterAdmin;
   /** Delays the stop of the node until its data is safe. */
   readonly departure: Departure;
+  /** Logs unexpected errors. */
   readonly internalErrors: InternalErrors;
+  /** Recent measurements of the node and its peers. */
   readonly history: History;
   /** Checks the credentials and permissions of clients. */
   readonly access: AccessControl;
 
-  /** Whether the node has no listener and no addresses to join, so that its cluster consists of itself. */
+  /** Whether the node has no listener and no seeds, so that it is the only member. `MerganserNode.join` clears it. */
   isAlone: boolean;
-  /** Whether an operator has confirmed that the cluster is new. */
+  /** Whether an operator has confirmed that the cluster is new. `MerganserNode.bootstrap` sets it. */
   isBootstrapped = false;
   readonly #options: ResolvedOptions;
   readonly #listening: ListenAddress | undefined;
@@ -195,7 +201,7 @@ export class NodeParts {
     return reachabilityProblems({ listening: this.#listening, advertise, join, hasMembers });
   }
 
-  /** Members that only the data folder names, and that this node has dialled in vain since its start. */
+  /** Describes the members that this node knows only from its data folder, and has failed to reach since its start. */
   savedMemberProblems(): string[] {
     return this.replicator.membership.savedMembers.unmet.flatMap(({ node, region, addresses }) => {
       const failure = this.endpoints.dialFailure(addresses);
@@ -204,7 +210,7 @@ export class NodeParts {
     });
   }
 
-  /** Members that only the data folder names, and whose addresses have not failed yet. */
+  /** Members that this node knows only from its data folder, and has not yet failed to reach. */
   #untriedMembers(): string[] {
     const { unmet } = this.replicator.membership.savedMembers;
     const isUntried = (addresses: readonly string[]): boolean =>
@@ -306,7 +312,9 @@ export class NodeParts {
     const isSaved = (): boolean =>
       linked().some(({ acknowledged }) => acknowledged.get(replica.self) >= dot) ||
       this.driver.isOnDisk?.(dot) === true;
-    const isOver = (): boolean => isSaved() || (this.driver.isOnDisk === undefined && linked().length === 0);
+    // The driver has `isOnDisk` only if the node has a data folder.
+    const hasNowhereToSave = (): boolean => this.driver.isOnDisk === undefined && linked().length === 0;
+    const isOver = (): boolean => isSaved() || hasNowhereToSave();
     this.driver.wake();
     this.driver.requestSync();
     await this.waits.waitUntil(isOver, SAVE_MS);
@@ -342,8 +350,10 @@ export class NodeParts {
     const { join, joinMs, returnMs, log, region } = this.#options;
     const { node } = this.engine.replica;
     const { membership, actorReuse } = this.replicator;
+    // An empty list of seeds (`--join none`) means that the node must not wait for others. An omitted list does not.
+    const joinsNone = join?.length === 0;
     // Anybody can claim to know this node, so the claim delays only a node that would otherwise serve an empty store.
-    const needsData = (): boolean => join?.length !== 0 && this.engine.replica.vv.dots.every((writes) => writes === 0);
+    const needsData = (): boolean => !joinsNone && this.engine.replica.vv.dots.every((writes) => writes === 0);
     return new Readiness({
       timers: realTimers,
       joinMs,
@@ -356,7 +366,7 @@ export class NodeParts {
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
       refusal: () => this.endpoints.exclusion,
       diallingMember: () => (needsData() ? this.endpoints.diallingMember : undefined),
-      untriedMembers: () => (this.isAlone || join?.length === 0 ? [] : this.#untriedMembers()),
+      untriedMembers: () => (this.isAlone || joinsNone ? [] : this.#untriedMembers()),
       reusesActor: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
       transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),
@@ -366,7 +376,7 @@ export class NodeParts {
         log.info({ node, region, release: RELEASE }, 'ready');
         for (const problem of this.reachabilityProblems()) log.warn({}, problem);
         this.driver.changeMembership((_, now) => membership.announceServing(now));
-        // In a later turn, because this is the end of a step.
+        // Renews the access tokens in a later turn, because this callback runs at the end of a step of the driver.
         realTimers.after(0, () => this.internalErrors.run(() => this.access.renewTokens()));
       },
     });

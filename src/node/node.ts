@@ -2,9 +2,20 @@
  * A node: the store, its replication, and its endpoints for clients and peers. The server process runs one with a
  * listener; an application can embed one.
  *
- * This file has the methods of a node and the steps of its start. node-exit.ts has the steps of its stop, and
- * node-parts.ts connects its parts. The store can be used at once, with synchronous calls. Sockets and HTTP
- * (endpoints.ts) are loaded when they are first needed.
+ * This file has the public methods of a node. Most of them check their options and call one of the parts that
+ * node-parts.ts creates:
+ *
+ *   starting              `start`, `ready`, `join`                            readiness.ts, endpoints.ts
+ *   waiting for writes    `waitFor`, `fresh`, `durable`, `acquire`            waits.ts
+ *   operating a cluster   `members`, `evict`                                  cluster.ts
+ *   checking the data     `verify`, `digest`                                  waits.ts, digests.ts
+ *   backups               `backup`, `restore`                                 storage/backups.ts
+ *   stopping              `close`, `drain`, `leave`                           node-exit.ts
+ *
+ * `auditCall` writes an operator's call to the audit log. HTTP requests reach the same parts through `#httpSource`.
+ *
+ * The store can be used at once, with synchronous calls. The modules for sockets and HTTP are imported when they are
+ * first needed (endpoints.ts).
  */
 import { checkDuration } from '../base/argument.js';
 import { checkCollectionName } from '../base/collection-name.js';
@@ -68,6 +79,7 @@ export class MerganserNode {
   /** Reads the data folder, and opens the connections that the options require. `createNode` calls it. @internal */
   async start(listener: Listener | undefined): Promise<void> {
     const { endpoints, driver, readiness } = this.#parts;
+    // Reading the folder can take long. Meanwhile the listener already answers health checks.
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
     if (listener !== undefined) await endpoints.serve(listener, this.#httpSource());
@@ -81,7 +93,7 @@ export class MerganserNode {
     driver.step();
   }
 
-  /** Resolves once the node has received the data of every seed that it can reach. */
+  /** Resolves once the node has the data of its cluster, as far as it can reach other nodes, and serves clients. */
   async ready(options?: NoOptions): Promise<void> {
     refuseOptions(options);
     return keepAlive(this.#parts.readiness.waitUntilReady());
@@ -95,11 +107,13 @@ export class MerganserNode {
   /** The reason why the node is not ready yet; undefined if it is ready or stopping. */
   get joiningReason(): string | undefined {
     if (this.#parts.readiness.isReady || this.#exit.isClosing) return undefined;
-    const { folder, read: readShare = 1 } = this.storage ?? {};
-    return readShare < 1 ? `reading ${folder} (${Math.floor(100 * readShare)} %)` : this.#parts.readiness.reason;
+    const { folder, read: readFraction = 1 } = this.storage ?? {};
+    return readFraction < 1 ? `reading ${folder} (${Math.floor(100 * readFraction)} %)` : this.#parts.readiness.reason;
   }
 
-  /** A node that requires credentials tells strangers only "starting": the full reason names addresses and folders. */
+  /**
+   * The reason for unauthenticated callers. A node with credentials hides it, because it names addresses and folders.
+   */
   get #publicJoiningReason(): string {
     return this.#parts.access.isOpen ? (this.joiningReason ?? 'starting') : 'starting';
   }
@@ -125,8 +139,8 @@ export class MerganserNode {
   }
 
   /**
-   * Connects to another node, now and after every interruption. If this node was alone before, changes that it made to
-   * bounded counters are added to those of the others.
+   * Connects to another node, now and after every interruption. If this node was alone before, its changes to bounded
+   * counters are added to the changes that the other nodes have made.
    */
   async join(url: string, options?: NoOptions): Promise<void> {
     refuseOptions(options);
@@ -148,8 +162,8 @@ export class MerganserNode {
 
   /**
    * Resolves once all writes that a session token covers are visible here: everything written or read where the token
-   * was taken (`store.token()`). Errors: BAD_TOKEN; LOST_WRITES as soon as it is certain that no node has some of the
-   * writes; TIMEOUT, which names the missing ones; BAD_ARGUMENT, SHUTTING_DOWN.
+   * was taken (`store.token()`). Errors: BAD_TOKEN; LOST_WRITES as soon as it is certain that some of the writes exist
+   * on no node; TIMEOUT, which names the missing writes; BAD_ARGUMENT, SHUTTING_DOWN.
    */
   async waitFor(token: string, options: WaitOptions = NO_OPTIONS): Promise<void> {
     await this.#parts.waits.waitForToken(token, checkKnown(options, WAIT));
@@ -256,7 +270,7 @@ export class MerganserNode {
   }
 
   /**
-   * Prepares a restart without haste: resolves once another member has all data and the clients have moved to other
+   * Prepares a planned restart: resolves once another member has all data and the clients have moved to other
    * nodes. The node remains a member and receives the writes of others, but serves no clients until it is restarted. If
    * no member can take the data in time, the node continues to serve. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
    */
@@ -321,8 +335,8 @@ export class MerganserNode {
       this.#parts.replicator.membership.savedMembers.load(members);
       return;
     }
-    // The folder was copied from another node. Its list of members is not used: the list lacks the node that saved it,
-    // which is a member too.
+    // The folder was copied from another node. The saved members are not used, because they are incomplete: they lack
+    // that other node, which is a member too.
     this.#log.warn(
       { node: this.name },
       `the data folder belongs to ${saved.node}, which keeps its rights to bounded counters; if this is the same node, start it with --node ${saved.node}`,

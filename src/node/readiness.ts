@@ -1,11 +1,13 @@
 /**
- * Decides when a starting node is ready to serve clients: when it has all data that the cluster had at that time.
- * Before that, its reads would be incomplete, it could execute writes of a returning client a second time, and an
- * orchestrator must not stop the next node yet. `/readyz` and `status` show the result, with the `reason`. A node
- * that reads its disk or is stopping is not ready either; node.ts adds these reasons.
+ * Decides when a starting node is ready to serve clients: when it has received the data of the cluster. Before that,
+ * its reads would be incomplete, it could execute writes of a returning client a second time, and an orchestrator must
+ * not stop the next node yet. `/readyz` and `status` show the result, with the `reason`. A node that reads its disk or
+ * is stopping is not ready either; node.ts adds these reasons.
  *
- * A seed is a node that this one was configured to join. A member is serving if it has become ready itself, so that it
- * has all data.
+ *   seed       a node that this one was configured to join
+ *   serving    a member that has become ready itself, and therefore has all data
+ *   supplied   this node, once a serving member has sent it all data
+ *   blocker    a reason to wait
  *
  * A node waits for the following, in this order:
  *
@@ -14,21 +16,22 @@
  *      would never start
  *   3. a link to a serving member, if the member table has one. While another node refuses this one, for example
  *      because of its clock or version, the wait continues as well
- *   4. members that know the node from before: one attempt to dial those that its disk names, and a short time in which
- *      others may dial it. While such a member dials a node without data and gets no link, for example because of
- *      another secret, the wait continues
+ *   4. members from before its restart. The node dials the members saved on its disk once, and gives other members
+ *      `returnMs` to dial it. An empty node waits longer while a member dials it and gets no link, for example because
+ *      their secrets differ
  *   5. other joining nodes that may still find a serving member, if this one has found none
  *   6. its own preparations: the reuse of an earlier actor (sync/replication/actor-reuse.ts), and indexes
  *
- * Steps 1 to 4 are the search for data. Each node publishes whether it still searches, for step 5 of the others. A
- * search does not depend on the searches of other nodes, so nodes never wait for each other in a circle.
+ * `check` evaluates this list from the top, after each step of the driver and after each timer. Steps 1 to 4 are the
+ * *search* for data (`#searchBlocker`); steps 5 and 6 are in `#blockerAfterSearch`. Each node publishes whether it
+ * still searches, for step 5 of the others. A search does not depend on the searches of other nodes, so nodes never
+ * wait for each other in a circle.
  *
  * Examples: `eu` starts with the seed `us`, which serves clients. It waits for all data of `us`, builds its indexes,
  * and is ready. If `us` cannot be reached, `eu` gives up after three attempts, waits briefly for members that may dial
  * it, and is ready as the first node of its cluster.
  *
- * Once a serving member has sent all its data, the node is "supplied". A supplied node skips steps 3 to 5, and does not
- * wait for a transfer that makes no progress.
+ * Exceptions: a supplied node skips steps 3 to 5. If no data has arrived for `joinMs`, it skips steps 1 and 2 as well.
  *
  * Invariant: a node is not ready before `begin`, because until then not all seeds are known.
  */
@@ -62,7 +65,10 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** Why a node is not ready. A refusal lasts until an operator removes its cause. */
+/**
+ * Why a node is not ready. A string describes a wait that should end by itself. A refusal lasts until an operator
+ * removes its cause, so it also rejects `waitUntilReady`.
+ */
 type Blocker = string | Refusal;
 
 export type JoiningPeer = Pick<PeerStatus, 'node' | 'state' | 'arriving'>;
@@ -72,7 +78,7 @@ export interface ReadinessOptions {
   readonly timers: Timers;
   /** How long to wait for unreachable seeds, and for a stalled transfer if another member has handed over its data. */
   readonly joinMs: number;
-  /** How long to wait for members that know this node from before. */
+  /** How long to wait for members that knew this node before its restart, and may dial it. */
   readonly returnMs: number;
   readonly seeds: () => readonly SeedStatus[];
   /** All other members, linked or not. */
@@ -85,11 +91,11 @@ export interface ReadinessOptions {
   readonly announceSearch: (searching: boolean) => void;
   /** The reason for a recently refused link with another node, in either direction. */
   readonly refusal: () => Refusal | undefined;
-  /** The address of a node that has recently dialled this one as a known member, if this one depends on its data. */
+  /** The address of a node that has recently dialled this one as a known member. Undefined if this node has data. */
   readonly diallingMember: () => string | undefined;
   /** Members that the disk names, and that this node has neither reached nor failed to reach yet. */
   readonly untriedMembers: () => readonly string[];
-  /** Whether this node may soon write under the identity (actor) of its previous run. False after a while. */
+  /** Whether to wait because this node may soon reuse the actor of an earlier run. Becomes false after a timeout. */
   readonly reusesActor: () => boolean;
   /** Whether the indexes of collections are not complete: queries would fail or wait. */
   readonly buildsIndexes: () => boolean;
@@ -112,6 +118,7 @@ export class Readiness {
   /** Whether no data arrived within the last `joinMs`. */
   #isStalled = false;
   #waiting: { readonly resolve: () => void; readonly reject: (error: MerganserError) => void }[] = [];
+  /** When the node became ready; infinite before. */
   #readyAt = Number.POSITIVE_INFINITY;
   /** The reason why the node is not ready. */
   reason = 'starting';
@@ -153,10 +160,10 @@ export class Readiness {
     }
     this.#watchTransfer();
     this.check();
-    if (!this.isReady) this.#log();
+    if (!this.isReady) this.#logPeriodically();
   }
 
-  /** Checks the conditions again. */
+  /** Makes the node ready if nothing blocks it any more, and otherwise updates `reason`. */
   check(): void {
     if (this.isReady || !this.#hasBegun) return;
     const searchBlocker = this.#searchBlocker();
@@ -166,7 +173,7 @@ export class Readiness {
       this.#options.announceSearch(isSearching);
     }
     const blocker = searchBlocker ?? this.#blockerAfterSearch();
-    if (blocker === undefined) this.#finish();
+    if (blocker === undefined) this.#becomeReady();
     else if (typeof blocker === 'string') this.reason = blocker;
     else {
       this.reason = `${blocker.code}: ${blocker.message}`;
@@ -202,10 +209,10 @@ export class Readiness {
   }
 
   /** Logs why the node is not ready yet, and each later reason. */
-  #log(previous?: string): void {
+  #logPeriodically(previous?: string): void {
     this.#after(LOG_MS, () => {
       if (this.reason !== previous) this.#options.log(this.reason);
-      this.#log(this.reason);
+      this.#logPeriodically(this.reason);
     });
   }
 
@@ -278,8 +285,8 @@ export class Readiness {
   #seedBlocker(seed: SeedStatus, isSupplied: boolean): Blocker | undefined {
     const { url, state, code, synced, failures, isSilent, trouble } = seed;
     if (synced) return undefined;
-    // The seed's data arrives over a second connection between the two nodes. This is checked before `state`, because
-    // the surplus connection counts as connected while it closes.
+    // The two nodes have another connection, and the seed's data arrives over that one. This is checked before `state`,
+    // because the duplicate connection counts as connected while it closes.
     if (code === 'DUPLICATE_LINK') return this.#syncedPeers().size > 0 ? undefined : `dialling ${url} again`;
     if (state === 'connected') return `waiting for the data of ${url}`;
     if (isSilent) return `${url} accepts connections and has not answered yet`;
@@ -305,7 +312,7 @@ export class Readiness {
     return buildsIndexes() ? 'building the indexes of collections' : undefined;
   }
 
-  #finish(): void {
+  #becomeReady(): void {
     this.#readyAt = performance.now();
     this.#endTimers();
     this.#options.ready(this.#options.seeds().filter((seed) => !seed.synced && !isRedundant(seed)));

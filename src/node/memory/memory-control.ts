@@ -5,6 +5,8 @@
  *   2. evicts values of caches (cache-eviction.ts)
  *   3. refuses writes, and closes the largest snapshot (memory-limit.ts)
  *
+ * Two events start this work: a write of this node that needs memory (`#admit`), and each step of the driver (`check`).
+ *
  * The memory for connections has a budget of its own (connection-memory.ts).
  */
 import type { Engine } from '../../store/engine.js';
@@ -27,6 +29,7 @@ export interface MemoryControlOptions {
 }
 
 export class MemoryControl {
+  /** Measures the memory in use, and decides whether writes are refused. */
   readonly limit: MemoryLimit;
   readonly #engine: Engine;
   readonly #log: NodeLog;
@@ -36,6 +39,7 @@ export class MemoryControl {
   constructor(engine: Engine, { maxBytes, folder, log, fullMember }: MemoryControlOptions) {
     this.#engine = engine;
     this.#log = log;
+    // Corrects the statistics of V8: by freed memory that the store will reuse, and by memory that V8 does not count.
     const storeMemory = {
       reusable: () => engine.reusableBytes,
       uncounted: () => engine.replica.cells.recordBytes,
@@ -45,7 +49,8 @@ export class MemoryControl {
       now: () => performance.now(),
       fullMember,
       onChange: (refusal) => {
-        // Setting the hook again resets the store's count of admitted writes, so the next write checks the memory.
+        // `admitWrites` is a setter. Assigning it again cancels the writes that the last call of `#admit` has allowed
+        // in advance, so the next write checks the memory.
         engine.admitWrites = this.#admit;
         if (refusal === undefined) log.info({ node: engine.replica.node }, 'writes are accepted again');
         else log.error({ code: refusal.code }, `writes are refused: ${refusal.message}`);
@@ -57,12 +62,15 @@ export class MemoryControl {
     this.#limitSnapshots(maxBytes);
   }
 
-  /** Memory that the node can release when it is needed: values that can move to disk, and those of caches. */
+  /**
+   * Memory that the node can release when it is needed: the values that can move to disk, or the values of caches. The
+   * larger amount counts, because one value can be both.
+   */
   get releasableBytes(): number {
     return Math.max(this.#spill?.movableBytes ?? 0, this.#engine.replica.caches?.bytes ?? 0);
   }
 
-  /** Must be called regularly: writes of other regions need memory as well. */
+  /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
   check(): void {
     this.limit.check();
     this.#spill?.step();

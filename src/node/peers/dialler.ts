@@ -5,8 +5,15 @@
  * After each failure and interruption it dials again, with a jittered back-off. Example: a seed is down. This node
  * dials it again after at most 50, 100 and 200 ms, then every 250 ms, and after 240 attempts twice a second.
  *
- * If two nodes dial each other, the replicator closes one of the two connections with DUPLICATE_LINK. The node that has
- * dialled the closed connection pauses until the remaining connection ends.
+ * Each address is a `DialTarget`, which cycles through three states:
+ *
+ *   dialling    `#dial` has begun an attempt (dial-attempt.ts)
+ *   connected   the socket is open, and was passed to `opened`
+ *   waiting     the attempt has failed or the connection has ended; `#scheduleRedial` has set a timer
+ *
+ * If one side refused the other, the error code of the refusal selects the pause (`#pauseMs`). The most common case:
+ * two nodes dial each other, and the replicator closes one of the two connections with DUPLICATE_LINK. The node that
+ * has dialled the closed connection pauses until the remaining connection ends.
  */
 import type { WebSocket } from 'ws';
 import type { NodeLog } from '../log.js';
@@ -25,11 +32,11 @@ const FIRST_PAUSE_MS = 50;
 const QUICK_PAUSE_MS = 250;
 const QUICK_ATTEMPTS = 240;
 /**
- * The longest pause after the first QUICK_ATTEMPTS. It stays below the second for which a server waits to be dialled
- * (`returnMs`). Otherwise one that returns without seeds would be ready while it is empty.
+ * The longest pause after the first QUICK_ATTEMPTS. A restarted server waits one second to be dialled (`returnMs`),
+ * and this pause must be shorter. Otherwise a server without seeds would become ready while it is still empty.
  */
 const MAX_PAUSE_MS = 500;
-/** The pause after DUPLICATE_LINK if this node has no link, so that it cannot notice when the remaining one ends. */
+/** The pause after DUPLICATE_LINK if this node has no link. It then cannot notice when the other connection ends. */
 const UNKNOWN_LINK_PAUSE_MS = 5_000;
 /**
  * The pause after DUPLICATE_LINK if this node has a link; `noteLinkEnd` cuts it short. Also the longest pause for an
@@ -54,7 +61,7 @@ export class Dialler {
   readonly #seeds = new Map<string, DialTarget>();
   /** Addresses from the member table. */
   readonly #members = new Map<string, DialTarget>();
-  /** The number of ended links that can have been the reason for DUPLICATE_LINK. */
+  /** Counts the calls of `noteLinkEnd`, so that `#pauseMs` can detect that a link has ended during an attempt. */
   #endedLinks = 0;
   #isStopped = false;
 
@@ -85,7 +92,10 @@ export class Dialler {
     if (!this.#seeds.has(url)) this.#add(url, this.#seeds);
   }
 
-  /** Sets the addresses to dial besides the seeds. Attempts at other addresses end; open connections stay. */
+  /**
+   * Sets the addresses to dial besides the seeds. An address that is no longer among them is dropped only if it is
+   * waiting: a running attempt and an open connection stay.
+   */
   dialMembers(urls: ReadonlySet<string>): void {
     for (const [url, target] of this.#members) {
       if (urls.has(url) || target.state !== 'waiting') continue;
@@ -99,7 +109,10 @@ export class Dialler {
     }
   }
 
-  /** Dials the nodes that reported DUPLICATE_LINK again, because the other connection may be the one that has ended. */
+  /**
+   * Called when a link has ended. Redials all addresses that wait after DUPLICATE_LINK, because the ended link may have
+   * been the remaining connection to one of them.
+   */
   noteLinkEnd(): void {
     this.#endedLinks += 1;
     for (const target of this.#targets())
@@ -133,7 +146,7 @@ export class Dialler {
       target.code = undefined;
       this.#options.opened(socket, target, certifiedNodes);
     };
-    const ended = (reason: string): void => this.#dialAgain(target, reason);
+    const ended = (reason: string): void => this.#scheduleRedial(target, reason);
     try {
       const attempt = new DialAttempt(target, this.#options.credentials, { opened, ended });
       target.cancel = () => attempt.cancel();
@@ -142,12 +155,13 @@ export class Dialler {
     }
   }
 
-  #dialAgain(target: DialTarget, reason: string): void {
+  /** Records a failed attempt or an ended connection, and sets the timer for the next attempt. */
+  #scheduleRedial(target: DialTarget, reason: string): void {
     target.state = 'waiting';
     target.failures += 1;
     if (reason !== '') target.trouble = reason;
     target.trouble ??= 'the connection was closed';
-    // A surplus connection, or one to this node itself, is no failure to report.
+    // A duplicate connection, or one to this node itself, is no failure to report.
     if (isRedundant(target)) target.failingSince = undefined;
     else target.failingSince ??= performance.now();
     this.#logFailure(target);
@@ -164,7 +178,7 @@ export class Dialler {
     } else this.#options.log.debug({ seed: url, failures, trouble }, 'dialling again');
   }
 
-  /** Dials after a random part, at least half, of the pause. */
+  /** Dials after the pause, with jitter: after 50 to 100 % of `pauseMs`. */
   #dialAfter(target: DialTarget, pauseMs: number): void {
     target.cancel?.();
     if (this.#isStopped) return;
@@ -177,10 +191,11 @@ export class Dialler {
       return backOff(failures, failures < QUICK_ATTEMPTS ? QUICK_PAUSE_MS : MAX_PAUSE_MS);
     if (code === 'DUPLICATE_LINK') {
       // A link that has ended since the attempt may have been the other connection to that node.
-      if (endedLinksBefore !== this.#endedLinks) return FIRST_PAUSE_MS;
+      const hasLinkEnded = endedLinksBefore !== this.#endedLinks;
+      if (hasLinkEnded) return FIRST_PAUSE_MS;
       return this.#options.hasLinks() ? LONG_PAUSE_MS : UNKNOWN_LINK_PAUSE_MS;
     }
-    // Short pauses first: the name of a whole cluster can lead to this node several times, and then to another one.
+    // Short pauses first: a DNS name of the whole cluster can resolve to this node several times, and then to another.
     if (code === 'SELF_LINK') return backOff(failures + 1, LONG_PAUSE_MS);
     if (code === 'NOT_A_MEMBER') return STRANGER_PAUSE_MS;
     // A refusal whose cause an operator can remove at any time, such as a wrong secret.

@@ -2,10 +2,25 @@
  * The connection of one Redis client. It executes the requests in their order, usually as soon as they arrive, and
  * sends the replies to all requests that arrived together in one write.
  *
- * The connection stops executing requests while
- *  - it is *paused*: the client has used its share of time (clients/turn-share.ts), and other clients are served first;
- *  - it is *full*: the client does not read its replies. The node then reads nothing from the client either;
- *  - it is *blocked*: a command such as BLPOP waits for other clients.
+ * `#receive` buffers the bytes of the socket. `#work` then calls `#executeNext` in a loop, which parses one request and
+ * executes it (execution.ts). A command has one of three results:
+ *
+ *   it has written its reply     the usual case
+ *   it returns steps             a long command, as a generator that can pause between its steps (`#continueSteps`)
+ *   it returns `Blocked`         a command such as BLPOP, which waits for other clients (`#block`)
+ *
+ * All connections write their replies into one shared buffer (`host.replies`). A connection must therefore empty the
+ * buffer before another connection executes commands.
+ *
+ * The connection executes no requests (`#mustWait`) while it is
+ *
+ *   paused    the client has used up its time slice (clients/turn-share.ts), and other clients are served first
+ *   full      the client does not read its replies. The node then reads nothing from the client either
+ *   blocked   a command waits for other clients
+ *   ending    this node is closing the connection
+ *
+ * `#resume` continues when such a wait is over. Exception: a command on which other clients depend, such as a write
+ * that has begun, waits only while the connection is paused.
  *
  * A client that has not authenticated can send only short requests, and is disconnected after some seconds.
  */
@@ -28,15 +43,16 @@ import type { Strings } from './strings.js';
 
 /** A connection is full with this many bytes of unsent replies. */
 const FULL_BYTES = 1 << 20;
-/** More received bytes than this are checked against the memory budget, and stop a busy connection from reading. */
+/** With more buffered input than this, the memory budget is checked, and a connection that must wait stops reading. */
 const LARGE_INPUT_BYTES = 1 << 20;
 /** Replies are collected up to this size before they are sent. */
 const BATCH_BYTES = 64 << 10;
 /** The largest incomplete request of a client without credentials. */
 const MAX_UNAUTHENTICATED_BYTES = 64 << 10;
 /**
- * A client with more unread input waits while the command of a closed connection is being completed
- * (`Server.departed`). The memory budget no longer counts such commands, so no further large ones may begin.
+ * A write that has begun is completed even if its client has *departed*: has closed the connection (`Server.departed`).
+ * The memory budget no longer counts such a write. So until it ends, no other large request may begin: a client with
+ * more buffered input than this waits.
  */
 const MAX_BYTES_BESIDE_DEPARTED = 64 << 10;
 /** How long a client may take to authenticate. Otherwise clients without credentials could occupy all connections. */
@@ -58,7 +74,10 @@ export interface ConnectionHost {
   readonly server: Server;
   readonly strings: Strings;
   readonly replies: ReplyWriter;
-  /** A second writer for pushed messages, because `replies` may hold an incomplete reply to another client. */
+  /**
+   * A second writer for pushed messages (such as those of PUBLISH), because `replies` may hold an incomplete reply to
+   * another client.
+   */
   readonly messages: ReplyWriter;
   /** Checks the memory for connections, because a large request is arriving. It may destroy the connection. */
   noteGrowth(): void;
@@ -77,13 +96,13 @@ export class RedisConnection implements ClientConnection {
   readonly #turnShare: TurnShare;
   /** The remaining steps of a long command that has begun. */
   #steps: Steps<void> | undefined;
-  /** Whether the command in `#steps` changes data. */
+  /** Whether the long command in `#steps` changes data. */
   #isChanging = false;
   /** Removes the timer and the watchers of a blocked command; undefined if no command is blocked. */
   #unblock: (() => void) | undefined;
   /** Ends a blocked command early: with this error, or else with the reply for a timeout. */
   #interrupt: ((error?: string) => void) | undefined;
-  /** Whether other clients are served first. */
+  /** Whether the connection waits for a later turn, so that other clients are served first, or for `#delayReplies`. */
   #isPaused = false;
   /** Whether the client does not read its replies. */
   #isFull = false;
@@ -178,7 +197,9 @@ export class RedisConnection implements ClientConnection {
     this.#closeAfter(AUTHENTICATION_MS);
   }
 
-  /** Removes the client's permissions, and ends the subscriptions, watches and shares that it has opened with them. */
+  /**
+   * Removes the client's permissions, and ends its subscriptions, its watches, and its shares of gauges and presences.
+   */
   #dropCredentials(): void {
     this.#unfollowToken?.();
     this.#unfollowToken = undefined;
@@ -262,11 +283,14 @@ export class RedisConnection implements ClientConnection {
     if (!this.client.isAuthenticated && this.#reader.usedBytes > MAX_UNAUTHENTICATED_BYTES) return this.destroy();
     if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#host.noteGrowth();
     if (this.#socket.destroyed) return;
-    if (!this.#isBusy) this.#workUnlessTurnIsFull();
+    if (!this.#mustWait) this.#workUnlessTurnIsFull();
     else if (this.#reader.usedBytes > LARGE_INPUT_BYTES) this.#socket.pause();
   }
 
-  /** Many connections that each stay within their share must not add up to a long turn. */
+  /**
+   * Executes the requests now, or in a later turn of the event loop if other clients have used up this turn. Otherwise
+   * many connections that each stay within their time slice would add up to a long turn.
+   */
   #workUnlessTurnIsFull(): void {
     const { turns } = this.#host.server.gateway;
     if (!turns.isFull) return this.#work();
@@ -276,16 +300,22 @@ export class RedisConnection implements ClientConnection {
   }
 
   /** Whether no request can be executed now. */
-  get #isBusy(): boolean {
-    // A command on which other clients depend continues even if the connection is full or ending.
+  get #mustWait(): boolean {
+    // A command on which other clients depend continues even if the connection is full or ending: a write that has
+    // begun, or the one read that may hold much memory, for which other large reads wait (large-reads.ts).
     const isLargeReader = this.#host.server.largeReader === this.client;
     if (this.isWriting || isLargeReader) return this.#isPaused;
     return this.#isPaused || this.#isFull || this.isEnding || this.#unblock !== undefined;
   }
 
-  /** Whether the last request of the client was executed, or is blocked: a client that has left must pop nothing. */
+  /**
+   * Whether the client has ended its input, and nothing is left to execute. A blocked command counts as finished: its
+   * client has left, so it must not pop an element.
+   */
   get #isFinished(): boolean {
-    return this.#hasInputEnded && (this.#unblock !== undefined || !(this.#isPaused || this.#isFull));
+    const isBlocked = this.#unblock !== undefined;
+    const mayHaveRequestsLeft = this.#isPaused || this.#isFull;
+    return this.#hasInputEnded && (isBlocked || !mayHaveRequestsLeft);
   }
 
   #unpause(): void {
@@ -295,14 +325,15 @@ export class RedisConnection implements ClientConnection {
 
   /** Executes requests again after one reason to wait has ended, unless another reason remains. */
   #resume(): void {
-    if (this.#isBusy) return;
+    if (this.#mustWait) return;
     this.#work();
-    if (!this.#isBusy) this.#socket.resume();
+    if (!this.#mustWait) this.#socket.resume();
   }
 
   /** Executes requests until no complete request is left, or the client has to wait. */
   #work(): void {
     const { replies, server } = this.#host;
+    // Commands read these fields of objects that all connections share, so they are set anew for each batch.
     server.refusal = server.gateway.refusal;
     server.hasReadClock = false;
     replies.respVersion = this.client.respVersion;
@@ -310,7 +341,7 @@ export class RedisConnection implements ClientConnection {
     this.#turnShare.beginWork();
     this.#turnShare.beginBatch();
     try {
-      while (!this.#isBusy && this.#step()) {
+      while (!this.#mustWait && this.#executeNext()) {
         const isBatchFull = replies.size >= BATCH_BYTES;
         if (isBatchFull) this.#sendReplies();
         // A pipeline is not atomic, so it can pause after any command that may have taken long.
@@ -335,8 +366,11 @@ export class RedisConnection implements ClientConnection {
     else if (this.#isFinished) this.end();
   }
 
-  /** Executes the next request, or a part of it. Returns false if there is none. Errors: a `RedisError`. */
-  #step(): boolean {
+  /**
+   * Executes the next request, or continues a long command. Returns false if no request is complete, or if it must wait
+   * for a departed client. Errors: a `RedisError`.
+   */
+  #executeNext(): boolean {
     if (this.#steps !== undefined) {
       this.#continueSteps(this.#steps);
       return true;
@@ -348,13 +382,14 @@ export class RedisConnection implements ClientConnection {
       return false;
     }
     if (!this.#reader.next()) return false;
-    const before = replies.size;
+    const sizeBefore = replies.size;
     const modeBefore = client.replyMode;
     if (modeBefore === 'skip') client.replyMode = 'on';
     server.commandCount++;
+    // Undefined if the command is complete; otherwise its steps, or `Blocked`.
     const rest = execute(this.#context, this.#reader.request);
     const isSilent = isReplySuppressed(client, modeBefore);
-    if (isSilent) replies.truncate(before);
+    if (isSilent) replies.truncate(sizeBefore);
     if (rest !== undefined) {
       if (isSteps(rest)) {
         this.#steps = isSilent ? withoutReply(rest, replies) : rest;
@@ -373,7 +408,7 @@ export class RedisConnection implements ClientConnection {
     if (!server.waiting.isAnyReady) return;
     this.#sendReplies();
     server.waiting.serve();
-    // The other clients have set the shared writer to their own version.
+    // The other clients have set the shared writer to their own RESP version.
     replies.respVersion = this.client.respVersion;
   }
 
@@ -393,8 +428,8 @@ export class RedisConnection implements ClientConnection {
   }
 
   /**
-   * Executes no further requests until a blocked command has replied. Four events can complete it: its timeout, a write
-   * of another Redis client, any other change that the command watches, and CLIENT UNBLOCK.
+   * Executes no further requests until a blocked command has replied. Four events, numbered below, call `tryReply`. The
+   * first call that replies also calls `unblock`, which cancels the other events.
    * @param isSilent whether CLIENT REPLY suppresses the reply
    */
   #block(command: Blocked, isSilent: boolean): void {
@@ -406,6 +441,7 @@ export class RedisConnection implements ClientConnection {
       if (this.#unblock !== unblock) return false;
       replies.respVersion = this.client.respVersion;
       giveUp?.();
+      // True: the reply is written. False: the command must wait further. Otherwise: the steps that write a long reply.
       const outcome = giveUp !== undefined || attempt(this.#context, command);
       if (outcome === false) return false;
       if (outcome !== true) this.#steps = isSilent ? withoutReply(outcome, replies) : outcome;
@@ -420,9 +456,12 @@ export class RedisConnection implements ClientConnection {
       this.#resume();
     };
     const { timeoutMs, replyTimeout } = command;
+    // 1. The timeout.
     const cancelTimer =
       timeoutMs > 0 ? access.timers.after(timeoutMs, () => tryReplyAndResume(replyTimeout)) : undefined;
+    // 2. A change from anywhere, such as another region.
     const unwatch = command.watch(() => turns.add(() => tryReplyAndResume()));
+    // 3. A write of another Redis client. That client's connection calls `#serveWaiting`.
     const stopWaiting = server.waiting.add(command, () => {
       // The writing client is being served now, so this client's next requests follow in a later turn.
       if (tryReply()) turns.add(() => this.#resume());
@@ -435,6 +474,7 @@ export class RedisConnection implements ClientConnection {
       unwatch();
     };
     this.#unblock = unblock;
+    // 4. CLIENT UNBLOCK.
     this.#interrupt = (error) => {
       const giveUp = error === undefined ? replyTimeout : (): void => replies.error(error);
       turns.add(() => tryReplyAndResume(giveUp));

@@ -7,9 +7,20 @@
  * Example: a counter is incremented a thousand times while the disk writes a group. The next group contains the counter
  * once, with its latest state.
  *
- * The journal works in runs, one at a time: a run encodes changes for a few milliseconds, appends them, and syncs if
- * necessary. Most groups take one run. Encoding takes processor time from clients, so the journal pauses between runs;
- * journal-pace.ts computes these times.
+ * The journal works in *runs*, one at a time: a run encodes changes for a few milliseconds, appends them, and syncs
+ * (calls `fsync`) if necessary. Most groups take one run. Encoding takes processor time from clients, so the journal
+ * pauses between runs; journal-pace.ts computes these times.
+ *
+ *   the node starts             `recover` reads the files
+ *   a step of the driver        `step` begins a run (`#run`) if there is work
+ *   a client waits for disk     `requestSync` begins a run that syncs, without a pause
+ *   the node stops              `save` runs until all changes are synced; `close` also closes the files
+ *
+ * Three version vectors show how far the changes have come. Each is at most the one before:
+ *
+ *   `writer.top` of a file      encoded (sync/journal/journal-writer.ts)
+ *   `written` of a file         appended to the file; survives a crash of the process
+ *   `synced`                    confirmed by `fsync`; survives a loss of power
  *
  * A checkpoint is written in slices beside the journal and replaces it when it is complete: there is no fork, no pause
  * and no second copy in memory.
@@ -37,7 +48,10 @@ import { JournalPace, PAUSE_MS, RUN_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
 import { type Recovered, Recovery } from './recovery.js';
 
-/** When the journal calls `fsync`: before it acknowledges anything, once a second, or never. */
+/**
+ * When the journal calls `fsync` by itself: before it acknowledges anything, once a second, or never. Checkpoints and
+ * `requestSync` call it under every policy.
+ */
 export const FSYNC_POLICIES = ['always', '1s', 'off'] as const;
 export type FsyncPolicy = (typeof FSYNC_POLICIES)[number];
 
@@ -91,7 +105,7 @@ export class Journal implements DiskPort {
   #running: Promise<void> | undefined;
   /** When the run in progress began. */
   #runBegan = 0;
-  /** The time of the last step. */
+  /** The time of the last call of `step`. */
   #steppedAt = 0;
   /** Whether a sync was requested since the last run began. The next run then begins without a pause. */
   #hasNewSyncRequest = false;
@@ -121,7 +135,9 @@ export class Journal implements DiskPort {
     this.#leastCheckpointBytes = options.checkpointBytes ?? LEAST_CHECKPOINT_BYTES;
   }
 
-  /** Memory may drop removals up to this version vector, because the journal has them. */
+  /**
+   * The replica may drop the tombstones of removals up to this version vector, because the journal has encoded them.
+   */
   get removalsOnDisk(): VersionVector {
     const { current, checkpoint } = this.#files;
     // No removal may be dropped while a checkpoint is being encoded. An empty vector covers none.
@@ -133,9 +149,9 @@ export class Journal implements DiskPort {
 
   /**
    * The problem of a disk that does not answer, such as a network volume without a connection. Only the time until the
-   * last step counts: since then, the event loop may have been blocked while the answer was ready.
+   * last call of `step` counts: since then, the event loop may have been blocked while the answer was ready.
    */
-  get #silence(): string | undefined {
+  get #silenceProblem(): string | undefined {
     const ms = this.#running === undefined ? 0 : this.#steppedAt - this.#runBegan;
     return ms < SILENCE_MS ? undefined : `the disk has not answered for ${Math.floor(ms / 1000)} s`;
   }
@@ -144,7 +160,7 @@ export class Journal implements DiskPort {
     return {
       bytes: this.#files.bytes,
       checkpoint: this.#files.checkpoint?.writer.progress,
-      problem: this.#problem ?? this.#silence,
+      problem: this.#problem ?? this.#silenceProblem,
       damage: this.#damage,
       read: this.#recovery?.progress ?? 1,
     };
@@ -153,7 +169,7 @@ export class Journal implements DiskPort {
   /**
    * Reads the folder into the replica, which must be empty. Call it once, before `step`. A disk that can be read but
    * not written is no error here: the node continues in memory. Errors: BAD_DATA_FOLDER.
-   * @param acceptDamage whether to start with the part before a damage
+   * @param acceptDamage if a file is damaged, whether to start with the data before the damage instead of failing
    */
   async recover(acceptDamage: boolean): Promise<Recovered> {
     this.#recovery = new Recovery(this.#replica, { ...this.#options, acceptDamage });
@@ -179,7 +195,10 @@ export class Journal implements DiskPort {
     this.#running = this.#run().finally(() => this.#endRun());
   }
 
-  /** A request to sync is served at once, and unfinished work after a pause. Other changes wait for the next step. */
+  /**
+   * Schedules the next run: at once for a request to sync, and after a pause for unfinished work. Other changes wait
+   * for the next call of `step`.
+   */
   #endRun(): void {
     this.#running = undefined;
     if (this.#hasUnfinishedWork) this.#pace.continueGroup();
@@ -194,7 +213,7 @@ export class Journal implements DiskPort {
     });
   }
 
-  /** Whether the next step has to continue a checkpoint or a large group. */
+  /** Whether the next run has to continue a checkpoint or a large group. */
   get #hasUnfinishedWork(): boolean {
     const { current, checkpoint } = this.#files;
     return checkpoint !== undefined || current?.writer.isBusy === true;
@@ -257,8 +276,9 @@ export class Journal implements DiskPort {
   get #hasWork(): boolean {
     if (this.#waitsAfterFailure) return false;
     const { current, checkpoint } = this.#files;
-    // Without a current file, a checkpoint must be begun or continued.
-    if (current === undefined || checkpoint !== undefined) return true;
+    // There is no current file in a new folder, or after a failure of the disk. A checkpoint then creates one.
+    const hasCheckpointWork = current === undefined || checkpoint !== undefined;
+    if (hasCheckpointWork) return true;
     const hasUnwrittenChanges = !current.written.covers(this.#replica.vv);
     const mustSync = this.#hasNewSyncRequest && !this.synced.covers(current.written);
     return hasUnwrittenChanges || mustSync || this.#mustCheckFiles;
@@ -293,7 +313,7 @@ export class Journal implements DiskPort {
     if (files.open.length === 0) await files.beginCheckpoint();
     const { current, checkpoint } = files;
     if (current !== undefined) await this.#append(current, budgetMs);
-    // The budget belongs to the file that receives new writes. A checkpoint beside that file gets the usual time.
+    // `budgetMs` is for the file that receives new writes. A checkpoint beside that file gets RUN_MS in addition.
     const checkpointBudgetMs = current === undefined ? budgetMs : RUN_MS;
     if (checkpoint !== undefined) await this.#writeCheckpoint(checkpoint, checkpointBudgetMs);
     else if (files.needsCheckpoint(this.#leastCheckpointBytes)) await files.beginCheckpoint();
@@ -313,7 +333,7 @@ export class Journal implements DiskPort {
     await this.#append(checkpoint, budgetMs);
     if (!checkpoint.isComplete) return;
     const replaced = await this.#files.adopt(checkpoint);
-    this.#confirm(checkpoint.written);
+    this.#noteSynced(checkpoint.written);
     await this.#files.remove(replaced);
   }
 
@@ -323,12 +343,12 @@ export class Journal implements DiskPort {
     if (this.#mustCheckFiles) await this.#checkFiles();
     const { written } = file;
     if (this.synced.covers(written)) return;
-    // `#hasNewSyncRequest` would not do here: a large group takes several runs, and the request must hold until the
-    // last one.
+    // Not `#hasNewSyncRequest`, which each run clears: a large group takes several runs, and the request must hold
+    // until the last one.
     const isRequested = !this.synced.covers(this.#requestedUpTo);
     if (fsync === 'always' || isRequested) {
       await Promise.all([file.sync(), this.#checkFiles()]);
-      this.#confirm(written);
+      this.#noteSynced(written);
     } else if (fsync === '1s') {
       this.#cancelSyncTimer ??= timers.after(SYNC_MS, () => {
         this.#cancelSyncTimer = undefined;
@@ -337,13 +357,14 @@ export class Journal implements DiskPort {
     }
   }
 
+  /** Throws if a file was deleted. Writes to a deleted file succeed, so they would not reveal it. */
   async #checkFiles(): Promise<void> {
     this.#checkedAt = this.#options.now();
     await this.#files.checkNames();
   }
 
   /** Records that the disk has everything up to this version vector. */
-  #confirm(vv: VersionVector): void {
+  #noteSynced(vv: VersionVector): void {
     this.synced = vv.clone();
     if (this.#problem !== undefined) this.#options.log.info({}, 'all data is on disk again');
     this.#problem = undefined;

@@ -1,8 +1,19 @@
 /**
  * Schedules the background work that moves the rights of bounded counters among the nodes. A right is the permission to
- * change a counter by one without asking other nodes (crdt/escrow.ts). Handles report here which rights are spent or
- * lacking, and rebalancer.ts moves them. This class decides which counters are rebalanced, and when: after each change,
- * and again while a node lacks rights, less and less often.
+ * change a counter by one without asking other nodes (crdt/escrow.ts). The handle of a counter (handles/bounded.ts)
+ * reports here which rights are spent or lacking, and rebalancer.ts moves them. This class decides which counters are
+ * rebalanced, and when.
+ *
+ * Each step of the driver calls `run`, which works through a queue of counters (`replica.countersToRebalance`). A
+ * counter enters the queue when:
+ *
+ *   an operation here spends or lacks rights   `noteSpent`, `noteRefused`
+ *   a write of another node changes it         frames/frame-merger.ts adds it
+ *   this node has gained rights                `#queueCountersWithNewRights`
+ *   its next check is due                      `#queueDueCounters`
+ *
+ * A counter is *settled* if it needs no attention until it changes again. An unsettled one stays in `#active`, and is
+ * checked again with exponential back-off.
  *
  * Example: `us` sells the last of its seats, and the next sale is refused. `noteRefused` records the demand, and the
  * next step writes a request for rights into the counter. When `eu` merges that write, its next step gives some of its
@@ -56,7 +67,7 @@ export class Rights {
   readonly #handover: Handover;
   /** By cell. */
   readonly #active = new Map<number, ActiveCounter>();
-  /** The time of the last call of `run`. */
+  /** The time of the last call of `run`. The store has no monotonic clock, so handles use this time too. */
   #now = 0;
   /** When `#active` was last searched for counters whose check is due. */
   #searchedAt = Number.NEGATIVE_INFINITY;
@@ -99,7 +110,7 @@ export class Rights {
     this.#replica.changes.requestStep();
   }
 
-  /** Rebalances a counter at once, for an operation that needs rights which are available without other nodes. */
+  /** Rebalances a counter at once. For an operation that lacks rights which this node can get locally. */
   rebalanceNow(cell: number): void {
     this.#rebalance(cell, this.#activate(cell));
   }
@@ -123,14 +134,16 @@ export class Rights {
 
   /** This node can gain rights without any change of a counter: from before its restart, or from the initial rights. */
   #queueCountersWithNewRights(): void {
+    // `replica.self` changes when a restarted node reuses an earlier actor. The node then has that actor's rights.
     const continuesAsEarlierActor = this.#self !== this.#replica.self;
     if (continuesAsEarlierActor) {
       this.#self = this.#replica.self;
       this.#active.clear();
       this.#queueAllCounters();
     }
-    const mayTakeOver = this.#previousActors.update(this.#now);
-    if (mayTakeOver) this.#queueAllCounters();
+    const mayTakeOverOldRights = this.#previousActors.update(this.#now);
+    if (mayTakeOverOldRights) this.#queueAllCounters();
+    // The rights with which a counter begins are divided into 30 *parts*, each with an owner (initial-rights.ts).
     const hasGainedParts = this.#initialRights.update(this.#now);
     if (hasGainedParts) for (const cell of this.#active.keys()) this.rebalanceSoon(cell);
   }
@@ -171,7 +184,7 @@ export class Rights {
     return outcome;
   }
 
-  /** Returns the record of a counter. Begins a new one if there is none, or if the counter was deleted since. */
+  /** Returns the entry of a counter in `#active`. Creates it if there is none, or if the counter was deleted since. */
   #activate(cell: number): ActiveCounter {
     const { cells, slots } = this.#replica;
     const generation = generationOf(slots, cells.head(cell));
@@ -184,6 +197,7 @@ export class Rights {
       nextCheckAt: this.#now,
       intervalMs: MIN_CHECK_MS,
     };
+    // Deleted first, so that the new entry comes last in the order of the map.
     this.#active.delete(cell);
     this.#active.set(cell, counter);
     return counter;
@@ -192,8 +206,8 @@ export class Rights {
   // For the node.
 
   /**
-   * Divides the rights of future counters among the nodes (initial-rights.ts). Should be called before the first
-   * counter exists, so that members may be down when it is created.
+   * Starts to divide the rights of future counters among the nodes (initial-rights.ts). Should be called before the
+   * first counter exists: once the rights are divided, a new counter can be used even while members are down.
    */
   assignInitialRights(): void {
     this.#initialRights.requireOwners();
@@ -232,6 +246,7 @@ export class Rights {
     for (const [cell, { declaredBounds, demands }] of this.#active) {
       const lacksRights = demands.down.hasRefused || demands.up.hasRefused;
       if (!lacksRights || declaredBounds === undefined) continue;
+      // Parts of the initial rights that no node has taken yet belong to other members.
       if (hasFreeParts(slots, cells.head(cell), declaredBounds)) count++;
     }
     if (count === 0) return undefined;

@@ -1,25 +1,36 @@
 /**
- * Finds the keys whose time has come, and hides them. The index is local: each replica hides keys by its own clock, and
+ * Finds the keys that have expired, and hides them. The index is local: each replica hides keys by its own clock, and
  * expiry-cleanup.ts then removes them everywhere.
  *
- * The time of a key is stored in its expiry cell: a register contains its time itself, and any other key has a second
- * cell of type `expiry` with the same name (crdt/expiry.ts).
+ * The expiry time of a key is stored in its *expiry cell*. A register is its own expiry cell. Any other key has a
+ * second cell of type `expiry` with the same name (crdt/expiry.ts).
  *
- * Example: the register `token` contains its time. The map `cart` has two cells, one of type `map` with the fields, and
- * one of type `expiry` with the time.
+ * Example: the register `token` contains its expiry time. The map `cart` has two cells, one of type `map` with the
+ * fields, and one of type `expiry` with the expiry time.
  *
  * The flags of its cell show the state of a key:
  *
  *   neither             the key does not expire
- *   EXPIRES             the key is visible. Operations on it call `expireIfDue`, so readers never see it after its time
+ *   EXPIRES             the key is visible. Operations on it call `expireIfDue`, so no reader sees an expired key
  *   EXPIRES, EXPIRED    the key is hidden. Listings and watchers follow within 0.2 seconds
  *
- * After the wall clock was set, keys expire by the earlier time for a while (steady-clock.ts). Expiries that this node
- * sets meanwhile follow the new time (`unadoptedTime`), because applications compute expiries from the wall clock, and
- * other regions compare them with their wall clocks. Example: the clock is set from 12:00 to 13:00. A key that ends at
- * 12:10 stays visible. A key that is now written with a ttl of a minute ends at 13:01, and is hidden a minute later.
+ * The methods are called as follows:
  *
- * Cost: as deadlines.ts, per key with a time.
+ *   an expiry cell has changed   replica.ts calls `update`, which schedules the cell and sets the flags
+ *   a key is used                `expireIfDue` hides it if it has expired
+ *   a write sets an expiry       `nowForWrite` returns the time to which the ttl is added
+ *   in the background            expiry-cleanup.ts calls `updateClock`, and `takeDue` for the keys that are not used
+ *
+ * Keys expire by the *steady clock*, which follows the wall clock but adopts a jump only after a while
+ * (steady-clock.ts). Until then there are two times: the *old time* of the steady clock, and the *new time* of the wall
+ * clock. Existing keys expire by the old time. Expiries that this node sets meanwhile follow the new time
+ * (`unadoptedTime`), because applications compute expiries from the wall clock, and other regions compare them with
+ * their wall clocks. Exception: if another node still shows the old time, new expiries follow the old time too.
+ *
+ * Example: the wall clock jumps from 12:00 to 13:00. A key that expires at 12:10 stays visible. A key that is now
+ * written with a ttl of a minute expires at 13:01, and is hidden a minute later.
+ *
+ * Cost: as deadlines.ts, per key that expires.
  */
 import type { Crdt } from '../../crdt/crdt.js';
 import { NEVER } from '../../base/expiry-time.js';
@@ -39,7 +50,7 @@ interface ReplicaParts {
   readonly slots: Slots;
   readonly changes: Changes;
   readonly vv: VersionVector;
-  /** The actor of own writes. */
+  /** The actor as which this node writes. */
   readonly self: number;
   readonly cluster: ClusterView;
   type(cell: number): Crdt;
@@ -54,7 +65,7 @@ const NO_EXPIRY = 0;
 
 /** A new time of the wall clock that the steady clock has not adopted. */
 export interface UnadoptedTime {
-  /** With `dot`: the last write of this node by the earlier time. Its later writes set expiries by the new time. */
+  /** `actor` and `dot` name this node's last write by the old time. Its later writes set expiries by the new time. */
   readonly actor: number;
   readonly dot: number;
   /** How far the new time is ahead, in milliseconds. */
@@ -65,7 +76,7 @@ export class ExpiryIndex {
   readonly clock: SteadyClock;
   /** Number of visible keys that expire. */
   count = 0;
-  /** Number of keys that have expired. */
+  /** Number of keys that have expired here since the start, including those that were removed. */
   expired = 0;
   /** Called with the name of each key that has just expired. It must not use the store. */
   onExpired: ((key: string) => void) | undefined;
@@ -92,24 +103,25 @@ export class ExpiryIndex {
     return this.#hidden > 0 || this.clock.now() >= this.#deadlines.earliest;
   }
 
-  /** Records the time of a changed expiry cell. @param time milliseconds since 1970, or NEVER */
+  /** Schedules a changed expiry cell, and sets the flags of its key. @param time the expiry time, or NEVER */
   update(expiryCell: number, time: number): void {
     if (time === NEVER) return this.#setFlagsOfKey(expiryCell, NO_EXPIRY);
     const now = this.clock.now();
     const ttl = time - this.timeToCompareWith(expiryCell, now);
+    // Deadlines are by the steady clock. `now + ttl` differs from `time` only for an expiry that follows the new time.
     this.#deadlines.schedule(expiryCell, now + ttl, now);
     this.#setFlagsOfKey(expiryCell, ttl > 0 ? EXPIRES : EXPIRES | EXPIRED);
   }
 
-  /** Connects a key to its expiry cell, after one of them was created. */
+  /** Marks a key as expiring, and hides it if its expiry cell has expired. Called after one of the two was created. */
   link(cell: number, expiryCell: number): void {
     const { cells } = this.#replica;
     if (usesExpiryCell(this.#replica.type(cell))) this.#setFlags(cell, EXPIRES | (cells.flags(expiryCell) & EXPIRED));
   }
 
   /**
-   * Hides a key with the flag EXPIRES if its time has come. Returns whether it is hidden. Overwrites the name that
-   * `cells.encode` has prepared for a look-up.
+   * Hides a key with the flag EXPIRES if it has expired. Returns whether the key is hidden. Like `expiryCellOf`, it may
+   * overwrite the look-up buffer of `cells`.
    */
   expireIfDue(cell: number): boolean {
     const { cells } = this.#replica;
@@ -118,6 +130,7 @@ export class ExpiryIndex {
     if (this.clock.now() < this.#deadlines.earliest) return false;
     const expiryCell = this.expiryCellOf(cell);
     const time = expiryCell === NO_CELL ? NEVER : this.timeOf(expiryCell);
+    // The flag was stale: the key has no expiry any more.
     if (time === NEVER) cells.setFlag(cell, EXPIRES, false);
     if (time > this.timeToCompareWith(expiryCell)) return false;
     // `reindex` calls `update`, which sets EXPIRED.
@@ -125,22 +138,27 @@ export class ExpiryIndex {
     return cells.hasFlag(cell, EXPIRED);
   }
 
-  /** The present time, for computing an expiry that this node sets now. Must be called before each such write. */
+  /**
+   * The present time, for computing an expiry that this node sets now. Must be called before each such write, even if
+   * the result is not needed: after a jump of the wall clock, the first call sets `unadoptedTime`.
+   */
   nowForWrite(): number {
     const now = this.clock.now();
     const { offset } = this.clock;
     if (offset === 0) return now;
-    // The wall clock was set, and the steady clock still has the earlier time.
+    // The wall clock has jumped, and the steady clock still has the old time.
     if (this.unadoptedTime === undefined) {
       const { cluster, self, vv } = this.#replica;
-      // Another node has the earlier time too, so the new time is probably wrong.
+      // Another node has the old time too, so the new time is probably wrong.
       if (this.clock.isContradicted || cluster.confirmsTime(now)) return now;
       this.unadoptedTime = { actor: self, dot: vv.get(self), offset };
     }
     return now + offset;
   }
 
-  /** The time with which the expiry of this cell must be compared. */
+  /**
+   * The present time by the clock that this cell's expiry follows: usually `now`, or else the new time after a jump.
+   */
   timeToCompareWith(expiryCell: number, now: number = this.clock.now()): number {
     if (this.unadoptedTime === undefined) return now;
     const { actor, dot, offset } = this.unadoptedTime;
@@ -152,19 +170,19 @@ export class ExpiryIndex {
 
   /** Must be called several times per second. @param now milliseconds of a monotonic clock */
   updateClock(now: number): void {
-    let wasSet = this.clock.update(now, (time, since) => this.#replica.cluster.confirmsTime(time, since));
+    let mustReschedule = this.clock.update(now, (time, since) => this.#replica.cluster.confirmsTime(time, since));
     if (this.unadoptedTime !== undefined) {
       this.unadoptedTime.offset = this.clock.offset;
       // The two clocks agree again.
       if (this.unadoptedTime.offset === 0) {
         this.unadoptedTime = undefined;
-        wasSet = true;
+        mustReschedule = true;
       }
     }
-    if (wasSet) this.#deadlines.restart(this.clock.now());
+    if (mustReschedule) this.#deadlines.restart(this.clock.now());
   }
 
-  /** The slot that determines the time of an expiry cell, or NO_SLOT. */
+  /** The slot (the write of one actor) that determines the expiry time of an expiry cell, or NO_SLOT. */
   expirySlotOf(expiryCell: number): number {
     const { cells, slots } = this.#replica;
     const head = cells.head(expiryCell);
@@ -179,7 +197,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * The expiry cell of a key, with pending frames merged, or NO_CELL. Overwrites the name encoded in `cells`.
+   * The expiry cell of a key, with pending frames merged, or NO_CELL. Overwrites the look-up buffer of `cells`, so a
+   * caller that has prepared a name with `cells.encode` must encode it again.
    */
   expiryCellOf(cell: number): number {
     const { cells } = this.#replica;
@@ -190,8 +209,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * Takes an expiry cell that must be examined, because its time has come or the delay of `retryAfter` has passed.
-   * Returns NO_CELL if there is none.
+   * Dequeues an expiry cell whose deadline has passed: its expiry time, or the delay of `retryAfter`. Returns NO_CELL
+   * if there is none.
    */
   takeDue(): number {
     return this.#deadlines.take(this.clock.now());
@@ -233,7 +252,8 @@ export class ExpiryIndex {
     cells.setFlag(cell, EXPIRED, (flags & EXPIRED) !== 0);
     // Watchers, and the indexes of collections (whose documents are maps), learn of changes from the changes feed.
     const isFollowed = (previousFlags & WATCHED) !== 0 || cells.tag(cell) === map.tag;
-    if (isFollowed && (previousFlags & EXPIRED) !== (flags & EXPIRED)) changes.touch(cell);
+    const hasVisibilityChanged = (previousFlags & EXPIRED) !== (flags & EXPIRED);
+    if (isFollowed && hasVisibilityChanged) changes.touch(cell);
   }
 }
 

@@ -2,10 +2,18 @@
  * A read-only view of a replica as it was when the view was created, for `store.snapshot()`, exports and client
  * sessions.
  *
- * The view is a small replica of its own, into which a key is copied when it is first read. The states come from the
- * before-images of cells that have changed since (before-images.ts), and from the original replica for all others. The
- * handles of the store can therefore read the view like any replica, and keep copied keys after `close`. In the view,
- * the clock stands still and no node goes down or returns, because windows, gauges and presences depend on them.
+ * Three places hold data:
+ *
+ *   `present`   the live replica, which continues to change
+ *   `#images`   the before-images: the earlier states of the cells that have changed since (before-images.ts)
+ *   `#copy`     a small read-only replica, at first empty: a cache of the keys that were read through the view
+ *
+ * A read calls `accessTo`, which copies the key into `#copy`: each cell from its before-image if it has one, and
+ * otherwise from the live replica. The handles of the store (`counter`, `map` and so on) then read `#copy` like any
+ * replica, and a handle can still read its key after `close`. Listings of keys are in snapshot-keys.ts.
+ *
+ * In the view, the clock stands still and no node goes down or returns, because the values of windows, gauges and
+ * presences depend on the time and on which nodes are up.
  *
  * Example: the counter `calls` is 5 when a view is created. The next increment first saves the state of the cell. A
  * later read of `calls` in the view copies this saved state, and returns 5.
@@ -31,9 +39,9 @@ import { scaleName } from '../scale-conflicts.js';
 import { writeToken } from '../tokens/session-token.js';
 import { versionOf } from '../key-version.js';
 
-/** An empty causal context. A merge into an empty cell under this context copies a state. */
+/** An empty causal context. With it, `merge` treats no write as removed, so a merge into an empty cell is a copy. */
 const NOTHING = new VersionVector();
-/** When the view's replica has this many cells, an empty replica replaces it. Open handles keep the earlier replica. */
+/** Bounds the cache: above this many cells or keys, an empty replica replaces it. Open handles keep the earlier one. */
 const MAX_COPIED_CELLS = 65_536;
 
 export class SnapshotView {
@@ -42,6 +50,9 @@ export class SnapshotView {
   readonly #images: SnapshotImages;
   readonly #actors: ActorTable;
   readonly #vv: VersionVector;
+  /**
+   * Set if the wall clock had just jumped when the view was created (expiry-index.ts). It decides which keys expire.
+   */
   readonly #unadoptedTime: UnadoptedTime | undefined;
   /** The view's own replica, and the keys that were copied into it. */
   #copy: Access | undefined;
@@ -106,9 +117,9 @@ export class SnapshotView {
       this.#copied = new Set();
     }
     if (this.#copied.has(key)) return copy;
-    // The scale of a counter, and what client sessions have added to it, are keys of their own.
+    // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
     for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copyKey(copy.replica, name);
-    // Between the steps, another read may have replaced the replica.
+    // While this generator was paused, another read may have replaced `#copy`.
     if (this.#copy === copy) this.#copied.add(key);
     return copy;
   }
@@ -120,8 +131,8 @@ export class SnapshotView {
   }
 
   /**
-   * The keys with this beginning that existed and have changed since. Afterwards, `hasChanged` knows all changes.
-   * Errors: SNAPSHOT_CLOSED.
+   * The keys with a prefix that existed when the view was created, and have changed since. Also brings `hasChanged` up
+   * to date, like `noteChanges`. Errors: SNAPSHOT_CLOSED.
    */
   changedKeys(prefix: string): string[] {
     this.#images.checkOpen();
@@ -145,7 +156,7 @@ export class SnapshotView {
     return this.#keys.hasChanged(key);
   }
 
-  /** Number of keys that have changed. */
+  /** Number of keys for which `hasChanged` is true. */
   get changes(): number {
     return this.#keys.changeCount;
   }
@@ -155,6 +166,7 @@ export class SnapshotView {
     return copy.typeOf(key) !== undefined;
   }
 
+  /** Creates an empty read-only replica, with the identity of the live replica and the time of the view. */
   #newCopy(): Access {
     const { node, incarnation, cluster, self, slots } = this.present.replica;
     const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors });
@@ -175,6 +187,7 @@ export class SnapshotView {
   /** Copies a cell and all cells below it. @param parent the copy of the cell's container, or NO_PARENT */
   *#copyTree(to: Replica, cell: number, parent: number): Steps<void> {
     const from = this.present.replica;
+    // Merges pending large frames into the cell: the version vector of the view may already cover their writes.
     from.resolveTree(cell);
     if (!from.isContainer(cell)) return this.#copyState(to, cell, parent);
     const copy = this.#createCopy(to, cell, parent);
@@ -184,7 +197,8 @@ export class SnapshotView {
       for (let i = 0; i < children.length; i++) {
         const child = children[i] as number;
         if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
-        // A cell that is dropped was empty when the view was created.
+        // A child can be dropped during a pause, and its number reused. Such a child was empty when the view was
+        // created.
         if (!dropped.cells.has(child)) yield* this.#copyTree(to, child, copy);
       }
     } finally {
@@ -197,6 +211,7 @@ export class SnapshotView {
     const { slots, head } = this.#images.stateOf(cell);
     if (head === NO_SLOT) return;
     const copy = this.#createCopy(to, cell, parent);
+    // Lets `merge` use the slot inside the new cell's own record (crdt/slots.ts).
     to.slots.home = homeOf(copy);
     to.cells.setHead(copy, to.type(copy).merge(to.slots, NO_SLOT, NOTHING, slots, head, NOTHING));
     to.reindex(copy);

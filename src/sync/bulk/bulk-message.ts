@@ -5,14 +5,17 @@
  *   BEGIN   partition, epoch, seq, flags, actor definitions, transfer id, chunks already received, expected cells
  *   CHUNK   epoch, seq, index, actor definitions, reference, cells
  *   COMMIT  number of chunks, then the content of a FRAME: the remaining cells and the version vectors
- *   RESUME  transfer id, number of received chunks; sent during the transfer, and after HELLO if some were kept
+ *   RESUME  transfer id, number of received chunks
  *
- * BEGIN, CHUNK and COMMIT carry the epoch and the sequence number of the frame. Cell numbers are valid within the
- * transfer only.
+ * The sender writes BEGIN, CHUNK and COMMIT, with the epoch and the sequence number (`seq`) of the frame. The receiver
+ * writes RESUME for two purposes: during a transfer it acknowledges chunks, and on a new link it offers to continue an
+ * interrupted transfer. The numbers that stand for keys (wire/cell-numbers.ts) are defined within the transfer, and
+ * become valid for later frames only with COMMIT.
  *
- * The dots in a cell are encoded as distances below a version vector. That of the frame is not known before COMMIT, so
- * each chunk has its own *reference*: the sender's version vector when the chunk was encoded. Example: chunk 0 has the
- * reference us:9, eu:3. After two more writes of `us`, chunk 1 contains only "us + 2".
+ * The dots in a cell are delta-encoded against a version vector. The version vector of the frame is not known before
+ * COMMIT, so each chunk has its own *reference*: the sender's version vector when the chunk was encoded. A reference is
+ * in turn delta-encoded against the previous one. Example: chunk 0 has the reference us:9, eu:3. After two more writes
+ * of `us`, chunk 1 has the reference us:11, eu:3, and encodes it as "us + 2".
  */
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -103,7 +106,7 @@ export function readChunkStart(r: Reader, actors: ActorNumbers): ChunkStart {
   return start;
 }
 
-/** The reference of a chunk, given that of the previous one. */
+/** Reads the reference of a chunk, which follows `readChunkStart`. @param before the previous chunk's reference */
 export function readReference(r: Reader, actors: ActorNumbers, before: VersionVector): VersionVector {
   const reference = before.clone();
   for (let left = r.count(MIN_VECTOR_ENTRY_BYTES); left > 0; left--) {

@@ -3,11 +3,17 @@
  * later version of a cell replaces the earlier one, and the parts of a long cell are merged. Nothing becomes visible
  * before COMMIT, which turns the content into one frame (hole H6 in docs/replication.md).
  *
- * Cells are created without state when their definitions arrive, which spreads the most expensive part of the work. If
- * the transfer is abandoned, they are removed again.
+ *   BEGIN                 the constructor, or `resume` if an interrupted transfer continues (receive-sessions.ts)
+ *   CHUNK                 `receiveChunk`
+ *   COMMIT                `finish`
+ *   the transfer fails    `abandon`
+ *
+ * A cell is *defined* by the first message that has its key; later messages have only its number. A new cell is created
+ * in the store, without state, as soon as it is defined. That is the most expensive part of the work, which is thus
+ * spread over the chunks. If the transfer is abandoned, the empty cells are removed again.
  *
  * Invariants:
- *   - chunks are accepted in order only; a gap is answered with a NACK;
+ *   - chunks are accepted in order only; replication/receiver.ts answers a gap with a NACK;
  *   - the dots in the staged state of a cell lie at or below the *reference* of a chunk that had the cell: the
  *     sender's version vector at that time. The `top` of COMMIT must cover all references.
  */
@@ -30,7 +36,7 @@ import type { ActorNumbers } from '../wire/actor-numbers.js';
  */
 const MAX_REPEATS = 64;
 /** Added to the number of cells for that limit, so that small transfers never reach it. */
-const UNLIMITED_CELLS = 4096;
+const SLACK_CELLS = 4096;
 /** Each part of a long cell counts as a repetition, so this many received bytes allow one more. */
 const BYTES_PER_REPEAT = 4096;
 
@@ -53,9 +59,9 @@ export class BulkReceive {
   /** Epoch and sequence number of the resulting frame. */
   epoch: number;
   seq: number;
-  /** Index of the next chunk. */
+  /** Number of chunks received so far, which is also the index of the next one. */
   chunks = 0;
-  /** Number of chunks that was last confirmed to the sender, and the time of that confirmation. */
+  /** Number of chunks that receive-sessions.ts last confirmed to the sender, and the time of that confirmation. */
   confirmedChunks = 0;
   confirmedAt: number = Number.NEGATIVE_INFINITY;
   /** Number of bytes received so far. */
@@ -71,7 +77,7 @@ export class BulkReceive {
   readonly #staging: StagingArea;
   /** The version vector of the sender when it encoded the last chunk. */
   #reference = new VersionVector();
-  /** The combined references of earlier links. */
+  /** The maximum of the references that arrived over earlier links. On each link, the references start from empty. */
   readonly #earlierReferences = new VersionVector();
 
   constructor(replica: Replica, begin: Begin) {
@@ -148,6 +154,7 @@ export class BulkReceive {
   #stage(r: Reader, actors: ActorNumbers, top: VersionVector): boolean {
     const { slots } = this.#staging;
     const { cells } = this.#replica;
+    // `room` is the number of cells that can still be created, so its decrease counts the new cells.
     const roomBefore = cells.room;
     const staged = stageCells(this.#replica, { actors, cells: this.cellNumbers }, r, top, slots);
     if (staged === undefined) return false;
@@ -157,7 +164,9 @@ export class BulkReceive {
     // The new containers are still empty, and must not be dropped before the frame is applied.
     for (const cell of staged.containers) this.#staging.pin(cell);
     staged.cells.forEach((cell, i) => this.#staging.add(cell, staged.heads[i] as number));
-    if (this.#receivedCount > MAX_REPEATS * (this.#staging.unmerged + UNLIMITED_CELLS) + this.bytes / BYTES_PER_REPEAT)
+    const distinctCells = this.#staging.unmerged;
+    const maxReceivedCount = MAX_REPEATS * (distinctCells + SLACK_CELLS) + this.bytes / BYTES_PER_REPEAT;
+    if (this.#receivedCount > maxReceivedCount)
       throw new MerganserError('MESSAGE_TOO_LARGE', 'a bulk transfer repeats its cells too often');
     return true;
   }

@@ -3,29 +3,30 @@
  *
  *   1. cells that the peer may not have received before its link was lost (`repeat`);
  *   2. for a full transfer, all cells by number;
- *   3. changed cells, from the changes feed (the cells in the order of their last change), portion by portion.
+ *   3. changed cells, from the changes feed (the cells in the order of their last change). The cursor reads the feed in
+ *      *portions*: the batches of cells that `Changes.nextAfter` returns.
  *
  * A cell that changes moves to the end of the feed. It is therefore skipped at its earlier place, and follows again
  * even if it was sent before.
  *
- * The cursor counts rounds: the first one ends where the feed ended at the start, and each further one where the feed
- * ended when the round before was over. Example: 50,000 cells have changed, which is round 0. While they are sent,
- * 3,000 of them change again. These are round 1.
+ * The cursor counts rounds. Round 0 has the cells that had changed when the transfer began, and each further round has
+ * the cells that changed during the round before. Example: 50,000 cells have changed, which is round 0. While they are
+ * sent, 3,000 of them change again. These are round 1.
  */
 import { NO_CELL } from '../../store/cells.js';
 import type { Replica } from '../../store/replica.js';
 
 export class CellCursor {
   readonly #replica: Replica;
-  /** Cells to be sent again; the first `#repeatedLeft` entries are left. */
+  /** A stack of the cells to be sent again, and its size. */
   #repeated = new Int32Array(0);
   #repeatedLeft = 0;
-  /** For a full transfer: the last visited cell number, and the number after the last cell. */
+  /** For a full transfer: the last visited cell number (cells begin at 1), and the number after the last cell. */
   #cellNumber = 0;
   #endNumber = 0;
   /** All changes up to this position in the feed were visited. */
   #feedPosition: number;
-  /** The part of the feed that is being visited, with the `position` at its end, and the index of its next cell. */
+  /** The portion that is being visited, with the feed `position` at its end, and the index of its next cell. */
   #portion: { readonly position: number; readonly cells: Int32Array } | undefined;
   #portionIndex = 0;
   #round = 0;
@@ -52,7 +53,7 @@ export class CellCursor {
     return this.#repeatedLeft + (this.#endNumber - this.#cellNumber) + inPortion + inFeed;
   }
 
-  /** Calls `visit` for each of these cells, without moving the cursor. Some may be repeated, or have been dropped. */
+  /** Calls `visit` for each remaining cell, without moving the cursor. Duplicates and dropped cells can occur. */
   forEachRemaining(visit: (cell: number) => void): void {
     for (const cell of this.#repeated.subarray(0, this.#repeatedLeft)) visit(cell);
     for (let cell = this.#cellNumber + 1; cell < this.#endNumber; cell++) visit(cell);
@@ -70,22 +71,25 @@ export class CellCursor {
     return this.#skipped;
   }
 
-  /** Returns the next cell; NO_CELL if there is none, or once `skipLimit` cells have been skipped in all. */
+  /**
+   * Returns the next cell, or NO_CELL if there is none.
+   * @param skipLimit bounds the work of a call: it also returns NO_CELL once `skipped` has reached this number
+   */
   next(skipLimit: number = Number.POSITIVE_INFINITY): number {
     while (this.#skipped < skipLimit) {
-      const cell = this.#nextListed();
+      const cell = this.#nextCandidate();
       if (cell === NO_CELL) {
         if (!this.#openPortion()) return NO_CELL;
         continue;
       }
-      if (this.#isAtItsPlace(cell)) return cell;
+      if (this.#isDue(cell)) return cell;
       this.#skipped++;
     }
     return NO_CELL;
   }
 
-  /** Whether the cell was neither dropped, nor has moved to a later portion of the feed by another change. */
-  #isAtItsPlace(cell: number): boolean {
+  /** Whether to send the cell now: it still exists, and no further change has moved it to a later portion. */
+  #isDue(cell: number): boolean {
     const { cells, changes } = this.#replica;
     return cells.exists(cell) && changes.positionOf(cell) <= this.#portionEnd;
   }
@@ -122,8 +126,8 @@ export class CellCursor {
     return this.#portion !== undefined;
   }
 
-  /** The next cell of the three lists in the header, even if it must be skipped; NO_CELL at the end of a portion. */
-  #nextListed(): number {
+  /** The next cell of the three sources in the header, even if it must be skipped; NO_CELL at the end of a portion. */
+  #nextCandidate(): number {
     // 1. Cells to repeat.
     if (this.#repeatedLeft > 0) return this.#repeated[--this.#repeatedLeft] as number;
     // 2. All cells.

@@ -2,8 +2,16 @@
  * Starts incoming bulk transfers (bulk-receive.ts), and keeps interrupted ones so that they can continue over the next
  * link. Reports the received chunks to each sender (RESUME).
  *
- * One transfer per peer is kept for `keepMs`, even if it was complete and waited to be applied. A new incarnation of
- * the peer cannot continue the transfer, because each process numbers its transfers anew.
+ * A running transfer is stored in the receive stream of its link (`stream.transfer`), and an interrupted one here.
+ * replication/receiver.ts calls:
+ *
+ *   a link opens      `open` offers to continue the peer's interrupted transfer
+ *   BEGIN arrives     `begin` puts a new or the interrupted transfer into the stream
+ *   time passes       `confirm` reports the received chunks, and `expire` drops old interrupted transfers
+ *   the link closes   `closed` takes the transfer out of the stream, and keeps it
+ *
+ * One interrupted transfer per peer is kept for `keepMs`, even if it was complete and waited to be applied. A new
+ * incarnation of the peer cannot continue the transfer, because each process numbers its transfers anew.
  *
  * Example: 40 of 100 chunks have arrived when the link breaks. Over the next link, this node reports the 40 chunks, and
  * the sender continues with the others.
@@ -22,14 +30,16 @@ import { BulkReceive } from './bulk-receive.js';
 const CONFIRM_MS = 50;
 
 /** A transfer whose link was lost. */
-interface Kept {
+interface Interrupted {
   readonly transfer: BulkReceive;
+  /** The incarnation of the sender. */
   readonly incarnation: number;
-  readonly until: number;
+  readonly expiresAt: number;
 }
 
-/** The part of a peer's receive stream that a transfer concerns. */
+/** The members of a link's `ReceiveStream` (replication/receive-stream.ts) that this file uses. */
 interface Stream {
+  /** Whether this node has refused or postponed the frames of the present epoch. */
   readonly isRefused: boolean;
   transfer: BulkReceive | undefined;
   releaseTransfer(): BulkReceive | undefined;
@@ -41,7 +51,7 @@ export class ReceiveSessions {
   readonly #keepMs: number;
   readonly #links: Links;
   /** By node name. */
-  readonly #kept = new Map<string, Kept>();
+  readonly #interrupted = new Map<string, Interrupted>();
 
   constructor(replica: Replica, { keepMs }: { readonly keepMs: number }, links: Links) {
     this.#replica = replica;
@@ -51,14 +61,15 @@ export class ReceiveSessions {
 
   /** Tells a newly connected peer how many chunks of its interrupted transfer are kept here. */
   open(link: Link): void {
-    const kept = this.#keptOf(link);
-    if (kept !== undefined) this.#report(link, kept);
+    const transfer = this.#interruptedTransferOf(link);
+    if (transfer !== undefined) this.#report(link, transfer);
   }
 
   /** Starts or continues a transfer. Returns false if it cannot be continued. Errors: MALFORMED_MESSAGE. */
   begin(link: Link, stream: Stream, begin: Begin): boolean {
     const { transfer } = stream;
-    if (transfer?.seq === begin.seq && transfer.epoch === begin.epoch) {
+    const isForSameFrame = transfer?.seq === begin.seq && transfer.epoch === begin.epoch;
+    if (isForSameFrame) {
       const isRepeated = transfer.id === begin.id;
       if (isRepeated) return true;
       throw new MerganserError('MALFORMED_MESSAGE', 'two bulk transfers for one frame');
@@ -84,28 +95,29 @@ export class ReceiveSessions {
     const isWorthKeeping = transfer !== undefined && transfer.chunks > 0 && !stream.isRefused;
     if (process !== undefined && isWorthKeeping) {
       this.#forget(process.node);
-      this.#kept.set(process.node, { transfer, incarnation: process.incarnation, until: now + this.#keepMs });
+      const expiresAt = now + this.#keepMs;
+      this.#interrupted.set(process.node, { transfer, incarnation: process.incarnation, expiresAt });
     } else transfer?.abandon();
     stream.discard();
   }
 
   /** Drops interrupted transfers that were kept long enough. */
   expire(now: number): void {
-    for (const [node, { until }] of this.#kept) if (until < now) this.#forget(node);
+    for (const [node, { expiresAt }] of this.#interrupted) if (expiresAt < now) this.#forget(node);
   }
 
-  /** The kept transfer that the peer's process has begun; undefined if there is none. */
-  #keptOf({ process }: Link): BulkReceive | undefined {
+  /** The interrupted transfer of the peer's present incarnation; undefined if there is none. */
+  #interruptedTransferOf({ process }: Link): BulkReceive | undefined {
     if (process === undefined) return undefined;
-    const kept = this.#kept.get(process.node);
-    return kept?.incarnation === process.incarnation ? kept.transfer : undefined;
+    const interrupted = this.#interrupted.get(process.node);
+    return interrupted?.incarnation === process.incarnation ? interrupted.transfer : undefined;
   }
 
-  /** Takes the kept transfer that BEGIN continues; undefined if none is kept with exactly those chunks. */
+  /** Resumes the interrupted transfer that BEGIN names; undefined if there is none with exactly `keptChunks` chunks. */
   #continue(link: Link, begin: Begin): BulkReceive | undefined {
-    const transfer = this.#keptOf(link);
+    const transfer = this.#interruptedTransferOf(link);
     if (transfer?.id !== begin.id || transfer.chunks !== begin.keptChunks) return undefined;
-    this.#kept.delete(link.admittedMember.node);
+    this.#interrupted.delete(link.admittedMember.node);
     transfer.resume(begin);
     return transfer;
   }
@@ -115,9 +127,9 @@ export class ReceiveSessions {
     this.#links.send(link, writeResume({ id: transfer.id, chunks: transfer.chunks }));
   }
 
-  /** Drops the kept transfer of a node, if there is one. */
+  /** Drops the interrupted transfer of a node, if there is one. */
   #forget(node: string): void {
-    this.#kept.get(node)?.transfer.abandon();
-    this.#kept.delete(node);
+    this.#interrupted.get(node)?.transfer.abandon();
+    this.#interrupted.delete(node);
   }
 }

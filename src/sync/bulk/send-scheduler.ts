@@ -3,8 +3,15 @@
  * kept after its link was lost, and when it must restart.
  *
  * Each step encodes chunks for one peer, with a bounded number of cells, so that the event loop is never blocked for
- * long; peers take turns. An unacknowledged transfer is kept for `keepMs` after its link is lost. After its next
- * HELLO the peer reports which chunks it has (RESUME).
+ * long; peers are served round-robin. The transfer to a peer passes through these states:
+ *
+ *   current       its chunks are being sent. `takeOver` or `begin` starts it; `next` selects a peer, and `step` sends
+ *   committed     `step` has sent COMMIT. `noteAcked` ends the transfer when the peer acknowledges the frame
+ *   interrupted   the link was lost in one of these two states (`closed`). The transfer is kept for `keepMs`
+ *
+ * On its next link the peer reports which chunks it has (RESUME, `receiveResume`), and `takeOver` makes the interrupted
+ * transfer current again. All calls come from replication/sender.ts, which owns the `SendStream` of each link: the
+ * epoch, the sequence number and the sent writes. `#commit` advances that stream, as sending a usual frame does.
  *
  * Example: two peers need a million cells each. One step sends some thousand cells to the first peer, the next step
  * sends as many to the second. If the first peer loses its link and returns, its transfer continues after the last
@@ -28,14 +35,14 @@ const CHUNKS_PER_STEP = 2;
 const SMALL_BYTES = 256;
 /** How long to wait for a peer's RESUME, in milliseconds. */
 const RESUME_WAIT_MS = 2000;
-/** A chunk ends with the cell that exceeds this share of the message limit, so most chunks stay within the limit. */
+/** A chunk ends with the cell that exceeds this fraction of `fragmentBytes`, so most chunks need no fragments. */
 const CHUNK_FILL = 0.75;
-/** The share of `maxInFlightBytes` that a node may have in transit although it is short of memory. */
-const FULL_NODE_SHARE = 0.25;
-/** A transfer without a confirmation for this many milliseconds does not delay others. */
+/** The fraction of `maxInFlightBytes` that a node may have in transit although it is short of memory. */
+const LOW_MEMORY_FRACTION = 0.25;
+/** After this many milliseconds without a confirmed chunk, `isSendingSmallerTransfer` ignores a transfer. */
 const STALLED_MS = 2000;
 
-/** options.ts explains them. */
+/** ../options.ts explains these options. */
 export interface SendSchedulerOptions {
   readonly sliceCells: number;
   readonly lightCells: number;
@@ -56,10 +63,11 @@ interface Transfers {
 }
 
 /** A transfer whose link was lost. */
-interface Kept {
+interface Interrupted {
   readonly transfer: BulkSend;
+  /** The incarnation of the receiver. */
   readonly incarnation: number;
-  readonly until: number;
+  readonly expiresAt: number;
 }
 
 export class SendScheduler {
@@ -67,8 +75,8 @@ export class SendScheduler {
   readonly #options: SendSchedulerOptions;
   readonly #links: Links;
   readonly #transfers = new PerLink<Transfers>(() => ({ current: undefined, committed: undefined, resume: undefined }));
-  /** Transfers of lost links, by node name. */
-  readonly #kept = new Map<string, Kept>();
+  /** By node name. */
+  readonly #interrupted = new Map<string, Interrupted>();
   #lastTransferId = 0;
   /** The id of the link that was served last. */
   #lastServed = 0;
@@ -85,16 +93,17 @@ export class SendScheduler {
   }
 
   /**
-   * Takes over the next frame if it is too large for one step, or if a kept transfer can continue. Returns whether it
-   * did; otherwise the caller sends the frame itself.
+   * Sends the next frame as a transfer if the frame is too large for one step, or if an interrupted transfer can
+   * continue. Returns false if the caller must send a usual frame instead. Also returns true, without sending anything,
+   * while the peer's RESUME may still arrive.
    */
   takeOver(link: Link, stream: SendStream, now: number): boolean {
     const { hasAcked, openedAt } = stream;
     // A peer that has kept chunks sends RESUME just before its first ACK. Until then, nothing is sent.
-    const mayStillResume = !hasAcked && now - openedAt < RESUME_WAIT_MS && this.#kept.has(nodeOf(link));
+    const mayStillResume = !hasAcked && now - openedAt < RESUME_WAIT_MS && this.#interrupted.has(nodeOf(link));
     if (mayStillResume) return true;
-    const kept = this.#resumeKept(link, stream, now);
-    if (kept !== undefined) this.#announce(link, stream, kept);
+    const resumed = this.#resumeInterrupted(link, stream, now);
+    if (resumed !== undefined) this.#announce(link, stream, resumed);
     else if (this.#fitsOneStep(stream)) return false;
     else this.begin(link, stream, now);
     return true;
@@ -105,6 +114,7 @@ export class SendScheduler {
     this.#announce(link, stream, new BulkSend(this.#replica, ++this.#lastTransferId, stream, now));
   }
 
+  /** Makes the transfer the current one, and sends BEGIN. */
   #announce(link: Link, { epoch, seq }: SendStream, transfer: BulkSend): void {
     const { actors } = this.#replica;
     this.#transfers.of(link).current = transfer;
@@ -122,8 +132,8 @@ export class SendScheduler {
 
   /**
    * Whether the next frame is small enough for one step: at most `sliceCells` cells. A *light* cell, which is small and
-   * whose key the peer knows, counts less. A node at full speed changes more than a slice of light cells in each turn,
-   * and a transfer would send them again in each of its rounds, with their keys.
+   * whose key the peer knows, counts less. The reason: a node at full speed changes more than `sliceCells` light
+   * cells in each turn. A transfer would send these cells again in each of its rounds, with their keys.
    *
    * Example with the defaults: a light cell weighs 1, any other 4, and the limit is 8,000.
    */
@@ -132,7 +142,6 @@ export class SendScheduler {
     const { sliceCells, lightCells } = this.#options;
     const count = full ? cells.end : changes.countAfter(feedPosition);
     if (count <= sliceCells) return true;
-    // A small cell that the peer knows weighs 1. Any other cell weighs as much as `lightCells` of those.
     const heavyWeight = lightCells;
     const maxWeight = heavyWeight * sliceCells;
     if (full || count > maxWeight) return false;
@@ -155,7 +164,7 @@ export class SendScheduler {
     return false;
   }
 
-  /** The peer to serve next. */
+  /** Advances to the next peer with a transfer that can continue, and returns its link. */
   next(): Link | undefined {
     const ready = [...this.#links.all()].filter((link) => this.#canContinue(link));
     const next = ready.find(({ id }) => id > this.#lastServed) ?? ready[0];
@@ -166,12 +175,15 @@ export class SendScheduler {
   /** Sends some chunks of a peer's transfer, or its end. */
   step(link: Link, stream: SendStream, now: number): 'sent' | 'needs full frame' {
     const transfer = this.current(link) as BulkSend;
+    // The writes that the transfer omits: the peer has them, or receives them from another node.
     const peerVector = stream.sent.baseOf(transfer.isIncluded, this.#replica.vv);
     // Tombstones that the peer lacks were dropped meanwhile. Only a frame with all cells can convey these removals.
     if (!transfer.full && !peerVector.covers(this.#replica.ghostFloor)) return 'needs full frame';
     for (let i = 0; i < CHUNKS_PER_STEP && (i === 0 || this.#maySendMore(transfer)); i++) {
-      if (transfer.prepareLastStep(this.#options.sliceCells, this.#chunkBytes)) {
-        if (this.#sendRest(link, stream, transfer, peerVector)) this.#commit(link, stream, transfer, now);
+      const isLastStep = transfer.prepareLastStep(this.#options.sliceCells, this.#chunkBytes);
+      if (isLastStep) {
+        const hasSentAll = this.#sendRest(link, stream, transfer, peerVector);
+        if (hasSentAll) this.#commit(link, stream, transfer, now);
         break;
       }
       this.#sendChunk(link, stream, transfer, peerVector);
@@ -214,12 +226,12 @@ export class SendScheduler {
     const transfer = current ?? committed?.transfer;
     if (link.process === undefined || transfer === undefined || transfer.chunks === 0) return;
     const { node, incarnation } = link.process;
-    this.#kept.set(node, { transfer, incarnation, until: now + this.#options.keepMs });
+    this.#interrupted.set(node, { transfer, incarnation, expiresAt: now + this.#options.keepMs });
   }
 
   /** Drops transfers of lost links that were kept long enough. */
   expire(now: number): void {
-    for (const [node, { until }] of this.#kept) if (until < now) this.#kept.delete(node);
+    for (const [node, { expiresAt }] of this.#interrupted) if (expiresAt < now) this.#interrupted.delete(node);
   }
 
   /**
@@ -227,7 +239,7 @@ export class SendScheduler {
    * removal, so it cannot be resumed. Returns the peers that may lack the removal, and need a new transfer.
    */
   noteDropped(dropped: ReadonlySet<number>): Link[] {
-    for (const [node, { transfer }] of this.#kept) if (transfer.hasSent(dropped)) this.#kept.delete(node);
+    for (const [node, { transfer }] of this.#interrupted) if (transfer.hasSent(dropped)) this.#interrupted.delete(node);
     const restarting: Link[] = [];
     for (const link of this.#links.all()) {
       const transfers = this.#transfers.of(link);
@@ -236,6 +248,7 @@ export class SendScheduler {
       if (current === undefined) continue;
       const mayLackRemoval = !link.admittedMember.acknowledged.covers(this.#replica.ghostFloor);
       if (mayLackRemoval && current.hasSent(dropped)) restarting.push(link);
+      // The numbers of dropped cells are reused, so the next cell with such a number must be sent with its key.
       for (const cell of dropped) current.definedCells.delete(cell);
     }
     return restarting;
@@ -248,27 +261,27 @@ export class SendScheduler {
     return this.#maySendMore(transfer);
   }
 
-  /** Whether more chunks may be in transit. They and their copies take memory, so a full node sends fewer. */
+  /** Whether more chunks may be in transit. They take memory, so a node that is short of memory sends fewer. */
   #maySendMore({ unconfirmedBytes }: BulkSend): boolean {
     const { maxInFlightBytes, memory } = this.#options;
-    if (unconfirmedBytes < maxInFlightBytes * FULL_NODE_SHARE) return true;
+    if (unconfirmedBytes < maxInFlightBytes * LOW_MEMORY_FRACTION) return true;
     return memory.hasRoomFor(unconfirmedBytes) && unconfirmedBytes < maxInFlightBytes;
   }
 
   /**
-   * Resumes the kept transfer to the peer, if the peer has its first chunks and everything that they build on.
-   * Otherwise drops it.
+   * Resumes the interrupted transfer to the peer, if the peer has its first chunks and the writes that the transfer
+   * omits (its `base`). Otherwise drops the transfer.
    */
-  #resumeKept(link: Link, stream: SendStream, now: number): BulkSend | undefined {
+  #resumeInterrupted(link: Link, stream: SendStream, now: number): BulkSend | undefined {
     const node = nodeOf(link);
-    const kept = this.#kept.get(node);
+    const interrupted = this.#interrupted.get(node);
     const transfers = this.#transfers.of(link);
     const { resume } = transfers;
     transfers.resume = undefined;
-    this.#kept.delete(node);
-    if (kept === undefined || resume === undefined || resume.id !== kept.transfer.id) return undefined;
-    const { transfer, incarnation, until } = kept;
-    if (incarnation !== link.process?.incarnation || until < now) return undefined;
+    this.#interrupted.delete(node);
+    if (interrupted === undefined || resume === undefined || resume.id !== interrupted.transfer.id) return undefined;
+    const { transfer, incarnation, expiresAt } = interrupted;
+    if (incarnation !== link.process?.incarnation || expiresAt < now) return undefined;
     // A transfer of all cells suits every peer. Any other builds on its base, and is no substitute for a full frame.
     const suitsPeer = transfer.full || (!stream.full && stream.sent.vv.covers(transfer.base));
     if (!suitsPeer) return undefined;
@@ -296,7 +309,7 @@ export class SendScheduler {
     return true;
   }
 
-  /** Sends the end of a transfer. */
+  /** Sends COMMIT, and records in the stream that the frame was sent. */
   #commit(link: Link, stream: SendStream, transfer: BulkSend, now: number): void {
     const { vv, changes } = this.#replica;
     const base = stream.sent.baseOf(transfer.isIncluded, vv);

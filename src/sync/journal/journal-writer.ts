@@ -5,11 +5,17 @@
  * vector that earlier journals reach). Each further frame contains everything that changed since the one before, so a
  * counter that was incremented a million times between two calls takes one entry.
  *
- * A *large* frame, one of many cells, is encoded in slices while the store continues to change (bulk-send.ts), so no
- * call blocks the event loop for long.
+ * This class does no I/O. node/storage/open-journal.ts calls `next` repeatedly, and appends the messages to the file:
  *
- * A full frame from a peer removes cells without leaving a state that a later frame could contain. The journal then
- * continues with a full frame of its own, because otherwise the cells would return after a restart.
+ *   few cells have changed    one FRAME (`#encodeFrame`)
+ *   many cells have changed   a *large* frame: BEGIN (`#beginLargeFrame`), then a CHUNK per call, then COMMIT
+ *                             (`#encodeSlice`)
+ *
+ * A large frame is a bulk transfer (bulk-send.ts). The store continues to change between the calls, and no call blocks
+ * the event loop for long.
+ *
+ * A full frame from a peer removes cells without leaving tombstones, so a frame of changes cannot record these
+ * removals. The journal then continues with a full frame of its own. Otherwise the cells would return after a restart.
  *
  * Invariant: after `next` has returned undefined, the messages returned so far reproduce the state at `top`.
  * Cost: one bit per cell, and per frame the same as one more peer.
@@ -26,7 +32,7 @@ import { encodeShortFrame } from '../wire/frame.js';
 const EMPTY = new Uint8Array(0);
 /** The disk refuses no frame, so a journal has a single epoch. */
 const EPOCH = 1;
-/** A message is not much longer than this, unless a few values are much longer than the others. */
+/** The target for the longest message. `#maxCells` estimates from the average cell, so unusual values can exceed it. */
 const MESSAGE_BYTES = 4 << 20;
 /** A longer frame becomes a large one, however few cells it has, so that long logs are written in parts. */
 const MAX_FRAME_BYTES = 4 * MESSAGE_BYTES;
@@ -48,7 +54,10 @@ export class JournalWriter {
   #definedCells = new CellBitSet();
   /** The version vector that the journal reaches, together with earlier journals. */
   #top: VersionVector;
-  /** The version vector of the previous frame in this journal; empty at first. A frame encodes only the difference. */
+  /**
+   * The version vector against which the next frame delta-encodes its own. Unlike `#top`, it is empty at first, even in
+   * a journal with a base. The frame encoders update it in place.
+   */
   readonly #lastTop = new VersionVector();
   /** Where the previous frame ended in the changes feed: the list of cells in the order of their last change. */
   #feedPosition = 0;
@@ -65,7 +74,7 @@ export class JournalWriter {
    * tombstones of later removals (`ghostFloor`), only a full frame can record them.
    */
   #recordedRemovals: VersionVector;
-  /** Cells that are dropped from the replica must be defined again if their numbers are reused. */
+  /** The numbers of dropped cells are reused, so the next cell with such a number must be written with its key. */
   readonly #forgetDropped = (dropped: ReadonlySet<number>): void => {
     for (const cell of dropped) {
       this.#definedCells.delete(cell);
@@ -95,8 +104,9 @@ export class JournalWriter {
   }
 
   /**
-   * Whether the rest of a large frame should be encoded without pauses. Otherwise a program that writes all the time
-   * keeps ahead, and the last step has to encode all that it wrote.
+   * Whether the rest of a large frame should be encoded without pauses: true once only cells remain that have changed
+   * again. With pauses, clients could change cells faster than they are encoded, and COMMIT would have to encode them
+   * all in one step.
    */
   get isUrgent(): boolean {
     return this.#transfer?.isRepeating === true;
@@ -110,7 +120,7 @@ export class JournalWriter {
     return !this.#isFull || this.#seq > 0;
   }
 
-  /** Share of the large frame in progress that is encoded, from 0 to 1. */
+  /** The fraction of the large frame in progress that is encoded, from 0 to 1. */
   get progress(): number {
     const transfer = this.#transfer;
     return transfer === undefined ? 1 : Math.max(0, 1 - transfer.remaining / Math.max(1, transfer.expectedCells));
@@ -125,12 +135,14 @@ export class JournalWriter {
     const replica = this.#replica;
     // While a large frame of a peer is being merged, the changes feed is incomplete.
     if (replica.unmergedCells > 0) return undefined;
-    if (!this.#recordedRemovals.covers(replica.ghostFloor)) this.#continueWithFullFrame();
+    const hasUnrecordedRemovals = !this.#recordedRemovals.covers(replica.ghostFloor);
+    if (hasUnrecordedRemovals) this.#continueWithFullFrame();
     if (this.#transfer !== undefined) return this.#encodeSlice(this.#transfer, slices, now);
     const isUpToDate = !this.#isFull && this.#top.covers(replica.vv);
     if (isUpToDate) return undefined;
     const count = this.#isFull ? replica.cells.end : replica.changes.countAfter(this.#feedPosition);
-    return (count > this.#maxCells() ? undefined : this.#encodeFrame()) ?? this.#beginLargeFrame(now);
+    if (count > this.#maxCells()) return this.#beginLargeFrame(now);
+    return this.#encodeFrame() ?? this.#beginLargeFrame(now);
   }
 
   close(): void {
@@ -149,6 +161,7 @@ export class JournalWriter {
   #encodeFrame(): Uint8Array | undefined {
     const state = { definedCells: this.#definedCells, lastTop: this.#lastTop, feedPosition: this.#feedPosition };
     const header = { ...this.#framePosition, full: this.#isFull, base: this.#top };
+    // The encoder updates `state`: the defined cells, `lastTop` and the feed position.
     const bytes = encodeShortFrame(this.#replica, state, header, MAX_FRAME_BYTES);
     if (bytes !== undefined) this.#noteWritten(state.feedPosition);
     return bytes;
@@ -160,6 +173,7 @@ export class JournalWriter {
       full: this.#isFull,
       feedPosition: this.#feedPosition,
       definedCells: this.#definedCells,
+      // Unlike a peer, the disk has no other source, so it receives the changes of all actors.
       eagerActors: () => EVERY_ACTOR,
     };
     const transfer = new BulkSend(this.#replica, this.#seq + 1, state, now);
@@ -177,9 +191,10 @@ export class JournalWriter {
 
   /** Encodes the next slice of a large frame, or its end. */
   #encodeSlice(transfer: BulkSend, slices: number, now: number): Uint8Array {
-    if (!transfer.prepareLastStep(this.#maxCells(slices), this.#chunkBytes)) {
+    const isLastStep = transfer.prepareLastStep(this.#maxCells(slices), this.#chunkBytes);
+    if (!isLastStep) {
       const chunk = transfer.encodeChunk(this.#framePosition, this.#top, this.#chunkBytes, this.#sliceCells);
-      // The disk does not acknowledge chunks, and the transfer need not remember them for a repetition.
+      // A transfer remembers unconfirmed chunks, to resend them. The disk never needs that, so confirm them at once.
       transfer.noteConfirmed(transfer.chunks, now);
       return chunk ?? EMPTY;
     }
@@ -204,6 +219,7 @@ export class JournalWriter {
     return { epoch: EPOCH, seq: this.#seq, confirmedDefinitions: this.#definedActors };
   }
 
+  /** Records that a frame is complete, so that the journal reaches the present state of the replica. */
   #noteWritten(feedPosition: number): void {
     this.#feedPosition = feedPosition;
     this.#seq++;

@@ -12,8 +12,17 @@
  *   PROOF: y, signed with its key        →
  *                                        ←        PROOF: x, signed with its key
  *
- * All checks come before anything that the peer sends is used. Each refusal names both sides, so that either operator
- * can find the cause.
+ * The replicator calls these methods:
+ *
+ *   a link opens               `open` sends HELLO
+ *   the peer's HELLO arrives   `receive` checks cluster, clock, certificate and membership, and tries to send PROOF
+ *   the peer's PROOF arrives   `receive` verifies the signature
+ *   a tick before admission    `proveIdentity` tries again to send PROOF
+ *
+ * The call that completes both proofs admits the peer (`#admitIfBothProved`). It returns the peer's version vector,
+ * from which replication starts. A failed check throws, and the replicator closes the link with that error.
+ *
+ * All checks come before any data of the peer is used.
  */
 import type { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -42,7 +51,7 @@ export interface AdmissionOptions {
 
 /** The state of the handshake with one peer. */
 interface Handshake {
-  /** The text that the peer must sign. */
+  /** The challenge in this node's HELLO, which the peer must sign. */
   challenge: string;
   /** The peer's HELLO, once it has passed all checks. */
   hello: Hello | undefined;
@@ -117,21 +126,22 @@ export class Admission {
   }
 
   #receiveHello(link: Link, hello: Hello, now: number): VersionVector | undefined {
+    // Only a claim so far. It is proven once `Membership.connect` has set `link.member`.
     link.process = hello;
     checkHello(hello, this.#replica.node, this.#options);
     checkCertificate(link, hello);
-    this.#checkStart(hello);
+    this.#checkIncarnation(hello);
     this.#checkIsMember(link, hello);
     this.#handshakes.of(link).hello = hello;
     return this.proveIdentity(link, now);
   }
 
   /**
-   * Refuses an incarnation (the start time of a process) that lies far in the future: no later incarnation would be
-   * left for the rightful owner of the name. A process in the member table is exempt, because it was admitted before.
-   * Errors: CLOCK_SKEW.
+   * Refuses an incarnation (the start time of a process) that lies far in the future. The next process with this name
+   * needs a later incarnation, and none would be left. A process in the member table is exempt, because it was admitted
+   * before. Errors: CLOCK_SKEW.
    */
-  #checkStart(hello: Hello): void {
+  #checkIncarnation(hello: Hello): void {
     const { node, incarnation } = hello;
     const ahead = incarnation - this.#options.wall();
     if (ahead <= MAX_START_AHEAD_MS) return;
@@ -149,8 +159,11 @@ export class Admission {
    */
   #checkIsMember({ dialled, isTrusted }: Link, { node }: Hello): void {
     const { table, savedMembers } = this.#membership;
-    if (!dialled || isTrusted || table.get(node) !== undefined) return;
-    if (savedMembers.unmet.some((row) => row.node === node)) return;
+    // A trusted link leads to a seed: an operator has configured the address. Any node may answer there.
+    const isMemberAddress = dialled && !isTrusted;
+    if (!isMemberAddress) return;
+    const isKnown = table.get(node) !== undefined || savedMembers.unmet.some((row) => row.node === node);
+    if (isKnown) return;
     throw new MerganserError(
       'NOT_A_MEMBER',
       `${node} answers at the address of a member, but ${this.#replica.node} does not know it`,
@@ -162,6 +175,7 @@ export class Admission {
     const { identity } = this.#options;
     const { node, incarnation, key } = hello;
     const isRowOfSender = row.node === node && row.incarnation === incarnation && row.key === key;
+    // The marks `suspect` and `evicted` are not signed, so they are ignored here.
     if (isRowOfSender && identity.verify(key, proofText(challenge, identity.key), signature)) return withoutMark(row);
     throw new MerganserError('MALFORMED_MESSAGE', `the peer is not the process of ${node} that it claims to be`);
   }
@@ -174,7 +188,7 @@ export class Admission {
     const { hello, row, hasProved } = this.#handshakes.of(link);
     if (hello === undefined || row === undefined || !hasProved) return undefined;
     checkTypes(this.#replica, row);
-    const vv = versionVectorOf(hello, this.#replica);
+    const vv = importVersionVector(hello, this.#replica);
     const member = this.#membership.connect(link, row, now);
     if (member === undefined) return undefined;
     link.actors.peer = hello.node;
@@ -186,6 +200,8 @@ export class Admission {
 }
 
 export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
+  // Actor numbers are local, so each entry names its actor in full. `issuers` are the incarnations that wrote as the
+  // actor (base/issuers.ts), and `n` is its last dot here.
   const vv = replica.vv.dots
     .map((n, i) => ({ ...replica.actors.get(i), issuers: replica.actors.issuers(i), n }))
     .filter((entry) => entry.n > 0);
@@ -228,18 +244,18 @@ function checkCertificate({ certifiedNodes }: Link, { node }: Hello): void {
 }
 
 /**
- * The peer's version vector, in local actor numbers. Errors: DUPLICATE_NODE, TOO_MANY_ACTORS, DIVERGED_WRITES;
- * MALFORMED_MESSAGE as `checkOwnWrites`.
+ * Adds the actors of the peer's version vector to the local actor table, and returns the vector in local actor numbers.
+ * Errors: DUPLICATE_NODE, TOO_MANY_ACTORS, DIVERGED_WRITES; MALFORMED_MESSAGE as `checkOwnWrites`.
  */
-function versionVectorOf(hello: Hello, replica: Replica): VersionVector {
+function importVersionVector(hello: Hello, replica: Replica): VersionVector {
   const vv = new VersionVector();
   const { actors } = replica;
   const claims = hello.vv.map(({ issuers, n, ...actor }) => ({ actor, issuers, n }));
   for (const claim of claims) checkClaim(replica, hello.node, claim);
-  const unknown = hello.vv.filter((actor) => actors.actorNamed(actor) === undefined).length;
+  const unknownCount = hello.vv.filter((actor) => actors.actorNamed(actor) === undefined).length;
   // A single peer may use at most half of the free actor numbers, so that a faulty peer cannot exhaust them.
-  if (unknown > 1 + actors.room / 2)
-    throw new MerganserError('TOO_MANY_ACTORS', `${hello.node} names ${unknown} actors that are not known here`);
+  if (unknownCount > 1 + actors.room / 2)
+    throw new MerganserError('TOO_MANY_ACTORS', `${hello.node} names ${unknownCount} actors that are not known here`);
   for (const { actor, issuers, n } of claims) {
     const { node, incarnation } = actor;
     const isPeerItself = node === hello.node && incarnation === hello.incarnation;

@@ -2,9 +2,19 @@
  * Membership of the cluster: admits links, merges the gossiped member table, and announces the state of this node in
  * it.
  *
- * The table has one row per node (member-table.ts). For a received row, the signature is verified, and the rules below
- * decide whether the row enters the table. The change of the table then updates the member (members.ts), closes the
- * link of an ended incarnation, and is passed on (gossip.ts).
+ * Two records describe each node. Its *row* in the table is gossiped, and becomes the same everywhere
+ * (member-table.ts). Its `Member` has the observations of this node, and is never sent (members.ts).
+ *
+ *   a handshake is complete    `connect` accepts the peer's row, and attaches the link to the member
+ *   a TABLE message arrives    `receive` accepts its rows
+ *   a peer closes the link     `receiveGoodbye` acts on the reason
+ *   a link has ended           `disconnected` detaches it from the member
+ *   time passes                `tick` detects silent members, and sends changed rows
+ *   this node changes state    the `announce…` methods sign a new row of this node (own-row.ts)
+ *
+ * Each received row passes `#acceptRow`, which verifies the signature and decides by the rules below whether the row
+ * enters the table. Each change of the table calls `#onChange`, which updates the member, closes the link of an ended
+ * incarnation, and queues the row for the peers (gossip.ts).
  *
  * Example: `eu-1` leaves for good, and signs a row with the state `closed`. `us-1` receives this row from `ap-1`. The
  * signature is valid, and the row is newer than the known one. So `us-1` stores it, stops waiting for acknowledgements
@@ -13,9 +23,12 @@
  * No peer is trusted with more than it can know:
  *   - a row is accepted if its node has signed it, and each peer proves that it owns its key (admission.ts);
  *   - a running process keeps its name (name-ownership.ts);
- *   - only an operator can evict a node (evictions.ts);
- *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to it
- *     (rejection.ts).
+ *   - only an operator can evict a node, except a temporary one that stays down (evictions.ts);
+ *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to
+ *     this process (rejection.ts).
+ *
+ * The exception is a *trusted* link: one to a seed, an address that an operator has configured. Evictions that such a
+ * peer reports are believed at once.
  */
 import { INITIAL_ACTOR } from '../../base/actor.js';
 import type { ReusedActor } from '../../base/node-states.js';
@@ -48,7 +61,7 @@ import { Rejection } from './rejection.js';
 import type { TableMessage } from './table-message.js';
 
 export interface MembershipOptions extends OwnRowOptions, NameOwnershipOptions, ForgettingOptions {
-  /** Temporary members that are down for this long are evicted. */
+  /** A temporary member, one with a new name at each start, is evicted when it has been down for this long. */
   readonly temporaryMs: number;
 }
 
@@ -65,7 +78,7 @@ export class Membership {
   readonly #ownRow: OwnRow;
   readonly #forgetting: Forgetting;
   readonly #rejection: Rejection;
-  /** Describes the diverged writes of this node (diverged-writes.ts); undefined if it has none. */
+  /** Describes the diverged writes of this node (diverged-writes.ts); undefined if none. replicator.ts sets it. */
   divergence: string | undefined;
 
   constructor(store: Engine, options: MembershipOptions, links: Links) {
@@ -103,7 +116,8 @@ export class Membership {
   /** Number of this node's writes that no other node is known to have. */
   get unsynced(): number {
     const { dot, replica } = this.#store;
-    // The dots that a reused actor had before this process continued it are not writes of this process.
+    // `dot` is the number of this node's last write. If the node has reused an actor, the dots up to `since` are writes
+    // of earlier processes, and do not count.
     let lastElsewhere = replica.actors.since(replica.self);
     for (const { acknowledged } of this.members.currentAndFormer())
       lastElsewhere = Math.max(lastElsewhere, acknowledged.get(replica.self));
@@ -182,8 +196,9 @@ export class Membership {
   }
 
   /**
-   * Declares the nodes as ended that have data here but are not members. An operator orders this if their data comes
-   * from another cluster. Takes effect once all members agree (forgetting.ts).
+   * Declares that all unknown writers have ended: the nodes whose writes are in this replica, but that are not members.
+   * An operator orders this if the writes come from another cluster. Takes effect once all members agree
+   * (forgetting.ts).
    */
   endUnknown(now: number): void {
     this.#forgetting.proposeUnknown(now);
@@ -192,8 +207,9 @@ export class Membership {
   // Links and messages.
 
   /**
-   * Makes this the link of the member, whose process has proven its identity and sent its row. Returns undefined if the
-   * link is closed because there is another one. Errors: as `receive`; STALE_INCARNATION.
+   * Attaches a link to its member, after the peer has proven its identity and sent its row. If the member already has a
+   * link, one of the two is closed (`keepsOlder`). Returns the member, or undefined if the new link was closed.
+   * Errors: as `receive`; STALE_INCARNATION.
    */
   connect(link: Link, row: MemberRow, now: number): Member | undefined {
     const { node } = row;
@@ -203,7 +219,8 @@ export class Membership {
     const known = this.table.get(node);
     if (member === undefined || known === undefined || !isSameProcess(row, known))
       throw new MerganserError('STALE_INCARNATION', `another process has replaced this one as ${node}`);
-    // An operator has configured this peer's address, so the peer is not treated as a newcomer (frame-claims.ts).
+    // A member that became known recently is a *newcomer*. Its removals are checked more strictly (frame-claims.ts).
+    // A trusted peer is exempt.
     if (link.isTrusted) member.knownAt = LONG_AGO;
     const older = this.#links.to(member);
     if (older !== undefined) {
@@ -226,7 +243,8 @@ export class Membership {
     const { member } = link;
     if (member === undefined) return;
     member.traffic = sumOf(member.traffic, this.#links.traffic(link));
-    if (this.#store.replica.vv.covers(member.acknowledged)) this.savedMembers.noteArrived(member.node);
+    const hasAllDataOfMember = this.#store.replica.vv.covers(member.acknowledged);
+    if (hasAllDataOfMember) this.savedMembers.noteArrived(member.node);
     // Another link to the same node has replaced this one.
     if (member.linkId !== link.id) return;
     member.linkId = undefined;
@@ -236,6 +254,7 @@ export class Membership {
 
   /** Processes a TABLE. Errors: MALFORMED_MESSAGE for a row without a valid signature; TOO_MANY_MEMBERS. */
   receive(link: Link, message: TableMessage, now: number): void {
+    // The peer's own row states up to which start time the peer has forgotten ended processes (forgetting.ts).
     const forgottenByPeer = message.rows.find(({ node }) => node === link.member?.node)?.forgotten ?? 0;
     for (const row of message.rows) this.#acceptRow(row, link, now, forgottenByPeer);
     this.gossip.noteReceived(link, message);
@@ -253,7 +272,7 @@ export class Membership {
           this.#rejection.noteRefusal(code, message, now);
         break;
       case 'EVICTED':
-        // A peer whose address an operator has configured is believed at once. The word of any other peer counts only
+        // A trusted peer is believed at once, unless it was evicted itself. The refusal of any other peer counts only
         // if all peers refuse this process.
         if (link.isTrusted && !this.evictions.isEvicted(link.process)) this.evictions.carryOut(this.own, now);
         else this.#rejection.noteRefusal(code, message, now);
@@ -294,7 +313,7 @@ export class Membership {
   #acceptRow(received: MemberRow, from: Link, now: number, forgottenByPeer = 0): void {
     const known = this.table.get(received.node);
     this.#verifySignature(received, known);
-    // Only a peer at an address that an operator configured can report an eviction. From others, the mark is ignored.
+    // The state `evicted` is a mark that other nodes add to a row, without a signature. Only a trusted peer may do so.
     const isUntrustedEviction = received.state === 'evicted' && !from.isTrusted;
     const row = isUntrustedEviction ? withoutMark(received) : received;
     if (row.node === this.own.node) return this.#receiveOwnRow(row, from, now);
@@ -303,11 +322,11 @@ export class Membership {
       const hasPeerMissedEviction = known.state === 'evicted' && received.state !== 'evicted';
       if (hasPeerMissedEviction) this.evictions.relay(from, known);
       this.table.put(row, now);
-    } else if (
-      !this.#forgetting.excludes(row, forgottenByPeer) &&
-      this.nameOwnership.decideReplacement(row, known, now)
-    )
-      this.table.put(row, now);
+      return;
+    }
+    // The row is that of an unknown node, or of another process than the known one.
+    if (this.#forgetting.excludes(row, forgottenByPeer)) return;
+    if (this.nameOwnership.decideReplacement(row, known, now)) this.table.put(row, now);
   }
 
   #verifySignature(row: MemberRow, known: MemberRow | undefined): void {
@@ -328,8 +347,9 @@ export class Membership {
     }
     // The row is that of another process with this name. If it is not older, this process tries to become the newest.
     if (row.incarnation < own.incarnation) return;
-    const hasContinued = this.nameOwnership.takeIncarnationAfter(row.incarnation, from, now);
-    if (hasContinued)
+    const isRenumbered = this.nameOwnership.takeIncarnationAfter(row.incarnation, from, now);
+    // The error closes the link, because the peer knows this process by its previous incarnation.
+    if (isRenumbered)
       throw new MerganserError('STALE_INCARNATION', `${own.node} continues as incarnation ${this.own.incarnation}`);
   }
 
@@ -347,8 +367,8 @@ export class Membership {
     const endedLinkId = this.members.update(row, now);
     const member = this.members.get(node);
     if (hasEnded(row)) this.savedMembers.noteArrived(node);
-    // A joining node learns of all members at once, so it cannot tell which of them are new. Neither these nor the
-    // members saved on disk are treated as newcomers (frame-claims.ts).
+    // A joining node learns of all members at once, and cannot know which of them are new. So it treats none of them as
+    // a newcomer (see `connect`). The same holds for members that were saved on disk.
     const mayBeOldMember = this.own.state === 'joining' || this.savedMembers.isAwaited(node);
     if (member !== undefined && mayBeOldMember) member.knownAt = LONG_AGO;
     if (endedLinkId !== undefined) this.#closeEndedLink(endedLinkId, row, before, now);

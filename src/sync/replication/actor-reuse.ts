@@ -2,19 +2,24 @@
  * Lets a restarted node continue with the actor (the numbered sequence of writes) of an earlier incarnation. Otherwise
  * every restart would add an actor to all version vectors.
  *
- * Continuing is dangerous after a crash: other replicas may have dots that this node lost, and it would issue them a
- * second time (hole H7 in docs/replication.md). The next dot is free only when no replica has more of the actor than
- * this one, and none can still receive more.
+ * Continuing is dangerous after a crash: other replicas may have dots (the numbers of writes) that this node lost, and
+ * it would issue these dots a second time (hole H7 in docs/replication.md). The next dot is unused only when no replica
+ * has more dots of the actor than this replica, and no replica can still receive more.
  *
  *   1. The node starts and receives all data like any joining node. It writes nothing yet. It knows all members by
  *      then, because every link transfers the member table before any data.
  *   2. It requests the version vectors of all members. When all have the same member table, and none has more than n
  *      dots of an earlier actor, the node announces in its row of the table: "I continue with that actor above n".
- *   3. A member that has this row accepts no dots above n from earlier incarnations. The node repeats the request. If
- *      all answer with that row in their table, and none has more than n, the node continues with n + 1. If a member
- *      received more before it got the row, the node announces the higher number.
- *   4. From then on, every mention of the actor lists its incarnations (base/issuers.ts). An old process that wakes up
- *      with writes that were believed lost is recognised by that and refused (diverged-writes.ts).
+ *   3. A member that has this row accepts no dots above n from earlier incarnations (membership.ts). The node repeats
+ *      the request. If all answer with that row in their table, and none has more than n, the node continues with
+ *      n + 1. If a member received more before it got the row, the node fetches these writes by normal replication, and
+ *      announces the higher number.
+ *   4. From then on, each message that defines the actor lists the incarnations that wrote as it (base/issuers.ts). If
+ *      an old process wakes up with writes that were believed lost, this list reveals the conflict, and the process is
+ *      refused (diverged-writes.ts).
+ *
+ * The replicator calls `tick` for steps 2 and 3. The requests are those of barriers (barrier.ts); each answer updates
+ * `member.acknowledged`. Meanwhile node/readiness.ts keeps clients away while `shouldWait` is true.
  *
  * Example: incarnation 10 of `eu` crashes after its write 9, but no other node has received more than 7. Incarnation 20
  * announces that it continues with the actor `eu@10` above 7. When all members have confirmed that, it writes dot 8.
@@ -60,9 +65,9 @@ export class ActorReuse {
   }
 
   /**
-   * Whether the node should delay its first write, because it will probably be able to reuse an actor soon. Must be
-   * called once nothing else delays the first write. Becomes false after LONGEST_WAIT in any case, because a waiting
-   * node serves no clients.
+   * Whether the node should delay its first write, because it will probably be able to reuse an actor soon. The first
+   * true result starts a timeout (LONGEST_WAIT), because a waiting node serves no clients. So call this only once
+   * nothing else delays the first write.
    */
   shouldWait(now: number): boolean {
     if (!this.#isPossible) return false;
@@ -83,15 +88,15 @@ export class ActorReuse {
 
     const { actors, vv } = this.#replica;
     const announcement = this.#membership.own.reuses;
-    const free = this.#earlierActors().filter((actor) => this.#isFree(actor, members));
-    const announced = free.find((actor) => actors.get(actor).incarnation === announcement?.actorIncarnation);
-    // Step 3: all members have the announcement, and its number of dots is still right.
+    const candidates = this.#earlierActors().filter((actor) => this.#hasAllDots(actor, members));
+    const announced = candidates.find((actor) => actors.get(actor).incarnation === announcement?.actorIncarnation);
+    // Step 3. The announcement is in the member table, so all members had it when they answered. `since` is its n.
     if (announced !== undefined && vv.get(announced) === announcement?.since) {
       this.#replica.reuseActor(announced);
       return;
     }
     // Step 2: a first announcement, or one with a higher number.
-    const actor = announced ?? free[0];
+    const actor = announced ?? candidates[0];
     if (actor === undefined) return;
     this.#membership.announceReuse({ actorIncarnation: actors.get(actor).incarnation, since: vv.get(actor) }, now);
   }
@@ -99,7 +104,8 @@ export class ActorReuse {
   /** If this node writes as a new actor after all, lets the members accept late writes of the earlier actor again. */
   #withdrawUnusedAnnouncement(now: number): void {
     const isAnnounced = this.#membership.own.reuses !== undefined;
-    if (isAnnounced && this.#replica.self === INITIAL_ACTOR) this.#membership.announceReuse(undefined, now);
+    const writesAsNewActor = this.#replica.self === INITIAL_ACTOR;
+    if (isAnnounced && writesAsNewActor) this.#membership.announceReuse(undefined, now);
   }
 
   /** Whether the member has a link, or was in contact so recently that it may still get one. */
@@ -109,11 +115,12 @@ export class ActorReuse {
     return !down && suspectedAt === undefined && now - contactAt < this.#options.downAfterMs / 2;
   }
 
+  /** Whether each node that has written is a member or has ended. An unknown node could have further dots. */
   get #knowsAllWriters(): boolean {
     return knowsAllWriters(this.#replica, this.#membership);
   }
 
-  /** Whether this process has not written yet, and an earlier actor exists. */
+  /** Whether this process is still joining and has not written yet, and an earlier actor exists. */
   get #isPossible(): boolean {
     return this.#membership.own.state === 'joining' && this.#replica.isFresh && this.#earlierActors().length > 0;
   }
@@ -125,14 +132,15 @@ export class ActorReuse {
     for (let actor = INITIAL_ACTOR + 1; actor < actors.size; actor++) {
       const isEarlier = actors.get(actor).node === node && actors.newestIssuer(actor).incarnation < actors.incarnation;
       const dots = vv.get(actor);
-      // A peer may have claimed a dot near the last possible one: enough must be left for this process.
+      // A faulty peer may have claimed a dot near MAX_DOT. Such an actor would have too few dots left for this process.
       if (isEarlier && dots > 0 && dots < MAX_DOT / 2) found.push(actor);
     }
     return found.sort((a, b) => vv.get(b) - vv.get(a));
   }
 
   /**
-   * Requests the version vector of each member that has the current member table but has not answered since it got it.
+   * Requests the version vector of each member that has the current member table, unless the member has already
+   * answered with this table. An unanswered request is repeated after `heartbeatMs`.
    */
   #requestVectors(members: readonly Member[], now: number): void {
     const { gossip, table } = this.#membership;
@@ -148,8 +156,8 @@ export class ActorReuse {
     }
   }
 
-  /** Whether no member has more of the actor than this replica, and each of them knew the current member table. */
-  #isFree(actor: number, members: readonly Member[]): boolean {
+  /** Whether all members have answered with the current member table, and none has more dots of the actor. */
+  #hasAllDots(actor: number, members: readonly Member[]): boolean {
     const n = this.#replica.vv.get(actor);
     return members.every((member) => this.#barriers.knewTable(member) && member.acknowledged.get(actor) <= n);
   }

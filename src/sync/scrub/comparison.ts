@@ -8,14 +8,23 @@
  *                                     ←   CUT, the version vector to compare at
  *   both compute digests of their cells as of the cut (store/digest-walk.ts)
  *                                     ←   TOTAL, one digest of everything; usually equal, then END follows
- *   EXCLUDED, buckets to leave out    →   GROUPS, a digest per group
+ *   EXCLUDED, buckets to leave out    →   GROUPS, a digest per group of buckets
  *   OPEN, the groups that differ      →   BUCKETS, a digest per bucket
  *   LIST, the buckets that differ     →   CELLS, names and digests
  *   REPAIR, the states of the cells that differ, in both directions
  *   END, the result                   →
  *
- * Example: both replicas have a million cells, and one of them differs. The totals differ, then one of 256 groups, and
- * one of the 256 buckets in this group. Only the names and digests of its 15 cells are sent, and the states of one.
+ * In the lines with one arrow and two messages, the right message is the answer to the left one.
+ *
+ * Example: both replicas have a million cells, and one cell differs. The totals differ, then one of 256 groups, and one
+ * of the 256 buckets in this group. The responder sends the names and digests of the 15 cells in this bucket, and both
+ * sides send their state of the one cell.
+ *
+ * Each side passes through up to three phases. scrub.ts calls `step`, which advances the present phase:
+ *
+ *   waiting for the cut   `walk` is undefined; `step` calls `awaitCut`, until the subclass calls `startWalk`
+ *   hashing all cells     `walk` computes the digests of the buckets; then `finishWalk`
+ *   listing cells         the subclass has set `list`, for the buckets that differ; then `finishList`
  *
  * A cell counts as different only if both sides have its state as of the cut, so concurrent writes cause no false
  * alarms: buckets with newer changes on either side are left out. For a repair both sides exchange their states, and
@@ -45,7 +54,7 @@ export interface ComparisonResult {
   /** False if no comparison was possible; `reason` explains that. */
   readonly compared: boolean;
   readonly reason: string;
-  /** Share of the buckets that were compared. The others were being written. */
+  /** The fraction of the buckets that were compared. The others were being written. */
   readonly share: number;
   readonly differing: readonly CellPath[];
   /** Number of cells repaired on this side. */
@@ -98,7 +107,7 @@ export abstract class Comparison {
   protected abstract finishWalk(walk: DigestWalk): void;
   /** Called when the cells of the buckets that differ are listed. */
   protected abstract finishList(list: CellList): void;
-  /** Ends the comparison without a result. Unlike `giveUp`, the requester also tells the other side. */
+  /** Like `giveUp`, but a requester that has a cut also sends END, so that the other side stops too. */
   protected abstract fail(reason: string): void;
 
   /** Whether there are cells to process now. */
@@ -109,7 +118,7 @@ export abstract class Comparison {
     return canWalk || this.list?.done === false;
   }
 
-  /** Whether the last step ended early, because of cells that take long. */
+  /** Whether the last step ended before it had processed its number of cells, because long cells used up its time. */
   get isInterrupted(): boolean {
     return (this.list ?? this.walk)?.isInterrupted === true;
   }
@@ -117,7 +126,7 @@ export abstract class Comparison {
   /** Processes up to this many cells. */
   step(cells: number): void {
     const { replica, walk, list } = this;
-    // Cells of a large frame that are covered but not yet merged do not have their final state.
+    // While a large frame is being merged, the version vector covers writes that some cells do not contain yet.
     if (this.outcome !== undefined || replica.unmergedCells > 0) return;
     if (walk === undefined) return this.awaitCut();
     if (!walk.done) {
@@ -147,7 +156,8 @@ export abstract class Comparison {
    * @param bits log2 of the number of buckets
    */
   protected startWalk(cut: VersionVector, seed: number, bits: number): void {
-    // Removals that were dropped since the cut cannot be distinguished from missing cells.
+    // The ghost floor covers all removals whose tombstones were dropped. If such a removal lies after the cut, the cell
+    // existed at the cut, but has left no trace here. It would look like a lost cell.
     if (cut.covers(this.replica.ghostFloor)) this.walk = new DigestWalk(this.replica, cut, seed, bits);
     else this.fail('removals are forgotten too fast');
   }
@@ -183,7 +193,10 @@ export abstract class Comparison {
     return !hasNewerChanges(this.replica, cell, (this.walk as DigestWalk).cut);
   }
 
-  /** Whether this side may have dropped the cell since the cut. Then its absence has no meaning. */
+  /**
+   * Whether this side may have dropped the cell since the cut: the cell is absent, and its bucket is excluded
+   * (`noteDropped`). The absence then does not show that the cell was lost.
+   */
   protected wasDropped(path: CellPath): boolean {
     const walk = this.walk as DigestWalk;
     return cellAt(this.replica, path) === NO_CELL && walk.isExcluded(walk.bucketOfPath(path));

@@ -2,14 +2,24 @@
  * Compares replicas pairwise (comparison.ts), in the background and on request, to detect memory corruption and bugs
  * that the protocol cannot notice. A difference raises an alarm with the names of the affected cells.
  *
- * In each pair, the node with the lower name starts comparisons, one peer at a time, about once per minute and peer;
- * ten times less often if nothing was written since. A node serves one comparison for others at a time. Background
- * comparisons read ten thousand cells per second, about 1 % of a processor; requested ones use all idle time.
+ * There are two kinds of comparisons:
  *
- * Example: of the nodes `a`, `b` and `c`, `a` starts the comparisons with `b` and `c`, and `b` that with `c`.
+ *                 background                                  requested (`merganser verify`), also called *urgent*
+ *   started by    the node with the lower name in each pair   the node that received the request
+ *   when          about once per minute and peer; ten times   as soon as possible
+ *                 less often if nothing was written since
+ *   speed         10,000 cells per second, about 1 % of a     all idle time
+ *                 processor
+ *   repairs       cells of which one side clearly lost data   nothing. With `--repair`: these cells, and those for
+ *                                                             which it must guess the right side
  *
- * Differences where one side clearly lost data are repaired at once. If two replicas cannot decide which one is right,
- * the alarm remains until an operator allows a guess (`merganser verify --repair`).
+ * Example: of the nodes `a`, `b` and `c`, `a` starts the background comparisons with `b` and `c`, and `b` starts the
+ * one with `c`. If `a` and `b` cannot decide which of them is right, the alarm remains until an operator allows a
+ * guess.
+ *
+ * A node takes part in at most two comparisons at a time: one that it has started (`#started`, requester.ts), and one
+ * that a peer has started (`#served`, responder.ts). `tick` advances both and starts the next one, `receive` passes
+ * messages to them, and `agreement` reports the last result for `status`.
  */
 import type { Reader } from '../../base/bytes.js';
 import { fromUtf8 } from '../../base/text.js';
@@ -46,7 +56,7 @@ const KEPT_NAMES = 100;
 interface Verdict {
   /** Time of the comparison by the driver's clock. */
   readonly at: number;
-  /** Share of the data that could be compared. */
+  /** The fraction of the data that could be compared. The rest was being written. */
   readonly share: number;
   /** The first differing cells, and whether there are more of them. */
   readonly differing: readonly ReadableName[];
@@ -69,8 +79,8 @@ export interface RequestedComparison {
 interface Running {
   readonly comparison: Comparison;
   readonly request: RequestedComparison | undefined;
-  /** When the other side last sent a message, or this one last read a long cell. */
-  receivedAt: number;
+  /** The start of the timeout: when the other side last sent a message, or this side last read a long cell. */
+  activeAt: number;
 }
 
 export class Scrub {
@@ -88,7 +98,7 @@ export class Scrub {
   /** The comparison that another node started with this one. */
   #served: Running | undefined;
   #lastId = 0;
-  #steppedAt = 0;
+  #tickedAt = 0;
 
   constructor(replica: Replica, options: ScrubOptions, links: Links) {
     this.#replica = replica;
@@ -106,7 +116,9 @@ export class Scrub {
     return request;
   }
 
-  /** Whether a comparison should continue now: it was requested, or its last step was interrupted. */
+  /**
+   * Whether `tick` should be called again at once: a comparison was requested, or long cells cut its last step short.
+   */
   get hasUrgentWork(): boolean {
     if (this.#requests.length > 0 && this.#started === undefined) return true;
     return this.#running.some(
@@ -126,30 +138,31 @@ export class Scrub {
     };
   }
 
-  /** Errors: MALFORMED_MESSAGE. */
+  /** Processes a message of a comparison. Ignores those of comparisons that have ended. Errors: MALFORMED_MESSAGE. */
   receive(link: Link, r: Reader, now: number): void {
     const message = readDigestMessage(r, link.actors);
     if ('vv' in message) checkOwnWrites(message.vv, this.#replica);
     if (message.kind === 'ask') return this.#serve(link, message, now);
     const running = this.#running.find(({ comparison }) => comparison.link === link && comparison.id === message.id);
     if (running === undefined) return;
-    running.receivedAt = now;
+    running.activeAt = now;
     running.comparison.receive(message);
     if (running.comparison.outcome !== undefined) this.#finish(running, now);
   }
 
   /** Continues the running comparisons, and starts the next one. */
   tick(now: number): void {
-    const backgroundCells = Math.min(URGENT_CELLS, Math.ceil((now - this.#steppedAt) * CELLS_PER_MS));
+    const backgroundCells = Math.min(URGENT_CELLS, Math.ceil((now - this.#tickedAt) * CELLS_PER_MS));
     const timeoutMs = TIMEOUT_MS + this.#replica.cells.end / CELLS_PER_MS;
-    this.#steppedAt = now;
+    this.#tickedAt = now;
     for (const running of this.#running) {
       const { comparison } = running;
       const isLinkOpen = this.#links.get(comparison.link.id) === comparison.link;
-      // While this side reads long cells, so does the other. The timeout allows only for the number of cells.
-      if (comparison.isInterrupted) running.receivedAt = now;
+      // `timeoutMs` allows for the number of cells, but not for their length. While this side reads long cells, the
+      // other side reads the same ones, so the timeout restarts.
+      if (comparison.isInterrupted) running.activeAt = now;
       if (!isLinkOpen) comparison.giveUp('the connection is lost');
-      else if (now - running.receivedAt > timeoutMs) comparison.giveUp('it took too long');
+      else if (now - running.activeAt > timeoutMs) comparison.giveUp('it took too long');
       else comparison.step(comparison.isUrgent ? URGENT_CELLS : backgroundCells);
       if (comparison.outcome !== undefined) this.#finish(running, now);
     }
@@ -180,7 +193,7 @@ export class Scrub {
   }
 
   #start(link: Link, request: RequestedComparison | undefined, now: number): void {
-    // Both sides may start at the same time: the node with the higher name uses odd numbers, the other even ones.
+    // Both sides may start at the same time, so their ids must differ: the node with the higher name uses odd ids.
     const hasHigherName = this.#replica.node > link.admittedMember.node;
     const id = 2 * ++this.#lastId + (hasHigherName ? 1 : 0);
     // The seed differs for each comparison (0x9e3779b1 scatters consecutive ids), so that the cells are distributed
@@ -188,7 +201,7 @@ export class Scrub {
     const seed = (Math.imul(this.#lastId, 0x9e3779b1) ^ (now * 1000)) >>> 0;
     const options = { id, urgent: request !== undefined, mode: modeOf(request), seed };
     const comparison = new Requester(this.#replica, link, options, (message) => this.#send(link, message));
-    this.#started = { comparison, request, receivedAt: now };
+    this.#started = { comparison, request, activeAt: now };
   }
 
   /** Takes part in a comparison that a peer has started. */
@@ -198,7 +211,7 @@ export class Scrub {
       return;
     }
     const comparison = new Responder(this.#replica, link, ask, (message) => this.#send(link, message));
-    this.#served = { comparison, request: undefined, receivedAt: now };
+    this.#served = { comparison, request: undefined, activeAt: now };
   }
 
   #send(link: Link, message: DigestMessage): void {
