@@ -1,17 +1,23 @@
 /**
  * Overwrites the fields of a map in place: the fast path of `set` in a collection. It applies if each field is *plain*,
- * and gets a short primitive value. A plain field is a register with one write of this node, without an expiry or
- * increments, whose slot is in the cell's record. All other writes go through register-fields.ts, with the same result.
+ * and gets a short primitive value. A plain field is a register whose only write was made by this node, without an
+ * expiry or increments. All other writes go through register-fields.ts, with the same result; a test compares both.
  *
- * This file reads records (cells.ts, crdt/slot-layout.ts) and blocks (crdt/arena-segments.ts) directly, because the
- * calls of their methods would take three quarters of the time. A test compares both paths.
+ * This file accesses memory directly, because that takes half as many instructions as the methods of cells and slots.
+ * The record of a plain field (crdt/slot-layout.ts) has its only slot, whose value refers to a block of the arena
+ * (crdt/byte-arena.ts):
+ *
+ *   reference   length of the write in bytes · 2^32 + address of the block
+ *   block       header | timestamp (a varint of 5 to 8 bytes) | encoded value
+ *
+ * A *word* has 4 bytes. After the header, the timestamp fills word 0 and ends in word 1, where the value may begin.
  *
  * Example: a document has { state: 'queued', at: 5 }, and is set to { state: 'up', at: 5 }. `#locate` finds the blocks
- * of both fields, `#encode` writes both values after the new time, `#compare` finds that `state` differs, and `#write`
- * copies its words over the old ones.
+ * of both fields, `#encode` writes both values after the new timestamp, `#markUnchanged` finds that `at` is the same,
+ * and `#write` copies the words of `state` over the old ones.
  *
  * Invariant: nothing changes before `#write`, which cannot fail.
- * Cost: about 50 nanoseconds per field, and as much again for one that changes.
+ * Cost: about 0.2 microseconds per field, without cache misses.
  */
 import { MAX_PRIMITIVE_BYTES, NOT_WRITTEN, writeShortPrimitive } from '../base/encoded-primitive.js';
 import { Writer } from '../base/bytes.js';
@@ -27,12 +33,14 @@ import type { WriteGuard } from './write-guard.js';
 const REGISTER = register.tag;
 const MAX_FIELDS = 64;
 const TWO_32 = 2 ** 32;
-/** A time takes up to two words. Each of its bytes but the last has its highest bit set (base/bytes.ts). */
+/** A timestamp takes up to two words. */
 const TIME_BYTES = 8;
-const HIGHEST_BITS = 0x80808080 | 0;
+/** The highest bit of each byte in a word. In a varint, it is set in all bytes but the last (base/bytes.ts). */
+const CONTINUATION_BITS = 0x80808080 | 0;
 /** The room for one write in WORDS. */
 const WRITE_WORDS = Math.ceil((TIME_BYTES + MAX_PRIMITIVE_BYTES) / 4);
 const UNCHANGED = 0;
+const ALL_BITS = -1;
 
 // The memory of a call, by the index of the field. All stores share it, because V8 accesses a constant array fastest.
 
@@ -41,17 +49,17 @@ const CELLS = new Int32Array(MAX_FIELDS);
 const ADDRESSES = new Int32Array(MAX_FIELDS);
 const OLD_LENGTHS = new Int32Array(MAX_FIELDS);
 /** The length of each new write, or UNCHANGED. */
-const LENGTHS = new Int32Array(MAX_FIELDS);
-/** The new writes, each a time and a value, in three views of the same memory. */
+const NEW_LENGTHS = new Int32Array(MAX_FIELDS);
+/** The new writes, each a timestamp and a value, in three views of the same memory. */
 const WORDS = new Int32Array(MAX_FIELDS * WRITE_WORDS);
 const BYTES = new Uint8Array(WORDS.buffer);
 const VIEW = new DataView(WORDS.buffer);
-/** The encoded time, and the same memory as words. */
+/** The encoded timestamp, and the same memory as words. */
 const TIME = new Writer();
 const TIME_WORDS = new Int32Array(TIME.buffer.buffer, 0, TIME_BYTES / 4);
 
 export class PlainFields {
-  /** Depends on all blocks that `#prefetch` reads, so that the compiler does not remove the reads. */
+  /** Never used. `#prefetch` stores its result here, so that V8 cannot remove its reads. */
   prefetched = 0;
   readonly #replica: Replica;
   readonly #guard: WriteGuard;
@@ -74,11 +82,15 @@ export class PlainFields {
     if (count > MAX_FIELDS || overlay !== undefined || cells.room < 1 || !this.#guard.admitsAtOnce(count)) return false;
     this.#replica.slots.compact();
     if (!this.#locate(mapCell, names)) return false;
-    if (this.#replica.containers.live(mapCell) !== count) return false;
+    const hasOtherFields = this.#replica.containers.live(mapCell) !== count;
+    if (hasOtherFields) return false;
     this.#prefetch(count);
     TIME.restart();
     TIME.uint(this.#replica.clock.next());
-    if (TIME.length <= 4 || !this.#encode(values, TIME.length) || !this.#compare(count, TIME.length)) return false;
+    // The comparison needs a timestamp that ends in word 1, as all do since the first minutes of 2020.
+    if (TIME.length <= 4) return false;
+    if (!this.#encode(values, TIME.length)) return false;
+    if (!this.#markUnchanged(count, TIME.length)) return false;
     this.#write(count);
     return true;
   }
@@ -96,6 +108,8 @@ export class PlainFields {
       if (cell === NO_CELL) return false;
       const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
       const at = recordAt(cell);
+      // The field is live and has one type. Its state begins with the slot in its record, has no second slot, and this
+      // node wrote it.
       const isPlain =
         ((record[at + META] as number) & (LIVE | CONTESTED)) === LIVE &&
         record[at + HEAD] === HOME + cell &&
@@ -104,10 +118,11 @@ export class PlainFields {
       const reference = (cells.records.values[cell >>> RECORDS_BITS] as Float64Array)[
         (at >>> 1) + HOME_VALUE
       ] as number;
-      // Only the reference to a block has a length above its address (crdt/byte-arena.ts).
+      // A number below 2^32 has no length, so it is no reference to a block.
       if (!isPlain || reference < TWO_32) return false;
       CELLS[i] = cell;
-      ADDRESSES[i] = reference | 0;
+      // An Int32Array keeps the lower 32 bits of a number, and drops its fraction.
+      ADDRESSES[i] = reference;
       OLD_LENGTHS[i] = reference * (1 / TWO_32);
     }
     return true;
@@ -124,7 +139,7 @@ export class PlainFields {
     this.prefetched = all;
   }
 
-  /** Encodes the values, each after the time. Returns false if one is not a short primitive. */
+  /** Encodes the values, each after the timestamp. Returns false if one is not a short primitive. */
   #encode(values: readonly unknown[], timeBytes: number): boolean {
     const first = TIME_WORDS[0] as number;
     const second = TIME_WORDS[1] as number;
@@ -134,35 +149,30 @@ export class PlainFields {
       WORDS[start + 1] = second;
       const end = writeShortPrimitive(VIEW, start * 4 + timeBytes, values[i]);
       if (end === NOT_WRITTEN) return false;
-      LENGTHS[i] = end - start * 4;
+      NEW_LENGTHS[i] = end - start * 4;
     }
     return true;
   }
 
   /**
-   * Marks the fields that have their value already. Returns false if a present write does not begin with a time of the
-   * same length as the new one.
+   * Sets the new length to UNCHANGED for each field that has its value already. Returns false if the values cannot be
+   * compared, because a present write does not begin with a timestamp of the same length as the new one.
    */
-  #compare(count: number, timeBytes: number): boolean {
+  #markUnchanged(count: number, timeBytes: number): boolean {
     const { arena } = this.#replica.slots;
-    // The bits of the second word that belong to the time.
+    // The bits of word 1 that belong to the timestamp.
     const timeBits = lowBytes(timeBytes);
     for (let i = 0; i < count; i++) {
       const address = ADDRESSES[i] as number;
       const stored = arena.segmentOf(address).words;
       const at = (address & OFFSET_MASK) + HEADER_WORDS;
       const start = i * WRITE_WORDS;
-      if (((stored[at] as number) & HIGHEST_BITS) !== HIGHEST_BITS) return false;
-      const second = (stored[at + 1] as number) ^ (WORDS[start + 1] as number);
-      if ((second & timeBits & HIGHEST_BITS) !== 0) return false;
-      const length = LENGTHS[i] as number;
-      if (length !== OLD_LENGTHS[i]) continue;
-      // Begins at the end, where similar values usually differ. The last word can have unused bytes.
-      let bits = lowBytes(length);
-      let word = (length - 1) >>> 2;
-      for (; word > 1 && (((stored[at + word] as number) ^ (WORDS[start + word] as number)) & bits) === 0; word--)
-        bits = -1;
-      if (word === 1 && (second & bits & ~timeBits) === 0) LENGTHS[i] = UNCHANGED;
+      // Two varints have the same length if their continuation bits are equal.
+      const inWord0 = (stored[at] as number) ^ (WORDS[start] as number);
+      const inWord1 = (stored[at + 1] as number) ^ (WORDS[start + 1] as number);
+      if (((inWord0 | (inWord1 & timeBits)) & CONTINUATION_BITS) !== 0) return false;
+      const length = NEW_LENGTHS[i] as number;
+      if (length === OLD_LENGTHS[i] && hasSameValue(stored, at, start, length, timeBits)) NEW_LENGTHS[i] = UNCHANGED;
     }
     return true;
   }
@@ -172,8 +182,9 @@ export class PlainFields {
     const { cells, changes, self, slots, vv } = this.#replica;
     const { arena } = slots;
     for (let i = 0; i < count; i++) {
-      const length = LENGTHS[i] as number;
+      const length = NEW_LENGTHS[i] as number;
       if (length === UNCHANGED) continue;
+      // Only counts the write: after `admitsAtOnce`, it cannot throw.
       this.#guard.checkMemory();
       const cell = CELLS[i] as number;
       const address = ADDRESSES[i] as number;
@@ -182,7 +193,8 @@ export class PlainFields {
       const start = i * WRITE_WORDS;
       const size = (length + 3) >>> 2;
       const { words: block, sizeClass } = arena.segmentOf(address);
-      // A value stays in a block with one word to spare, so that a field that alternates between two need not move.
+      // The block is reused if the write fills it or leaves one word free, so a field that alternates between two sizes
+      // does not move.
       const spare = sizeClass.size - HEADER_WORDS - size;
       if (spare === 0 || spare === 1) {
         const to = (address & OFFSET_MASK) + HEADER_WORDS;
@@ -195,6 +207,7 @@ export class PlainFields {
       const dot = (vv.dots[self] as number) + 1;
       vv.dots[self] = dot;
       const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
+      // A dot has 48 bits: 32 in a word of their own, and 16 above the actor.
       record[at + HOME_WORD + DOT] = dot | 0;
       record[at + HOME_WORD + ACTOR] = ((dot * (1 / TWO_32)) << 16) | self;
       changes.touch(cell);
@@ -202,7 +215,24 @@ export class PlainFields {
   }
 }
 
-/** The bits of the last word of `length` bytes that belong to them: 0xffff for 6. */
+/**
+ * Whether a stored write and a new one in WORDS, both of `length` bytes, have the same value. Begins at the end, where
+ * similar values usually differ.
+ * @param at the first word of the stored write @param start the first word of the new one
+ */
+function hasSameValue(stored: Int32Array, at: number, start: number, length: number, timeBits: number): boolean {
+  // The last word can have unused bytes.
+  let mask = lowBytes(length);
+  for (let word = (length - 1) >>> 2; word >= 1; word--) {
+    if (word === 1) mask &= ~timeBits;
+    if ((((stored[at + word] as number) ^ (WORDS[start + word] as number)) & mask) !== 0) return false;
+    mask = ALL_BITS;
+  }
+  return true;
+}
+
+/** A mask for the used bytes in the last word of `length` bytes: 0xffff for 6, and all bits for 8. */
 function lowBytes(length: number): number {
-  return (-1 >>> (((4 - (length & 3)) & 3) * 8)) | 0;
+  const unusedBytes = (4 - (length & 3)) & 3;
+  return (ALL_BITS >>> (unusedBytes * 8)) | 0;
 }
