@@ -44,7 +44,7 @@ import { LiveQueries, type Report } from './live-queries.js';
 import { type ListedCollection, ListedCollections } from './listed-collections.js';
 import { Memberships } from './memberships.js';
 import { MAX_SKIPPED, Search, WAIT_OR_BUILD } from './search.js';
-import { POLICY_PREFIX, readPolicy, type StoredPolicy } from './policy.js';
+import { indexId, POLICY_PREFIX, readPolicy, type StoredPolicy } from './policy.js';
 import { NO_FIELD, ValueIndex } from './value-index.js';
 
 /** The first four bytes of all reserved names for collections, `\0col`, as a little-endian word. */
@@ -334,7 +334,9 @@ export class Catalog {
   #usePolicy(collection: ListedCollection): void {
     collection.policy = readPolicy(this.#access, collection.name);
     collection.allIndexes = collection.policy.indexes.map((names) => {
-      const known = collection.allIndexes.find(({ fields }) => fields.map(({ name }) => name).join() === names.join());
+      const known = collection.allIndexes.find(
+        ({ fields }) => indexId(fields.map(({ name }) => name)) === indexId(names),
+      );
       // A new index needs a scan of all cells.
       if (known === undefined) this.#nextCell = FIRST_CELL;
       return known ?? new ValueIndex(names.map(parseField));

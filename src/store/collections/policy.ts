@@ -20,7 +20,7 @@ import { parseField } from './field.js';
 
 /** Reserved keys of policies begin with this. */
 export const POLICY_PREFIX = '\u0000collection/';
-/** Limited, because each change of a document updates all indexes of its collection. */
+/** Limited, because a new document enters all indexes of its collection. */
 const MAX_INDEXES = 64;
 /** Fields of one index. */
 const MAX_FIELDS = 8;
@@ -116,5 +116,10 @@ function registerOf(access: Access, name: string): Register<StoredPolicy> {
 }
 
 function union(indexes: readonly (readonly string[])[]): (readonly string[])[] {
-  return [...new Map(indexes.map((index) => [index.join(), index])).values()];
+  return [...new Map(indexes.map((index) => [indexId(index), index])).values()];
+}
+
+/** A text that identifies an index by the names of its fields, which can contain any character. */
+export function indexId(fields: readonly string[]): string {
+  return JSON.stringify(fields);
 }

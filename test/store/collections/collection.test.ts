@@ -302,6 +302,14 @@ describe('a query', () => {
     expect(ids(numbers.find({ n: 1 }))).toEqual(['1']);
   });
 
+  it('tells an index of two fields from that of one field with a comma in its name', () => {
+    const collection = store().collection('c', { indexes: ['a,b'] });
+    collection.set('1', { a: 1, b: 2, 'a,b': 3 });
+    expect(collection.explain({ 'a,b': 3 }).index).toEqual(['a,b']);
+    collection.configure({ indexes: [['a', 'b']] });
+    expect(collection.explain({ a: 1, b: 2 }).index).toEqual(['a', 'b']);
+  });
+
   it('finds the documents of a small collection at once, however many other keys there are', () => {
     const db = store();
     for (let n = 0; n < 40_000; n++) db.counter(`visits:${n}`).increment();
