@@ -2,8 +2,12 @@
  * Verifies signature version 4, with which S3 clients sign each request: an HMAC over the method, the path, the query,
  * some headers and the checksum of the body. It is in the header `Authorization`, or in the query of a presigned URL.
  *
+ * s3-requests.ts calls `signatureOf`, `checkSignedHeaders` and `isSignedWith`, in this order. Only the last one proves
+ * who has sent the request.
+ *
  * A request is accepted within 15 minutes of the time at which it was signed, a presigned URL as long as it says. All
- * headers that begin with `x-amz-` must be signed: otherwise the owner of a presigned URL could add a source to copy.
+ * headers that begin with `x-amz-` must be signed. Otherwise the owner of a presigned URL for an upload could add the
+ * header `x-amz-copy-source`, and so copy any object that the signer may read.
  */
 import type { IncomingMessage } from 'node:http';
 import { getCanonicalHeaders, getCanonicalQuery } from '@smithy/signature-v4';
@@ -26,7 +30,10 @@ export interface Signature {
   readonly signedHeaders: readonly string[];
   /** In hexadecimal digits. */
   readonly value: string;
-  /** The SHA-256 of the body, or a word for its encoding. */
+  /**
+   * The SHA-256 that the client states for the body, or a marker such as `UNSIGNED-PAYLOAD`. This file does not compare
+   * it with the body; checksums.ts does that while the body arrives.
+   */
   readonly bodyHash: string;
 }
 
@@ -51,6 +58,7 @@ export function signatureOf({ headers }: IncomingMessage, query: Query, now: num
   const signature = parse(field('Credential'), time, field('SignedHeaders'), field('Signature'), bodyHash);
   if (signature === undefined)
     throw new S3Error('AuthorizationHeaderMalformed', 'the header Authorization is no complete signature');
+  // Negated, so that NaN is refused too.
   if (!(Math.abs(timeOf(time) - now) <= TOLERANCE_MS)) throw skewed(time, now);
   return signature;
 }
@@ -71,6 +79,7 @@ function presigned(query: Query, headers: IncomingMessage['headers'], now: numbe
     query['X-Amz-Signature'],
     String(headers['x-amz-content-sha256'] ?? query['X-Amz-Content-Sha256'] ?? UNSIGNED_PAYLOAD),
   );
+  // Negated, so that NaN is refused too: the expiry may be missing, or no number.
   if (!(expiry >= 1 && expiry <= MAX_EXPIRY_S))
     throw new S3Error('AccessDenied', `X-Amz-Expires is a number of seconds from 1 to ${MAX_EXPIRY_S}`);
   if (signature === undefined || query['X-Amz-Algorithm'] !== ALGORITHM)
@@ -85,7 +94,8 @@ function presigned(query: Query, headers: IncomingMessage['headers'], now: numbe
  * @param credential the access key and the scope, such as `uploader/20261224/us-east-1/s3/aws4_request`
  */
 function parse(credential = '', time = '', signedHeaders = '', value = '', bodyHash = ''): Signature | undefined {
-  // The length of the region is limited, because `signingKey` remembers scopes before their signature is verified.
+  // The length of the region is limited, because `signingKey` in objects/backing/signing.ts remembers scopes before
+  // their signature is verified.
   const [, accessKey, scope, day] = /^(.+)\/((\d{8})\/[^/]{1,64}\/s3\/aws4_request)$/.exec(credential) ?? [];
   if (accessKey === undefined || scope === undefined || day === undefined) return undefined;
   const isTimeValid = Number.isFinite(timeOf(time)) && time.startsWith(day);
@@ -106,6 +116,8 @@ export function isSignedWith(secretKey: string, request: IncomingMessage, query:
   const { signedHeaders, bodyHash, time, scope, value } = signature;
   const signed = new Set(signedHeaders);
   const given = Object.entries(request.headers).filter(([name]) => signed.has(name));
+  // The types of both `getCanonical…` functions demand a whole request of the SDK, but they read only its headers or its
+  // query. `as never` lets them accept just that field.
   const headers = getCanonicalHeaders(
     { headers: Object.fromEntries(given.map(([name, value]) => [name, String(value)])) } as never,
     undefined,
