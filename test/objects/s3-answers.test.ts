@@ -93,6 +93,18 @@ describe('a backing store in S3', () => {
     await expect(listing).rejects.toThrow('no listing');
   });
 
+  it('takes the status 200 for a deletion only if the object is gone', async () => {
+    const server = await aServer();
+    for (const afterwards of [PAGE, OBJECT]) {
+      server.answers = [PAGE, afterwards];
+      await expect(server.store.delete('a', never)).rejects.toBeInstanceOf(Error);
+    }
+    server.answers = [answerWith(200, {}), answerWith(404, {})];
+    await server.store.delete('a', never);
+    server.answers = [answerWith(204, {}), PAGE];
+    await server.store.delete('a', never);
+  });
+
   it('does not decode the keys in a listing that the server has not encoded', async () => {
     const server = await aServer();
     const content = '<IsTruncated>false</IsTruncated><Contents><Key>a+b%41</Key></Contents>';

@@ -242,7 +242,10 @@ export class S3Backing implements BackingStore {
 
   async delete(key: string, signal: AbortSignal): Promise<void> {
     const request = new DeleteObjectCommand(this.#target(key));
-    await withConditionErrors(() => this.#client.send(request, { abortSignal: signal }));
+    const { $metadata } = await withConditionErrors(() => this.#client.send(request, { abortSignal: signal }));
+    // S3 answers 204. Another status can come from a proxy, or from a server that differs from S3.
+    if ($metadata.httpStatusCode !== 204 && (await this.info(key, signal)) !== undefined)
+      throw new Error(`it answered the deletion of ${key} with ${$metadata.httpStatusCode}, and still has the object`);
   }
 
   async list({ prefix, delimiter, after, limit }: ListOptions, signal: AbortSignal): Promise<ObjectPage> {
