@@ -28,6 +28,7 @@ import { NewConnections } from './new-connections.js';
 import { allowPage, Origins } from './origins.js';
 import { problem, sendProblem } from './problem.js';
 import { inOrder } from './request-order.js';
+import { requireMinimumRate } from './slow-bodies.js';
 import type { Credentials } from '../access/credentials.js';
 import type { AccessControl } from '../access/access-control.js';
 import { Strangers } from '../access/strangers.js';
@@ -171,6 +172,7 @@ export class Listener {
     // Otherwise, an error of one response would end the process.
     response.on('error', destroyResponse);
     this.#countSocket(request.socket);
+    requireMinimumRate(request);
     // Clients of a proxy send the whole address, of which only the path is needed (RFC 9112, section 3.2.2).
     if (request.url?.startsWith('/') === false) request.url = request.url.replace(/^https?:\/\/[^/?]*/i, '');
     const { headers } = request;

@@ -5,41 +5,22 @@ import { MerganserError } from '../../../base/error.js';
 /** The largest body, as in S3: larger objects are uploaded in parts. Also ends an upload that would never end. */
 export const MAX_BODY_BYTES: number = 5 * 2 ** 30;
 
-/** A client must send this many bytes within PROGRESS_MS, because its upload takes room that nothing can evict. */
-const PROGRESS_BYTES = 64_000;
-const PROGRESS_MS = 60_000;
-
 /**
  * The bytes of a request's body. Errors: MESSAGE_TOO_LARGE, DISCONNECTED. After an error, the rest of the body is
- * ignored, and the connection stays open, unless the client is too slow.
+ * ignored, and the connection stays open, unless the client is too slow (slow-bodies.ts).
  */
 export async function* bodyOf(request: IncomingMessage): AsyncGenerator<Buffer, void, undefined> {
   if (Number(request.headers['content-length'] ?? 0) > MAX_BODY_BYTES) throw tooLarge();
   let bytes = 0;
-  // False while the store handles a part. That time is not the client's fault.
-  let isWaitingForClient = true;
-  /** When the body has this length, the timer begins again. */
-  let dueBytes = PROGRESS_BYTES;
-  const timer = setTimeout(() => {
-    if (isWaitingForClient) request.socket.destroy();
-    else dueBytes = 0;
-  }, PROGRESS_MS).unref();
   try {
     for await (const part of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       bytes += part.length;
       if (bytes > MAX_BODY_BYTES) throw tooLarge();
-      isWaitingForClient = false;
       yield part;
-      isWaitingForClient = true;
-      if (bytes < dueBytes) continue;
-      dueBytes = bytes + PROGRESS_BYTES;
-      timer.refresh();
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ECONNRESET') throw error;
     throw new MerganserError('DISCONNECTED', 'the client closed the connection before the end of its request');
-  } finally {
-    clearTimeout(timer);
   }
 }
 
