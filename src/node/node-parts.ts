@@ -265,7 +265,7 @@ export class NodeParts {
 
   #makeObjects(storage: OpenedStorage): Objects {
     const { node } = this.engine.replica;
-    const { copies, region } = this.#options;
+    const { copies, region, log } = this.#options;
     const cluster = new SliceExchange({
       self: node,
       others: () => this.#runningMembers().map((other) => ({ name: other.node, isNear: other.region === region })),
@@ -282,6 +282,8 @@ export class NodeParts {
       saved: () => this.#waitUntilSaved(),
       hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
       caughtUp: () => freshWait.wait(),
+      uploadFailed: (bucket, key, { code, message }) =>
+        log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
     });
   }
 

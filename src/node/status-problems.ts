@@ -48,9 +48,9 @@ const LATE_UPLOAD_MS = 60_000;
 
 /** Problems with the backing stores of objects. @param now in milliseconds since 1970 */
 function backingProblems({ uploads }: ObjectsStatus, now: number): string[] {
-  return Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, problem }]) => {
+  return Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, failedKey, problem }]) => {
     if (problem === undefined && now - oldest < LATE_UPLOAD_MS) return [];
-    const reason = problem === undefined ? '' : `: ${problem}`;
+    const reason = problem === undefined ? '' : `, among them ${JSON.stringify(failedKey)}: ${problem}`;
     return `BACKING_STORE_FAILED: ${waiting} changes of the bucket ${bucket} since ${timeOfDay(oldest)} are not in its backing store yet${reason}`;
   });
 }

@@ -58,6 +58,7 @@ interface Storage {
   /** Allows the eviction of the bytes of blobs. */
   release(this: void, blobs: readonly Blob[]): void;
   readonly cluster: Cluster;
+  uploadFailed(this: void, bucket: string, key: string, error: MerganserError): void;
   /** The most backed records of this bucket. */
   readonly maxKnown: number;
 }
@@ -87,7 +88,10 @@ export class BackedBucket {
     this.#options = options;
     this.#storage = storage;
     this.isWriteThrough = options.isWriteThrough;
-    this.#queue = new UploadQueue((key, signal) => this.#upload(key, signal));
+    this.#queue = new UploadQueue(
+      (key, signal) => this.#upload(key, signal),
+      (key, error) => storage.uploadFailed(options.bucket, key, error),
+    );
     this.#known = new KnownObjects(storage.maxKnown, (key) => storage.records.forgetBacked(options.bucket, key));
     // Removes the limit on listeners, because each request to the store adds one.
     setMaxListeners(0, this.#closed.signal);

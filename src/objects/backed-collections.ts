@@ -61,6 +61,7 @@ interface Storage {
   readonly records: Records;
   readonly cluster: Cluster;
   readonly backed: ReadonlyMap<string, BackedBucket>;
+  uploadFailed(bucket: string, key: string, error: MerganserError): void;
   /** Writes an object, or deletes it if `object` is undefined. @param otherChanges runs in the same transaction */
   change(bucket: string, key: string, object: StoredObject | undefined, otherChanges: () => void): Promise<void>;
 }
@@ -301,8 +302,13 @@ export class BackedCollections {
   }
 
   #queueOf(bucket: string): UploadQueue {
-    let queue = this.#queues.get(bucket);
-    if (queue === undefined) this.#queues.set(bucket, (queue = new UploadQueue((key) => this.#write(bucket, key))));
+    const queue =
+      this.#queues.get(bucket) ??
+      new UploadQueue(
+        (key) => this.#write(bucket, key),
+        (key, error) => this.#storage.uploadFailed(bucket, key, error),
+      );
+    this.#queues.set(bucket, queue);
     return queue;
   }
 

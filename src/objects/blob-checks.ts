@@ -4,7 +4,8 @@
  *
  * The slices of a blob can arrive at different times, from the store and from other nodes, and may be wrong until then.
  * So the bytes are hashed on their way to the readers. Concurrent readers share one hash, which the fastest reader
- * continues. A blob that has passed is remembered as correct, and later readers skip the check.
+ * continues. A blob that has passed is remembered as correct, and later readers skip the check. That requires that the
+ * hashed bytes are the stored ones: a reader can hold a slice that was evicted, and has arrived again with other bytes.
  *
  * Limit: if a slice is evicted and arrives again, two kinds of readers receive it unchecked: those that are behind the
  * shared hash, and those that began while the blob was known to be correct.
@@ -24,7 +25,9 @@ interface Check {
   /** The number of bytes that were hashed. */
   position: number;
   readers: number;
-  /** Whether a slice arrived again after it was hashed. The result then says nothing about the stored bytes. */
+  /** The memory of each slice that was hashed or has arrived, by index. Weak, so that evicted slices are freed. */
+  readonly copies: Map<number, { readonly buffer: WeakRef<ArrayBufferLike>; readonly start: number }>;
+  /** Whether a slice had several copies. The result then says nothing about the stored bytes. */
   isOutdated: boolean;
   /** Undefined until all bytes were hashed. */
   isCorrect: boolean | undefined;
@@ -50,17 +53,22 @@ export class BlobChecks {
   }
 
   /** Must be called when a slice has arrived from the store or another node, before readers receive its last bytes. */
-  noteArrival(name: string): void {
+  noteArrival(name: string, bytes: Uint8Array): void {
     const id = blobIdOf(name);
     this.#correct.delete(id);
     const check = this.#running.get(id);
-    const sliceEnd = SLICE_BYTES * (sliceIndexOf(name) + 1);
-    if (check !== undefined && check.position >= sliceEnd) check.isOutdated = true;
+    if (check !== undefined) noteCopy(check, SLICE_BYTES * sliceIndexOf(name), bytes);
+  }
+
+  /** Must be called in place of `noteArrival` if the slice is not stored, because the node has another copy. */
+  noteSecondCopy(name: string): void {
+    const check = this.#running.get(blobIdOf(name));
+    if (check !== undefined) check.isOutdated = true;
   }
 
   /**
    * Passes on the bytes of whole blobs, and checks each blob before its last chunk. Errors: BAD_CHECKSUM.
-   * @param bytes those of all blobs, in order. No chunk crosses the border between two blobs
+   * @param bytes those of all blobs, in order. No chunk crosses the border between two slices
    * @param discard called with a blob that is damaged
    */
   async *check(
@@ -71,6 +79,9 @@ export class BlobChecks {
     const rest = blobs.filter(({ size }) => size > 0)[Symbol.iterator]();
     let blob = rest.next().value;
     let check = this.#join(blob);
+    // The check of the next blob begins early, because its first slice is read ahead.
+    let nextBlob = rest.next().value;
+    let nextCheck = this.#join(nextBlob);
     /** This reader's position within `blob`. */
     let position = 0;
     try {
@@ -80,6 +91,7 @@ export class BlobChecks {
         if (!isLast) yield chunk;
         // Hashes only the bytes that no faster reader has hashed.
         if (check !== undefined && check.position < position + chunk.length) {
+          noteCopy(check, position, chunk);
           check.hash.update(chunk.subarray(check.position - position));
           check.position = position + chunk.length;
         }
@@ -91,14 +103,16 @@ export class BlobChecks {
             throw new MerganserError('BAD_CHECKSUM', message);
           }
           this.#leave(blob, check);
-          blob = rest.next().value;
-          check = this.#join(blob);
+          [blob, check] = [nextBlob, nextCheck];
+          nextBlob = rest.next().value;
+          nextCheck = this.#join(nextBlob);
           position = 0;
           yield chunk;
         }
       }
     } finally {
       this.#leave(blob, check);
+      this.#leave(nextBlob, nextCheck);
     }
   }
 
@@ -107,7 +121,8 @@ export class BlobChecks {
     if (blob === undefined || this.isCorrect(blob)) return undefined;
     let check = this.#running.get(blob.id);
     if (check === undefined) {
-      check = { hash: createHash('md5'), position: 0, readers: 0, isOutdated: false, isCorrect: undefined };
+      const hash = createHash('md5');
+      check = { hash, position: 0, readers: 0, copies: new Map(), isOutdated: false, isCorrect: undefined };
       this.#running.set(blob.id, check);
     }
     check.readers++;
@@ -132,4 +147,13 @@ export class BlobChecks {
     }
     return check.isCorrect;
   }
+}
+
+/** Outdates a check that has met another copy of the slice with these bytes. @param position theirs in the blob */
+function noteCopy(check: Check, position: number, { buffer, byteOffset }: Uint8Array): void {
+  const index = Math.floor(position / SLICE_BYTES);
+  const start = byteOffset - (position % SLICE_BYTES);
+  const known = check.copies.get(index);
+  if (known === undefined) check.copies.set(index, { buffer: new WeakRef(buffer), start });
+  else if (known.buffer.deref() !== buffer || known.start !== start) check.isOutdated = true;
 }

@@ -81,6 +81,8 @@ export interface ObjectsOptions {
   readonly hasMembers: () => boolean;
   /** Resolves once this node has the records that the reachable nodes have now, or after a timeout. */
   readonly caughtUp: () => Promise<void>;
+  /** Receives the changes that could not be written to a backing store. upload-queue.ts says how often. */
+  readonly uploadFailed?: (bucket: string, key: string, error: MerganserError) => void;
 }
 
 export class Objects implements ObjectStore {
@@ -105,6 +107,8 @@ export class Objects implements ObjectStore {
   #isHandingOver = false;
   /** The unfinished writes of `keepSlice`. */
   readonly #keeping = new Set<Promise<void>>();
+  /** The unfinished writes of `#receive`, by the name of the slice. */
+  readonly #receiving = new Map<string, Promise<void>>();
   /** The bodies that clients send now. */
   readonly #arriving = new Set<Upload>();
   #hits = 0;
@@ -115,10 +119,8 @@ export class Objects implements ObjectStore {
     this.#slices = options.slices;
     this.#records = new Records(options.store);
     this.#garbage = new Garbage(this.#slices);
-    const receive = async (name: string, bytes: Buffer): Promise<void> => {
-      this.#checks.noteArrival(name);
-      await this.#slices.write(name, bytes, 'cached');
-    };
+    const receive = (name: string, bytes: Buffer): Promise<void> => this.#receive(name, bytes);
+    const { uploadFailed = () => undefined } = options;
     this.#copies = new Copies(this.#cluster, options.copies, receive);
     this.#fetches = new Fetches(receive);
     this.buckets = {
@@ -143,6 +145,7 @@ export class Objects implements ObjectStore {
       fetch: (blob: Blob, source: BlobSource) => this.#fetches.begin(blob, source),
       release: (blobs: readonly Blob[]) => this.#release(blobs),
       cluster: this.#cluster,
+      uploadFailed,
       maxKnown: Math.ceil(options.maxCached / (options.backed?.length ?? 1)),
     };
     this.#backed = new Map((options.backed ?? []).map((one) => [one.bucket, new BackedBucket(one, storage)]));
@@ -151,6 +154,7 @@ export class Objects implements ObjectStore {
       records: this.#records,
       cluster: this.#cluster,
       backed: this.#backed,
+      uploadFailed,
       change: (bucket, key, object, otherChanges) => this.#changeDocument(bucket, key, object, otherChanges),
     });
   }
@@ -486,6 +490,20 @@ export class Objects implements ObjectStore {
     throw new MerganserError('OBJECT_UNAVAILABLE', `no reachable node has all bytes of the object with ${size}`);
   }
 
+  /**
+   * Caches a slice that has arrived for readers. A copy that this node has already stays: otherwise the memory and the
+   * disk could have different bytes, of which a check would see only one.
+   */
+  async #receive(name: string, bytes: Buffer): Promise<void> {
+    const earlier = this.#receiving.get(name);
+    if (earlier !== undefined || this.#slices.has(name))
+      return Promise.resolve(earlier).finally(() => this.#checks.noteSecondCopy(name));
+    this.#checks.noteArrival(name, bytes);
+    const written = this.#slices.write(name, bytes, 'cached').finally(() => this.#receiving.delete(name));
+    this.#receiving.set(name, written);
+    return written;
+  }
+
   async list(bucket: string, options: ListOptions): Promise<ObjectPage> {
     if (this.#findBucket(bucket) === undefined) await this.#options.caughtUp();
     this.#checkBucket(bucket);
@@ -599,10 +617,11 @@ export class Objects implements ObjectStore {
    */
   async #storeSlice(blob: Blob, name: string, bytes: Buffer): Promise<boolean> {
     const isAlone = this.#cluster.others().length === 0;
-    const [copies] = await Promise.all([
-      this.#copies.send(blob, name, bytes),
-      this.#slices.write(name, bytes, isAlone ? 'durable' : 'kept'),
-    ]);
+    const sent = this.#copies.send(blob, name, bytes);
+    const written = this.#slices.write(name, bytes, isAlone ? 'durable' : 'kept');
+    // Waits for both also after an error, because the release of the copies must not overtake them.
+    await Promise.allSettled([sent, written]);
+    const [copies] = await Promise.all([sent, written]);
     if (copies === 0 && !isAlone && this.#slices.isPersistent) await this.#slices.write(name, bytes, 'durable');
     return copies > 0 || this.#slices.isPersistent;
   }

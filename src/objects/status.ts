@@ -18,7 +18,9 @@ export interface QueueStatus {
   readonly waiting: number;
   /** When the oldest of them was made, in milliseconds since 1970; undefined if there is none. */
   readonly oldest: number | undefined;
-  /** Why the last attempt has failed; undefined after a successful one. */
+  /** The key whose write has failed for the longest time; undefined if none fails. */
+  readonly failedKey: string | undefined;
+  /** Why the last attempt for that key has failed. */
   readonly problem: string | undefined;
 }
 
@@ -26,9 +28,14 @@ export interface QueueStatus {
 export function joinQueues(queues: readonly (readonly [string, QueueStatus])[]): Record<string, QueueStatus> {
   const joined = new Map<string, QueueStatus>();
   for (const [bucket, queue] of queues) {
-    const { waiting = 0, oldest, problem = queue.problem } = joined.get(bucket) ?? {};
+    const { waiting = 0, oldest, failedKey = queue.failedKey, problem = queue.problem } = joined.get(bucket) ?? {};
     const times = [oldest, queue.oldest].filter((time) => time !== undefined);
-    joined.set(bucket, { waiting: waiting + queue.waiting, oldest: times.sort((a, b) => a - b)[0], problem });
+    joined.set(bucket, {
+      waiting: waiting + queue.waiting,
+      oldest: times.sort((a, b) => a - b)[0],
+      failedKey,
+      problem,
+    });
   }
   return Object.fromEntries(joined);
 }

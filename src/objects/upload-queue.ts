@@ -22,11 +22,15 @@ const MAX_RUNNING = 8;
 const START_DELAY_MS = 10;
 const FIRST_PAUSE_MS = 1_000;
 const MAX_PAUSE_MS = 60_000;
+/** The shortest time between two reports, because all keys fail while the store is down. */
+const REPORT_MS = 1_000;
 
 interface Entry {
   /** When the oldest unwritten change of the key was made, in milliseconds since 1970. */
   readonly since: number;
   failures: number;
+  /** Whether a failure of the key was reported. */
+  isReported: boolean;
   /** Whether the key has changed since the present attempt began. */
   hasChanged: boolean;
   /** Called after the next attempt. */
@@ -35,6 +39,7 @@ interface Entry {
 
 export class UploadQueue {
   readonly #write: (key: string, signal: AbortSignal) => Promise<void>;
+  readonly #report: (key: string, error: MerganserError) => void;
   readonly #entries = new Map<string, Entry>();
   /** Keys that wait for a free task, oldest first. The other keys are being written, or pause after a failure. */
   readonly #due = new Set<string>();
@@ -51,11 +56,20 @@ export class UploadQueue {
   /** The longest time between two attempts. */
   #maxPauseMs = MAX_PAUSE_MS;
   #running = 0;
-  #problem: string | undefined;
+  /** Why the last attempt of each failing key has failed, in the order of their first failures. */
+  readonly #problems = new Map<string, string>();
+  #reportedAt = Number.NEGATIVE_INFINITY;
 
-  /** @param write writes the present version of a key, if the store lacks it */
-  constructor(write: (key: string, signal: AbortSignal) => Promise<void>) {
+  /**
+   * @param write writes the present version of a key, if the store lacks it
+   * @param report receives one failure of each key. Within REPORT_MS after a report, a key waits for its next failure
+   */
+  constructor(
+    write: (key: string, signal: AbortSignal) => Promise<void>,
+    report: (key: string, error: MerganserError) => void,
+  ) {
     this.#write = write;
+    this.#report = report;
     setMaxListeners(0, this.#stopped.signal);
   }
 
@@ -67,7 +81,8 @@ export class UploadQueue {
   get status(): QueueStatus {
     let oldest: number | undefined;
     for (const { since } of this.#entries.values()) oldest = Math.min(oldest ?? since, since);
-    return { waiting: this.#entries.size, oldest, problem: this.#problem };
+    const [failedKey, problem] = this.#problems.entries().next().value ?? [];
+    return { waiting: this.#entries.size, oldest, failedKey, problem };
   }
 
   /** Adds a key that has changed. One that waits already keeps its place. @param since in milliseconds since 1970 */
@@ -75,7 +90,7 @@ export class UploadQueue {
     const known = this.#entries.get(key);
     if (known !== undefined) known.hasChanged = true;
     if (known !== undefined || this.#stopped.signal.aborted) return;
-    this.#entries.set(key, { since, failures: 0, hasChanged: false, waiting: [] });
+    this.#entries.set(key, { since, failures: 0, isReported: false, hasChanged: false, waiting: [] });
     this.#due.add(key);
     this.#start ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
   }
@@ -141,17 +156,25 @@ export class UploadQueue {
         entry.hasChanged = false;
         await this.#write(key, signal);
       } while (entry.hasChanged);
-      this.#problem = undefined;
+      this.#problems.delete(key);
       this.#entries.delete(key);
       this.#notifyWaiting(entry, undefined);
     } catch (error) {
       const failure = describeFailure(error);
       if (!signal.aborted) {
-        this.#problem = failure.message;
         this.#retryLater(key, entry);
+        this.#noteFailure(key, entry, failure);
       }
       this.#notifyWaiting(entry, failure);
     }
+  }
+
+  #noteFailure(key: string, entry: Entry, failure: MerganserError): void {
+    this.#problems.set(key, failure.message);
+    if (entry.isReported || performance.now() - this.#reportedAt < REPORT_MS) return;
+    entry.isReported = true;
+    this.#reportedAt = performance.now();
+    this.#report(key, failure);
   }
 
   #notifyWaiting(entry: Entry, error: MerganserError | undefined): void {

@@ -7,15 +7,16 @@ import type { AccessControl } from '../../src/node/access/access-control.js';
 import { ClusterSecret } from '../../src/node/access/secret.js';
 import { Driver } from '../../src/node/driver.js';
 import { createNode, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
+import { silentLog } from '../../src/node/log.js';
 import { SliceExchange } from '../../src/node/slice-exchange.js';
 import { BackedBucket } from '../../src/objects/backed-bucket.js';
 import type { ObjectReader } from '../../src/objects/object-store.js';
+import { FolderBacking } from '../../src/objects/backing/folder.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { bytesOf, inChunks, never, plain, readAll, testFolder } from '../objects/an-object-store.js';
+import { aToken, SECRET } from './access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from './nodes.js';
-
-const SECRET = 'a-secret-for-tests-that-is-long-enough';
 
 async function put(node: MerganserNode, key: string, bytes: Buffer): Promise<void> {
   await node.objects.buckets.create('box');
@@ -123,6 +124,21 @@ describe('a node without a disk, whose bytes no other node of its region takes',
     await embedded.ready();
     await put(first, 'a', bytes);
     expect(await read(embedded, 'a')).toEqual(bytes);
+  });
+});
+
+describe('a key that the backing store refuses', () => {
+  it('is named with the cause in the status, the metrics and the log', async () => {
+    const write = vi.spyOn(FolderBacking.prototype, 'write').mockRejectedValue(new Error('no such names'));
+    const warn = vi.fn();
+    const node = await aNode({ objects: [`file://${await testFolder()}/box`], log: { ...silentLog, warn } });
+    atTheEnd(() => write.mockRestore());
+    await put(node, 'a//b', bytesOf(10));
+    await vi.waitUntil(() => node.status().objects.uploads['box']!.problem);
+    const keyAndCause = /"a\/\/b".*no such names/;
+    expect(node.status().problems.join()).toMatch(keyAndCause);
+    expect(await (await fetch(`${urlOf(node)}/metrics`)).text()).toMatch(keyAndCause);
+    expect(JSON.stringify(warn.mock.calls)).toMatch(keyAndCause);
   });
 });
 
@@ -277,6 +293,48 @@ describe('objects in several nodes', () => {
     });
     await vi.waitFor(() => put(first, 'a', bytes));
     expect(second.status().objects.bytesInMemory).toBe(bytes.length);
+  });
+
+  it('take no room at another node after their part has come too late', async () => {
+    const first = await aNode({ node: 'a', region: 'us' });
+    const second = await aNode({ node: 'b', region: 'us', objectsMemory: 1000, join: [urlOf(first)] });
+    await second.ready();
+    const { buckets, uploads } = first.objects;
+    await buckets.create('box');
+    const { id } = await uploads.create('box', 'a', {});
+    const late = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+      yield bytesOf(1000);
+      await uploads.abort('box', id);
+    };
+    await expect(uploads.putPart('box', id, 1, late(), plain)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect(second.status().objects.bytesInMemory).toBe(1000);
+    await vi.waitFor(() => put(first, 'a', bytesOf(1000)));
+  });
+
+  it('take no room at another node after the node that received them was full', async () => {
+    const [roomy, full] = await withFullPeer();
+    const kept = vi.spyOn(roomy.objects as Objects, 'keepSlice');
+    const released = vi.spyOn(roomy.objects as Objects, 'releaseSlice');
+    await expect(put(full, 'a', bytesOf(SLICE_BYTES))).rejects.toMatchObject({ code: 'OUT_OF_MEMORY' });
+    await vi.waitUntil(() => kept.mock.calls.length > 0 && released.mock.calls.length > 0);
+    expect(kept).toHaveBeenCalledBefore(released);
+  });
+
+  it('keep their second copy although an access token, or a request after the record, releases it', async () => {
+    const options = { region: 'us', secret: SECRET, tls: false };
+    const first = await aNode({ ...options, node: 'a' });
+    const second = await aNode({ ...options, node: 'b', objectsMemory: 2000, join: [urlOf(first)] });
+    await second.ready();
+    const kept = vi.spyOn(second.objects as Objects, 'keepSlice');
+    await put(first, 'a', bytesOf(1000));
+    const { id } = await first.objects.uploads.create('box', 'b', {});
+    await first.objects.uploads.putPart('box', id, 1, inChunks(bytesOf(1000)), plain);
+    await follow(second, first);
+    const headers = { authorization: `Bearer ${await aToken(second, 'operator', ['admin'])}` };
+    for (const [name] of kept.mock.calls)
+      await fetch(`${urlOf(second)}/v1/slices/${name}`, { method: 'DELETE', headers });
+    (second.objects as Objects).releaseSlice(kept.mock.calls[0]![0]);
+    await expect(put(first, 'c', bytesOf(1000))).rejects.toMatchObject({ code: 'NO_SECOND_COPY' });
   });
 
   it('refuse slices that are damaged or have a strange name', async () => {

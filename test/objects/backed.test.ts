@@ -9,8 +9,10 @@ import {
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
+import { Fetches } from '../../src/objects/fetches.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
+import type { ArrivingSlice } from '../../src/objects/slices/arriving-slice.js';
 import { SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { Engine } from '../../src/store/engine.js';
 import {
@@ -381,6 +383,38 @@ describe('a bucket in front of an S3 that misbehaves', () => {
     await expect(read(objects, 'a')).rejects.toMatchObject({ code: 'BAD_CHECKSUM' });
   });
 
+  it('checks an object again whose wrong bytes arrived while a reader checked the evicted ones', async () => {
+    const bytes = bytesOf(200_000);
+    const objects = await backed({ memoryBytes: bytes.length });
+    for (const key of ['a', 'b']) await storeElsewhere(key, bytes);
+    const reader = (await objects.open(bucket, 'a'))!;
+    const checking = reader.read(0, bytes.length, never)[Symbol.asyncIterator]();
+    await checking.next();
+    await readAll(reader.read(1, bytes.length, never));
+    await read(objects, 'b');
+    proxy.change = (chunk) => Buffer.alloc(chunk.length);
+    await readAll(reader.read(1, bytes.length, never));
+    await readAll({ [Symbol.asyncIterator]: () => checking });
+    await expect(read(objects, 'a').then(() => 'served')).rejects.toMatchObject({ code: 'BAD_CHECKSUM' });
+  });
+
+  it('checks the bytes on its disk, and not another copy that S3 has sent later', async () => {
+    const storage = { folder: await testFolder(), memoryBytes: 1000 };
+    await storeElsewhere('a', bytesOf(1000));
+    proxy.change = (chunk) => Buffer.alloc(chunk.length);
+    await readAll((await (await backed(storage)).open(bucket, 'a'))!.read(1, 1000, never));
+    proxy.change = (chunk) => chunk;
+    // After a restart without its records, the node requests the object again.
+    const objects = await backed(storage);
+    const fetched = vi.spyOn(Fetches.prototype, 'slice');
+    onTestFinished(() => fetched.mockRestore());
+    await objects.open(bucket, 'a');
+    await readAll((fetched.mock.results[0]!.value as ArrivingSlice).read(0, 1000, never));
+    await read(objects, 'a').catch(() => undefined);
+    await put(objects, 'evicts a from memory', bytesOf(1000));
+    expect(md5((await read(objects, 'a'))!)).toBe(md5(bytesOf(1000)));
+  });
+
   it('serves what it has while S3 is silent, and gives up requests for the rest', async () => {
     await storeElsewhere('a', bytesOf(10));
     const objects = await backed({ freshMs: 0 });
@@ -404,6 +438,21 @@ describe('a bucket in front of an S3 that misbehaves', () => {
     await objects.hastenUploads();
     await uploaded(objects);
     expect(await stored('a')).toEqual(bytesOf(10));
+  });
+
+  it('keeps the bytes of a key that S3 always refuses, and reports it while other keys arrive', async () => {
+    const objects = await backed({ memoryBytes: 2000 });
+    await put(objects, 'a//b', bytesOf(1000));
+    await vi.waitUntil(() => objects.status.uploads[bucket]!.problem);
+    for (const key of ['c', 'd', 'e']) {
+      await put(objects, key, bytesOf(1000, 2));
+      await vi.waitUntil(() => objects.status.uploads[bucket]!.waiting === 1, { interval: 1, timeout: 60_000 });
+      expect(await stored(key)).toEqual(bytesOf(1000, 2));
+    }
+    for (const hours of [0, 2]) await objects.maintain(hours * 3_600_000);
+    expect(await read(objects, 'a//b')).toEqual(bytesOf(1000));
+    const problem = expect.stringContaining('unsupported characters');
+    expect(objects.status.uploads[bucket]).toMatchObject({ failedKey: 'a//b', problem });
   });
 
   it('acknowledges no write that S3 would refuse at each attempt', async () => {

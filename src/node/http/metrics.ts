@@ -129,6 +129,14 @@ const GAUGES: Readonly<Record<string, Family>> = {
     'When the oldest change that the backing store lacks was made, in seconds since 1970.',
     ({ oldest }) => (oldest === undefined ? undefined : oldest / 1000),
   ),
+  merganser_object_upload_failure_info: {
+    help: 'The key of a bucket whose write to the backing store has failed for the longest time; always 1.',
+    labels: ['bucket', 'key', 'cause'],
+    samples: ({ status }) =>
+      Object.entries(status.objects.uploads).flatMap(([bucket, { failedKey: key, problem: cause = '' }]): Sample[] =>
+        key === undefined ? [] : [[1, { bucket, key, cause }]],
+      ),
+  },
   merganser_snapshots_open: singleValue('Number of open snapshots.', ({ memory }) => memory.snapshots.open),
   merganser_snapshots_bytes: singleValue('Memory held by open snapshots.', ({ memory }) => memory.snapshots.bytes),
   merganser_client_connections: singleValue('Number of connected clients.', ({ clients }) => clients.connections),

@@ -9,6 +9,7 @@ import { MerganserError } from '../../base/error.js';
 import type { Objects } from '../../objects/objects.js';
 import { MAX_SEALED_BYTES } from '../../objects/slices/slice.js';
 import type { AccessControl } from '../access/access-control.js';
+import { isAdministratorProof } from '../access/administrator-proof.js';
 import { decryptSlice, ENCRYPTION_BYTES, encryptSlice } from '../access/slice-encryption.js';
 import { contentOf, receiptLabel, SLICES_PATH } from '../slice-exchange.js';
 import { endWithPieces } from './node-request.js';
@@ -41,7 +42,7 @@ export async function answerSlice(
     if (origin !== undefined && !isOwnPage(origin, host))
       throw new MerganserError('ORIGIN_REFUSED', `pages from ${origin} may not exchange slices`);
     if (request.method === 'DELETE') {
-      source.objects.releaseSlice(name);
+      release(source, name, request);
       response.end();
     } else endWithPieces(response, await (request.method === 'GET' ? read(source, name) : keep(source, name, request)));
   } catch (error) {
@@ -49,6 +50,16 @@ export async function answerSlice(
     // A damaged slice counts as a failure of the transfer, which the other node may repeat.
     sendProblem(response, code, code === 'BAD_ARGUMENT' ? 503 : statusOf(code), message);
   }
+}
+
+/**
+ * Allows the eviction of a slice. Only the node whose upload has failed knows that no record will refer to it, so an
+ * access token does not suffice. Errors: NOT_ALLOWED.
+ */
+function release({ objects, access }: SlicesSource, name: string, { headers }: IncomingMessage): void {
+  if (!access.isOpen && !isAdministratorProof(headers.authorization))
+    throw new MerganserError('NOT_ALLOWED', 'only a node with the secret of the cluster may release a slice');
+  objects.releaseSlice(name);
 }
 
 /** Returns the encrypted slice. Errors: NOT_FOUND, DISK_FAILED. */
