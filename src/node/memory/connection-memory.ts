@@ -32,7 +32,7 @@ export interface Consumer {
   usedBytes(): number;
   /** Further memory that does not count towards the budget, in bytes. */
   readonly exempt?: () => number;
-  /** Consumers with a higher rank are released first, whatever their size. By default 0. */
+  /** When a consumer with a rank above 0 is the largest, the one with the highest rank is released in its place. */
   readonly rank?: () => number;
   /** Frees its memory. */
   release(reason: MerganserError): void;
@@ -211,8 +211,9 @@ export class ConnectionMemory {
   }
 
   /**
-   * Like `countHttp`, for uploads and downloads. Those that hold the most memory per transferred byte are released
-   * first. By size alone, many stalled transfers would stay, and each fast one that needs a little more would end.
+   * Like `countHttp`, for uploads and downloads. Among them, those that hold the most memory per transferred byte are
+   * released first. By size alone, many stalled transfers would stay, and each fast one that needs a little more would
+   * end.
    */
   countTransfers(socket: Socket, heldBytes: () => number): () => void {
     const traffic = new RecentTraffic(socket);
@@ -348,13 +349,16 @@ export class ConnectionMemory {
 }
 
 /**
- * Sorts consumers with their sizes: first the strangers beyond their share, of the largest crowd first, then by rank
- * and size.
+ * Sorts consumers with their sizes: first the strangers beyond their share, of the largest crowd first, then by size.
+ * Consumers with a rank exchange their places among each other, so that the highest rank comes first.
  */
 function inOrderOfRelease(consumers: ReadonlyMap<Consumer, number>, budget: number): [Consumer, number][] {
   const crowd = ([{ connection }]: [Consumer, number]): number => (connection === undefined ? 0 : crowdOf(connection));
   const rank = ([consumer]: [Consumer, number]): number => consumer.rank?.() ?? 0;
-  const bySize = [...consumers].sort((a, b) => rank(b) - rank(a) || b[1] - a[1]);
+  const sorted = [...consumers].sort(([, a], [, b]) => b - a);
+  const ranked = sorted.filter((entry) => rank(entry) > 0).sort((a, b) => rank(b) - rank(a));
+  let next = 0;
+  const bySize = sorted.map((entry) => (rank(entry) > 0 ? (ranked[next++] as [Consumer, number]) : entry));
   const strangers = bySize.filter((entry) => crowd(entry) > 0).sort((a, b) => crowd(b) - crowd(a));
   let excess = strangers.reduce((sum, [, bytes]) => sum + bytes, 0) - STRANGER_SHARE * budget;
   const first = [];

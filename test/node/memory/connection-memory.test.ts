@@ -55,6 +55,24 @@ describe('the budget for clients and peers', () => {
     expect(memory.status).toEqual({ heldBytes: 90, budgetBytes: 100, released: 1 });
   });
 
+  it.each([
+    ['a large client before any transfer', 90, ['OVER_BUDGET'], []],
+    ['a stalled transfer in place of a larger one', 15, [undefined], ['stalled']],
+  ])('releases %s', (_, clientBytes, clientReasons, releasedTransfers) => {
+    const { memory, reasons } = budgetOf(60, clientBytes);
+    const released: string[] = [];
+    for (const [name, bytes, rank] of [['fast', 30, 1] as const, ['stalled', 20, 9] as const])
+      memory.add({
+        purpose: 'clients',
+        name,
+        usedBytes: () => bytes,
+        rank: () => rank,
+        release: () => released.push(name),
+      });
+    memory.check(0);
+    expect([reasons, released]).toEqual([clientReasons, releasedTransfers]);
+  });
+
   it('releases copies before it closes any connection', () => {
     const { memory, reasons } = budgetOf(100, 60, 30);
     let bytes = 40;
