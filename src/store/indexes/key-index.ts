@@ -4,8 +4,8 @@
  * Int32 with 6 bits of the hash and 26 of the cell number, so a probe rarely reads a wrong key. Tables grow by half
  * when they are 80 % full; their size need not be a power of two (multiply-shift range reduction, Lemire 2019).
  *
- * The upper 10 bits of a hash select a *place* in a directory, which refers to a table. At first all places share one
- * table, and a large table is split (extendible hashing, Fagin et al. 1979). A store with few keys therefore has few
+ * The upper 10 bits of a hash select a *place* in a directory, which refers to a table. At first the places share four
+ * tables, and a large table is split (extendible hashing, Fagin et al. 1979). A store with few keys therefore has few
  * tables, whose JavaScript objects stay in the processor's cache.
  *
  * Example: the other 22 bits of a hash are half of their range, so in a table with 12 entries the *probe sequence*
@@ -25,7 +25,10 @@ const POSITION_MASK = (1 << POSITION_BITS) - 1;
 const FINGERPRINT_BITS = 6;
 const CELL_BITS = 32 - FINGERPRINT_BITS;
 const CELL_MASK = (1 << CELL_BITS) - 1;
-const FIRST_SIZE = 8;
+/** The first tables take as much memory as the directory, and no entry moves until there are about 1,600. */
+const FIRST_TABLES = 4;
+const FIRST_SPAN = PLACES / FIRST_TABLES;
+const FIRST_SIZE = 512;
 /** A table is split instead of growing beyond this many entries, unless it has only one place. */
 const SPLIT_SIZE = 1024;
 const GROWTH = 1.5;
@@ -80,19 +83,19 @@ export class KeyIndex {
   /** The directory: the table of each place. */
   readonly #tables: Int32Array[];
   /** By place, the number of adjacent places that share its table: a power of two. */
-  readonly #spans = new Uint16Array(PLACES).fill(PLACES);
+  readonly #spans = new Uint16Array(PLACES).fill(FIRST_SPAN);
   /** Number of entries in each table, by its first place. */
   readonly #used = new Int32Array(PLACES);
   /** The size of all tables together for the keys that `reserve` announced. */
   #expectedSize = 0;
   /** Memory of the tables. */
-  bytes: number = FIRST_SIZE * Int32Array.BYTES_PER_ELEMENT;
+  bytes: number = FIRST_TABLES * FIRST_SIZE * Int32Array.BYTES_PER_ELEMENT;
   readonly #keys: Keys;
 
   constructor(keys: Keys) {
     this.#keys = keys;
-    const table = new Int32Array(FIRST_SIZE);
-    this.#tables = Array.from({ length: PLACES }, () => table);
+    const first = Array.from({ length: FIRST_TABLES }, () => new Int32Array(FIRST_SIZE));
+    this.#tables = Array.from({ length: PLACES }, (_, place) => first[Math.floor(place / FIRST_SPAN)] as Int32Array);
   }
 
   /**
@@ -196,10 +199,8 @@ export class KeyIndex {
       // The parts of a split table get different room, so that tables do not all grow at the same time.
       const growth = span === oldSpan ? GROWTH : ROOM * GROWTH ** (place / PLACES);
       const table = new Int32Array(Math.ceil(span * Math.max(expectedPerPlace, oldPerPlace * growth)));
-      for (let i = place; i < place + span; i++) {
-        this.#tables[i] = table;
-        this.#spans[i] = span;
-      }
+      this.#tables.fill(table, place, place + span);
+      this.#spans.fill(span, place, place + span);
       this.#used[place] = 0;
       this.bytes += table.byteLength;
     }
