@@ -129,7 +129,7 @@ export class Access {
   }
 
   /**
-   * A fast path for reads: the cell of a live key that is the only cell of its name, so that it has no expiry cell
+   * A fast path: the cell of a live key that is the only cell of its name, so that it has no expiry cell
    * either. NO_CELL in all other cases. Errors: BAD_KEY, KEY_TOO_LONG.
    * @param fields the number of children that the caller is about to use; their records are prefetched
    */

@@ -199,7 +199,7 @@ export class KeyIndex {
       // The parts of a split table get different room, so that tables do not all grow at the same time.
       const growth = span === oldSpan ? GROWTH : ROOM * GROWTH ** (place / PLACES);
       const table = new Int32Array(Math.ceil(span * Math.max(expectedPerPlace, oldPerPlace * growth)));
-      this.#tables.fill(table, place, place + span);
+      for (let i = place; i < place + span; i++) this.#tables[i] = table;
       this.#spans.fill(span, place, place + span);
       this.#used[place] = 0;
       this.bytes += table.byteLength;
