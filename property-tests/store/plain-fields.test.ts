@@ -6,6 +6,7 @@ import { MAX_PRIMITIVE_BYTES, NOT_WRITTEN, writeShortPrimitive } from '../../src
 import { MerganserError } from '../../src/base/error.js';
 import { Engine } from '../../src/store/engine.js';
 import { PlainFields } from '../../src/store/plain-fields.js';
+import { Lab } from '../../test/sync/lab.js';
 
 /** Times of one, four, five, seven and eight bytes. The first ones lie within seconds after the start of 2020. */
 const TIMES = [0, 1_577_836_810_000, 1_577_836_900_000, 1_700_000_000_000, 1_800_000_000_000];
@@ -98,6 +99,56 @@ test('set has the same results with and without its fast path', () => {
   );
   overwrite.mockRestore();
   expect(overwritten).toBeGreaterThan(20);
+});
+
+function twoRegions(): { lab: Lab; us: Engine; eu: Engine } {
+  const lab = new Lab();
+  const [us, eu] = [lab.start('us'), lab.start('eu')];
+  lab.link(us, eu);
+  lab.run(100);
+  return { lab, us: us.store, eu: eu.store };
+}
+
+test('two regions merge the same writes with and without the fast path', () => {
+  const overwrite = vi.spyOn(PlainFields.prototype, 'overwrite');
+  const write = fc.record({ region: fc.nat(1), n: fc.nat(3), arrives: fc.boolean() });
+  const run = (writes: readonly { region: number; n: number; arrives: boolean }[]): unknown[] => {
+    const { lab, us, eu } = twoRegions();
+    const stores = [us, eu];
+    const read = (): unknown[] => stores.map((store) => [store.collection('c').get('a'), store.vv()]);
+    const seen = writes.map(({ region, n, arrives }) => {
+      stores[region]?.collection('c').set('a', { n });
+      if (arrives) lab.run(100);
+      return read();
+    });
+    lab.run(100);
+    expect(us.digest()).toBe(eu.digest());
+    return [seen, read()];
+  };
+  let overwritten = 0;
+  fc.assert(
+    fc.property(fc.array(write, { maxLength: 8, size: 'max' }), (writes) => {
+      overwrite.mockReset();
+      const fast = run(writes);
+      overwritten += overwrite.mock.results.filter((result) => result.value === true).length;
+      overwrite.mockReturnValue(false);
+      expect(fast).toEqual(run(writes));
+    }),
+    { numRuns: 200 },
+  );
+  overwrite.mockRestore();
+  expect(overwritten).toBeGreaterThan(0);
+});
+
+test('the fast path leaves the write of another region to the general path, which keeps its dot', () => {
+  const overwrite = vi.spyOn(PlainFields.prototype, 'overwrite');
+  const { lab, us, eu } = twoRegions();
+  us.collection('c').set('a', { n: 1 });
+  lab.run(100);
+  us.collection('c').set('a', { n: 2 });
+  eu.collection('c').set('a', { n: 3 });
+  expect(overwrite.mock.results.map((result) => result.value)).toEqual([true, false]);
+  overwrite.mockRestore();
 });
 
 test('a short primitive is written as a Writer writes it', () => {
