@@ -437,10 +437,10 @@ describe('a document that has grown larger than a value', () => {
     const second = await RawClient.to(urlOf(eu));
     expect(isDeepStrictEqual(second.of('writeResult'), [['writeResult', 1, { id: '1', doc }]])).toBe(true);
     const store = engineOf(eu.store);
-    forgetExpired(store, 0, 0, () => undefined);
+    forgetExpired(store, 0, 0, { isForgotten: () => false, close: () => undefined });
     expect(partsAt(eu).length).toBeGreaterThan(0);
     for (const name of finish(store.reservedNamesInSteps('session/', '', 100))) store.reservedRegister(name).delete();
-    forgetExpired(store, 0, 0, () => undefined);
+    forgetExpired(store, 0, 0, { isForgotten: () => false, close: () => undefined });
     expect(partsAt(eu)).toEqual([]);
   });
 });

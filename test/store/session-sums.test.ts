@@ -69,7 +69,7 @@ describe('a counter with the sum of a session', () => {
     b.store.counter('calls').reset();
     lab.run(5000);
     expect([calls(a), calls(b)]).toEqual([5, 5]);
-    expect(forgetExpired(a.store, 0, 0, () => undefined)).toBe(0);
+    expect(forgetExpired(a.store, 0, 0, { isForgotten: () => false, close: () => undefined })).toBe(0);
     lab.run(5000);
     expect([a.store.replica.sessionSums.size, b.store.replica.sessionSums.size]).toEqual([0, 0]);
   });

@@ -8,7 +8,8 @@
  *
  * Normally the process that served the session last deletes the window. Other nodes delete the windows of dead
  * processes, one hour after the time in `until`. No node deletes the window of a running process, even if its own
- * clock is wrong: the client would repeat its last writes, and these would count twice.
+ * clock is wrong: the client would repeat its last writes, and these would count twice. If several running processes
+ * have written concurrent versions, the one with the latest version decides, once it has forgotten the session.
  */
 import { INTERNAL, LIVE } from '../../store/cells.js';
 import type { Engine } from '../../store/engine.js';
@@ -45,6 +46,14 @@ export interface ResultParts {
   readonly bytes: number;
   /** The reserved names of the parts, in order. */
   readonly names: readonly string[];
+}
+
+/** What the search for expired windows needs from the sessions of this process. */
+export interface LocalSessions {
+  /** Whether the client of a session is neither connected here nor expected to return. */
+  isForgotten(session: string): boolean;
+  /** Ends a session with `exactlyOnce`, whose window must not simply be deleted. */
+  close(session: string): void;
 }
 
 /** Prefix of the reserved names of windows. */
@@ -85,9 +94,8 @@ function isRunning({ replica: { actors } }: Engine, process: string): boolean {
  * sums (store/handles/session-sums.ts) and parts of results of sessions without a window. Returns the cell at which the
  * next call begins.
  * @param from the result of the last call, or 0
- * @param close ends a session with `exactlyOnce`, instead of deleting its window
  */
-export function forgetExpired(store: Engine, now: number, from: number, close: (session: string) => void): number {
+export function forgetExpired(store: Engine, now: number, from: number, sessions: LocalSessions): number {
   const to = from + CELLS_PER_CALL;
   const names = reservedNames(store, from, to);
   const lacksWindow = (session: string): boolean =>
@@ -98,9 +106,13 @@ export function forgetExpired(store: Engine, now: number, from: number, close: (
     const register = store.reservedRegister<ResultWindow>(name);
     // There are several versions if nodes have written the window concurrently.
     const versions = register.values().filter(isWindow);
-    if (!versions.every((version) => hasExpired(store, version, now))) continue;
+    if (versions.some(({ until }) => until + MARGIN_MS >= now)) continue;
+    const session = name.slice(SESSION_PREFIX.length);
+    const keeper = keeperOf(store, versions);
+    const isKeptHere = keeper === `${store.replica.node}@${store.replica.incarnation}`;
+    if (keeper !== undefined && !(isKeptHere && sessions.isForgotten(session))) continue;
     const isExactlyOnce = versions.some(({ sums }) => sums !== undefined);
-    if (isExactlyOnce) close(name.slice(SESSION_PREFIX.length));
+    if (isExactlyOnce) sessions.close(session);
     else register.delete();
   }
   for (const name of names) {
@@ -121,9 +133,12 @@ function reservedNames({ replica: { cells } }: Engine, from: number, to: number)
   return names;
 }
 
-function hasExpired(store: Engine, { until, process, sums }: ResultWindow, now: number): boolean {
-  if (until + MARGIN_MS >= now) return false;
+/**
+ * The process that may still serve a session, and therefore decides when it ends; undefined if there is none.
+ * @param versions of the session's window, the latest first
+ */
+function keeperOf(store: Engine, versions: readonly ResultWindow[]): string | undefined {
   // A closed session is over even if the process that closed it is running. If several processes closed it at once,
   // only one of them is responsible for its removal, and that process may have died.
-  return sums === 'closed' || !isRunning(store, process);
+  return versions.find(({ process, sums }) => sums !== 'closed' && isRunning(store, process))?.process;
 }

@@ -230,12 +230,14 @@ export class ClientSessions {
     this.#ended.set(session.id, forget);
   }
 
-  /** Extends the windows of active sessions, and deletes expired ones of processes that no longer run. */
+  /** Extends the windows of active sessions, and deletes expired ones that no running process needs. */
   #sweep(): void {
     const { store, timers, wall } = this.#options;
     for (const session of this.#sessions.values()) if (session.connection !== undefined) this.#extendWindow(session);
-    const close = (id: string): void => this.#closing.close(new ClientSession(this.#context, id));
-    this.#nextSwept = forgetExpired(store, wall(), this.#nextSwept, close);
+    this.#nextSwept = forgetExpired(store, wall(), this.#nextSwept, {
+      isForgotten: (id) => !this.#sessions.has(id) && !this.#stateTimers.has(id),
+      close: (id) => this.#closing.close(new ClientSession(this.#context, id)),
+    });
     this.#stopSweeping = timers.after(SWEEP_MS, () => this.#sweep());
   }
 

@@ -11,6 +11,7 @@ import { Engine } from '../../../src/store/engine.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { blankOperation } from '../../../src/protocol/operands.js';
 import { Replicator } from '../../../src/sync/replicator.js';
+import { replicate } from '../../../property-tests/store/exchange.js';
 import { ManualTimers } from '../manual-timers.js';
 import { testIdentity } from '../../../src/testing/identity.js';
 
@@ -260,6 +261,44 @@ describe("a client's session", () => {
     actors.nodes.setDown('eu-1', true);
     timers.pass(SWEEP);
     expect(store.reservedRegister(`session/${SESSION}`).get()).toBeUndefined();
+  });
+
+  describe('that two nodes have served at the same time', () => {
+    /** The session has written here. Another process has written a version of its record without knowing that. */
+    function servedTwice(countsOnce: boolean, otherVersion: 'earlier' | 'later') {
+      const { store, timers, sessions } = setUp();
+      const carrier = new Carrier();
+      const { session } = sessions.find(SESSION);
+      session.countsOnce = countsOnce;
+      sessions.attach(session, carrier);
+      session.save();
+      if (countsOnce) store.incrementOnce(store.counter('sold'), SESSION, 1, 5);
+      const clock = (): number => 1_795_000_000_000 + (otherVersion === 'later' ? 1 : -1);
+      const other = new Engine({ node: 'eu-1', incarnation: 7, clock });
+      other.reservedRegister(`session/${SESSION}`).set(windowOf('eu-1@7', 1, countsOnce ? { sums: 'open' } : {}));
+      replicate(other, store);
+      const versionsAfterHours = (): number => {
+        for (let passed = 0; passed < 3 * HOUR; passed += SWEEP) timers.pass(SWEEP);
+        return store.reservedRegister(`session/${SESSION}`).values().length;
+      };
+      return { store, versionsAfterHours, lose: () => sessions.detach(session, carrier) };
+    }
+
+    it.each([false, true])('is removed if the later node has crashed (exactlyOnce: %s)', (countsOnce) => {
+      const { store, versionsAfterHours, lose } = servedTwice(countsOnce, 'later');
+      lose();
+      expect(versionsAfterHours()).toBe(2);
+      store.replica.actors.nodes.setDown('eu-1', true);
+      expect(versionsAfterHours()).toBe(0);
+      expect(store.counter('sold').value()).toBe(countsOnce ? 5 : 0);
+    });
+
+    it('is removed by the later node while both run, but not before its client has left', () => {
+      const { versionsAfterHours, lose } = servedTwice(false, 'earlier');
+      expect(versionsAfterHours()).toBe(2);
+      lose();
+      expect(versionsAfterHours()).toBe(0);
+    });
   });
 
   it('is not forgotten while it is connected, even if it is idle', () => {
