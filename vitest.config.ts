@@ -12,6 +12,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { SOAK } from './property-tests/runs.js';
 
 /** Files that take minutes. They start first, so that all workers end at about the same time. */
 const LONGEST = [
@@ -89,7 +90,7 @@ export default defineConfig(({ mode }) => ({
     // More than the two cores of the build server, because many tests wait for other processes or for timers.
     maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
-    testTimeout: 120_000,
+    testTimeout: 120_000 * SOAK,
     hookTimeout: 120_000,
     coverage: { provider: 'v8', include: ['src/**/*.ts'] },
     projects: [

@@ -6,10 +6,9 @@ import { detectByLaws, MUTANTS } from '../src/testing/mutants/known-bugs.js';
 import { merging } from '../src/testing/mutants/mutant.js';
 import { Random } from '../src/testing/random.js';
 import { SUBJECTS } from '../src/testing/subjects.js';
+import { runs } from './runs.js';
 
-// A failure prints fast-check's seed and path, and the smallest failing list of choices. SEED=n repeats a run.
-const seed = process.env['SEED'] === undefined ? undefined : Number(process.env['SEED']);
-const settings = { numRuns: 200, ...(seed === undefined ? {} : { seed }) };
+// A failure prints fast-check's seed and path, and the smallest failing list of choices.
 const choices = fc.array(fc.nat({ max: 1_000_000_007 }), { minLength: 40, maxLength: 600, size: 'max' });
 const steps = fc.integer({ min: 3, max: 60 });
 
@@ -18,7 +17,7 @@ describe.each(Object.entries({ ...SUBJECTS, 'key’s expiry': expirySubject }))(
     const obeys = fc.property(choices, steps, (list, count) => {
       checkLaws(subject, Random.chosen(list), { steps: count });
     });
-    expect(fc.defaultReportMessage(fc.check(obeys, settings))).toBeUndefined();
+    expect(fc.defaultReportMessage(fc.check(obeys, runs(200)))).toBeUndefined();
   });
 });
 

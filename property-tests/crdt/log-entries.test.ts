@@ -6,6 +6,7 @@ import { compareIds, Entries, type Entry } from '../../src/crdt/log-entries.js';
 import { Slots } from '../../src/crdt/slots.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Random } from '../../src/testing/random.js';
+import { runs } from '../runs.js';
 
 const ACTORS = 3;
 
@@ -133,6 +134,6 @@ test('the chunked entries of a log equal a sorted array, and later changes do no
       both.copiesStay();
       expect(both.wrong).toEqual([]);
     }),
-    { numRuns: 40 },
+    runs(40),
   );
 });

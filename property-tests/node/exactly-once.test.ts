@@ -13,6 +13,7 @@ import { MemberClusterView } from '../../src/sync/replication/cluster-view.js';
 import { Random } from '../../src/testing/random.js';
 import { ManualTimers } from '../../test/node/manual-timers.js';
 import { EPOCH_MS, Lab, type LabNode } from '../../test/sync/lab.js';
+import { seeds } from '../runs.js';
 
 const NAMES = ['x', 'y', 'z'];
 const KEYS = ['calls', 'seconds'];
@@ -243,8 +244,8 @@ class World {
 }
 
 /** Returns the failure of the first failing world. */
-function run(worlds: number, from = 1): string | undefined {
-  for (let seed = from; seed < from + worlds; seed++) {
+function run(worlds: readonly number[]): string | undefined {
+  for (const seed of worlds) {
     try {
       new World(Random.seeded(seed)).run();
     } catch (error) {
@@ -256,7 +257,7 @@ function run(worlds: number, from = 1): string | undefined {
 
 describe('increments of clients with exactlyOnce', () => {
   it('count once, whatever breaks or crashes, and leave nothing else behind', () => {
-    expect(run(20)).toBeUndefined();
+    expect(run(seeds(20))).toBeUndefined();
   });
 
   it.each([
@@ -279,7 +280,7 @@ describe('increments of clients with exactlyOnce', () => {
   ])('are miscounted if %s (known bug)', (_bug, failure, introduce) => {
     const spy = introduce();
     try {
-      expect(run(500)).toContain(failure);
+      expect(run(seeds(500))).toContain(failure);
     } finally {
       spy.mockRestore();
     }

@@ -5,6 +5,7 @@ import { Lua as OriginalLua } from 'wasmoon-lua5.1';
 import { Interpreter, sha1 } from '../../src/node/redis/scripts/interpreter.js';
 import { compileLua } from '../../src/node/redis/scripts/lua-module.js';
 import { silentLog } from '../../src/node/log.js';
+import { runs } from '../runs.js';
 
 /** Uses all functions for patterns, and returns their results as a text. */
 const SCRIPT = `
@@ -46,6 +47,6 @@ it('all functions for patterns return what those of the original Lua return', as
       interpreter.clean();
       expect(found.toString()).toBe(original.doStringSync(script));
     }),
-    { numRuns: 2000 },
+    runs(2000),
   );
 });

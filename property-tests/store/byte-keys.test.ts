@@ -5,6 +5,7 @@ import { ANY_STRING } from '../../src/base/bytes.js';
 import { EncodedPrimitive } from '../../src/base/encoded-primitive.js';
 import { utf8 } from '../../src/base/text.js';
 import { Engine } from '../../src/store/engine.js';
+import { runs } from '../runs.js';
 
 const START = 1_700_000_000_000;
 const LONG = 'x'.repeat(2000);
@@ -105,7 +106,7 @@ test('access by bytes has the same results as handles, and leaves the same state
       expect(bytes.store.vv()).toEqual(handles.store.vv());
       quick += bytes.quick;
     }),
-    { numRuns: 300 },
+    runs(300),
   );
   expect(quick).toBeGreaterThan(0);
 });

@@ -3,8 +3,9 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Cells } from '../../src/store/cells.js';
 import { Changes } from '../../src/store/changes.js';
+import { runs } from '../runs.js';
 
-const RUNS = { numRuns: 150 };
+const RUNS = runs(150);
 
 /** Names that often collide, with lengths around the capacity of a record, in characters of one to three bytes. */
 const name = fc.oneof(

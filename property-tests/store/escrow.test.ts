@@ -14,6 +14,7 @@ import { NO_CLUSTER } from '../../src/store/cluster-view.js';
 import { Engine } from '../../src/store/engine.js';
 import type * as initialRights from '../../src/store/escrow/initial-rights.js';
 import { Random } from '../../src/testing/random.js';
+import { seeds } from '../runs.js';
 import { EncodedFrame, translate } from './exchange.js';
 
 const NAMES = ['mu', 'alpha', 'zeta'];
@@ -339,10 +340,10 @@ class World {
 }
 
 /** Returns the failure of the first failing world, and the number of operations acknowledged before it. */
-function run(seeds: readonly number[], bug?: Bug): { failure: string | undefined; done: number } {
+function run(worlds: readonly number[], bug?: Bug): { failure: string | undefined; done: number } {
   let done = 0;
   injected.bug = bug;
-  for (const seed of seeds) {
+  for (const seed of worlds) {
     const world = new World(Random.seeded(seed));
     try {
       for (let i = 0; i < 200; i++) {
@@ -359,21 +360,17 @@ function run(seeds: readonly number[], bug?: Bug): { failure: string | undefined
   return { failure: undefined, done };
 }
 
-function firstSeeds(count: number): number[] {
-  return Array.from({ length: count }, (_, i) => i + 1);
-}
-
 describe('a bounded counter', () => {
-  it('keeps all acknowledged operations within its limits when nodes crash one at a time', { timeout: 120_000 }, () => {
-    const { failure, done } = run(firstSeeds(120));
+  it('keeps all acknowledged operations within its limits when nodes crash one at a time', () => {
+    const { failure, done } = run(seeds(120));
     expect(failure).toBeUndefined();
     // Rights were available often enough.
     expect(done).toBeGreaterThan(2000);
   });
 
-  it('shows no value outside its limits when several nodes crash at once', { timeout: 120_000 }, () => {
+  it('shows no value outside its limits when several nodes crash at once', () => {
     let done = 0;
-    for (let seed = 1; seed <= 60; seed++) {
+    for (const seed of seeds(60)) {
       const world = new World(Random.seeded(seed), true);
       for (let i = 0; i < 200; i++) world.step();
       world.drain();
@@ -383,8 +380,8 @@ describe('a bounded counter', () => {
     expect(done).toBeGreaterThan(1000);
   });
 
-  it.each(Object.entries(BUGS))('is oversold if a node %s (known bug)', { timeout: 120_000 }, (bug, seeds) => {
-    const { failure } = run([...seeds, ...firstSeeds(2000)], bug as Bug);
+  it.each(Object.entries(BUGS))('is oversold if a node %s (known bug)', (bug, known) => {
+    const { failure } = run([...known, ...seeds(2000)], bug as Bug);
     expect(failure).toMatch(/oversold|shown value|rights are missing/);
   });
 });

@@ -8,6 +8,7 @@ import { toValue } from '../../src/base/value.js';
 import { encodeJson } from '../../src/store/export/json-encoder.js';
 import { jsonPieces } from '../../src/store/export/json-text.js';
 import { BYTES, fromJson, OBJECT, toJson } from '../../src/store/export/json-value.js';
+import { runs } from '../runs.js';
 
 const SPACES = ['', ' ', '\n', '\t\r '];
 
@@ -50,7 +51,7 @@ test('an encoded value becomes the JSON text that JSON.stringify returns', () =>
       const pieces = [...jsonPieces(finish(encodeJson(text)))];
       expect(Buffer.concat(pieces).toString()).toBe(JSON.stringify(JSON.parse(text)));
     }),
-    { examples },
+    { ...runs(100), examples },
   );
 });
 
@@ -59,6 +60,7 @@ test('a JSON text is encoded as the value that JSON.parse returns', () => {
     fc.property(jsonTexts(), (text) => {
       expect(finish(encodeJson(text)).decode()).toEqual(fromJson(JSON.parse(text)));
     }),
+    runs(100),
   );
 });
 
@@ -74,6 +76,6 @@ test('a damaged JSON text is refused if JSON.parse refuses it', () => {
       const expected = resultOf(() => toValue(fromJson(JSON.parse(damaged))));
       expect(resultOf(() => finish(encodeJson(damaged)).decode())).toEqual(expected);
     }),
-    { numRuns: 3000 },
+    runs(3000),
   );
 });

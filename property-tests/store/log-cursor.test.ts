@@ -10,6 +10,7 @@ import type * as issuers from '../../src/base/issuers.js';
 import type * as cursors from '../../src/store/tokens/log-cursor.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
+import { seeds } from '../runs.js';
 import { EncodedFrame, translate } from './exchange.js';
 
 const NAMES = ['mu', 'alpha', 'zeta'];
@@ -205,7 +206,7 @@ function sendIncarnations({ store: { replica: from } }: Node, { store: { replica
 describe('a reader that follows a log across replicas', () => {
   it('receives each entry once, and learns that entries were cut', () => {
     let [received, missed] = [0, 0];
-    for (let seed = 1; seed <= WORLDS; seed++) {
+    for (const seed of seeds(WORLDS)) {
       const world = new World(Random.seeded(seed));
       world.run();
       received += world.totals.received;
@@ -219,7 +220,7 @@ describe('a reader that follows a log across replicas', () => {
     injected.bug = bug;
     try {
       expect(() => {
-        for (let seed = 1; seed <= WORLDS; seed++) new World(Random.seeded(seed)).run();
+        for (const seed of seeds(WORLDS)) new World(Random.seeded(seed)).run();
       }).toThrow(/skipped|twice/);
     } finally {
       injected.bug = undefined;

@@ -15,6 +15,7 @@ import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
 import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
 import { onStoreOf } from '../../src/testing/subjects.js';
+import { runs } from '../runs.js';
 import { EncodedFrame, KEYS, keyOf, operate, replicate, stage, translate } from './exchange.js';
 
 /** Reads keys through new handles and through stored ones. */
@@ -347,7 +348,7 @@ function finished<T>(parts: Generator<undefined, T, undefined>): T {
 }
 
 /** Returns the number of steps that began while a frame was not completely merged. */
-function runWorlds(numRuns: number, hasSnapshots: boolean): number {
+function runWorlds(count: number, hasSnapshots: boolean): number {
   let overlaid = 0;
   fc.assert(
     fc.property(fc.integer(), (seed) => {
@@ -357,7 +358,7 @@ function runWorlds(numRuns: number, hasSnapshots: boolean): number {
       overlaid += world.overlaid;
     }),
     // In this world, a counter disappears with the first frame of an overlay and returns with the second.
-    { numRuns, examples: [[1_407_762_767]] },
+    { ...runs(count), examples: [[1_407_762_767]] },
   );
   return overlaid;
 }

@@ -7,6 +7,7 @@ import { MerganserError } from '../../src/base/error.js';
 import { Engine } from '../../src/store/engine.js';
 import { PlainFields } from '../../src/store/plain-fields.js';
 import { Lab } from '../../test/sync/lab.js';
+import { runs } from '../runs.js';
 
 /** Times of one, four, five, seven and eight bytes. The first ones lie within seconds after the start of 2020. */
 const TIMES = [0, 1_577_836_810_000, 1_577_836_900_000, 1_700_000_000_000, 1_800_000_000_000];
@@ -95,7 +96,7 @@ test('set has the same results with and without its fast path', () => {
       overwrite.mockReturnValue(false);
       expect(fast).toEqual(run(now, steps));
     }),
-    { numRuns: 150 },
+    runs(150),
   );
   overwrite.mockRestore();
   expect(overwritten).toBeGreaterThan(20);
@@ -134,7 +135,7 @@ test('two regions merge the same writes with and without the fast path', () => {
       overwrite.mockReturnValue(false);
       expect(fast).toEqual(run(writes));
     }),
-    { numRuns: 200 },
+    runs(200),
   );
   overwrite.mockRestore();
   expect(overwritten).toBeGreaterThan(0);
@@ -161,6 +162,6 @@ test('a short primitive is written as a Writer writes it', () => {
       writer.any(given);
       expect(end === NOT_WRITTEN ? undefined : bytes.slice(3, end)).toEqual(isShort ? writer.finish() : undefined);
     }),
-    { numRuns: 2000 },
+    runs(2000),
   );
 });

@@ -1,25 +1,31 @@
 /**
  * Lets many callers in three regions take documents, while connections break and regions crash without their data. A
  * caller has a document once another region knows that it was taken. No document may have two such callers, and none may
- * be left over when all regions are connected again.
+ * be left over when all regions are connected again. If all regions that know of a take crash, the take is lost like any
+ * other write, and another caller may get the document.
  */
 import { describe, expect, it, vi } from 'vitest';
+import type { Actor } from '../../src/base/actor.js';
 import { documentKey, documentPrefix } from '../../src/base/collection-name.js';
 import { Homes } from '../../src/store/collections/homes.js';
 import { Random } from '../../src/testing/random.js';
 import { code } from '../../test/error-code.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';
+import { seeds } from '../runs.js';
 
 const PREFIX = documentPrefix('jobs');
 const NAMES = ['x', 'y', 'z'];
 /** A restarted node has received all data after this time. */
 const JOIN_MS = 50;
 
-/** A document that a caller has received, while no other region knows of it. */
+/** A document that a caller has received. */
 interface Take {
   readonly node: LabNode;
   readonly id: string;
+  readonly actor: Actor;
   readonly dot: number;
+  /** The number of crashes in the world before this take. */
+  readonly crashes: number;
 }
 
 class World {
@@ -27,10 +33,12 @@ class World {
   readonly #lab = new Lab();
   readonly #nodes: (LabNode | undefined)[];
   readonly #linked = new Set<string>();
+  /** The takes that no other region knows yet. */
   readonly #takes: Take[] = [];
   readonly #homes = new Map<LabNode, Homes>();
   /** The documents that a caller has for certain. */
-  readonly taken = new Set<string>();
+  readonly taken = new Map<string, Take>();
+  #crashes = 0;
   #added = 0;
   #started = NAMES.length;
   /** When the last node started. */
@@ -107,7 +115,9 @@ class World {
     const isDeleted = this.#random.chance(50);
     const refusal = code(() => {
       const taken = jobs.take({ state: 'ready', order: 'n' }, isDeleted ? {} : { set: { state: 'taken' } });
-      if (taken !== undefined) this.#takes.push({ node, id: taken.id, dot: node.store.dot });
+      if (taken === undefined) return;
+      const { actors, self } = node.store.replica;
+      this.#takes.push({ node, id: taken.id, actor: actors.get(self), dot: node.store.dot, crashes: this.#crashes });
     });
     if (refusal !== undefined && refusal !== 'INSUFFICIENT_RIGHTS') throw new Error(refusal);
   }
@@ -118,18 +128,18 @@ class World {
       if (!this.#running().includes(take.node)) continue;
       if (take.node.replicator.countRegionsCovering(take.dot) === 0) this.#takes.push(take);
       else if (this.taken.has(take.id)) throw new Error(`two callers have ${take.id}`);
-      else this.taken.add(take.id);
+      else this.taken.set(take.id, take);
     }
   }
 
-  /** Checks that no two nodes would hand out the same document now. */
+  /** Checks that no two nodes would hand out the same document now, and none a document that a caller has. */
   #checkHomes(): void {
     const nodes = this.#serving().map((node) => [node.store.collection('jobs'), this.#homes.get(node)] as const);
     for (let n = 1; n <= this.#added; n++) {
       const homes = nodes.filter(
         ([jobs, home]) => jobs.get(`j${n}`)?.['state'] === 'ready' && home?.isHere(documentKey(PREFIX, `j${n}`)),
       );
-      if (homes.length > 1) throw new Error(`two callers can have j${n}`);
+      if (homes.length > (this.taken.has(`j${n}`) ? 0 : 1)) throw new Error(`two callers can have j${n}`);
     }
   }
 
@@ -171,6 +181,14 @@ class World {
     this.#lab.kill(node);
     this.#nodes[this.#nodes.indexOf(node)] = undefined;
     for (const other of this.#running()) this.#linked.delete(nameOf(node, other));
+    this.#crashes++;
+    for (const take of this.taken.values()) if (this.#isLost(take)) this.taken.delete(take.id);
+  }
+
+  /** Whether no running node knows of a take. Two regions knew of it, so a single crash is no excuse. */
+  #isLost({ actor, dot, crashes }: Take): boolean {
+    const name = `${actor.node}@${actor.incarnation}`;
+    return this.#crashes - crashes >= 2 && this.#running().every(({ store }) => (store.vv()[name] ?? 0) < dot);
   }
 }
 
@@ -182,9 +200,9 @@ function nameOf(a: LabNode, b: LabNode): string {
 }
 
 /** Returns the failure of the first failing world, and the number of documents that were taken. */
-function run(worlds: number, from = 1): { readonly failure: string | undefined; readonly taken: number } {
+function run(worlds: readonly number[]): { readonly failure: string | undefined; readonly taken: number } {
   let taken = 0;
-  for (let seed = from; seed < from + worlds; seed++) {
+  for (const seed of worlds) {
     const world = new World(Random.seeded(seed));
     try {
       world.run();
@@ -199,7 +217,7 @@ function run(worlds: number, from = 1): { readonly failure: string | undefined; 
 describe('take', () => {
   it('gives each document to one caller, whatever breaks or crashes', () => {
     // Some of these worlds show two homes if a restarted home keeps its documents.
-    const { failure, taken } = run(25, 40);
+    const { failure, taken } = run(seeds(25, 40));
     expect(failure).toBeUndefined();
     expect(taken).toBeGreaterThan(500);
   });
@@ -212,7 +230,7 @@ describe('take', () => {
   ])('gives a document to two callers if %s (known bug)', (_bug, from, introduce) => {
     const spy = introduce();
     try {
-      expect(run(500, from).failure).toMatch(/two callers/u);
+      expect(run(seeds(500, from)).failure).toMatch(/two callers/u);
     } finally {
       spy.mockRestore();
     }

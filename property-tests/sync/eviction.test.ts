@@ -163,11 +163,11 @@ function covers(seen: Seen, { node, dot }: Write): boolean {
 const NOTHING = (): void => undefined;
 
 describe('a cache in several regions', () => {
-  it('shows no replaced value, and loses only what the region itself evicts', { timeout: 120_000 }, () => {
+  it('shows no replaced value, and loses only what the region itself evicts', () => {
     expect(smallestBug(15, (random) => new World(random, NOTHING).run())).toBeUndefined();
   });
 
-  it.each(Object.entries(BUGS))('is wrong at a node that %s', { timeout: 120_000 }, (_, bug) => {
+  it.each(Object.entries(BUGS))('is wrong at a node that %s', (_, bug) => {
     expect(findsBug((random) => new World(random, bug).run())).toBe(true);
   });
 });

@@ -150,11 +150,11 @@ class World {
 const NOTHING = (): void => undefined;
 
 describe('keys with an expiry, written in several regions', () => {
-  it('exist until the last time that any region has given them', { timeout: 120_000 }, () => {
+  it('exist until the last time that any region has given them', () => {
     expect(smallestBug(40, (random) => new World(random, NOTHING).run())).toBeUndefined();
   });
 
-  it.each(Object.entries(BUGS))('are ended wrongly by a node that %s', { timeout: 120_000 }, (_, bug) => {
+  it.each(Object.entries(BUGS))('are ended wrongly by a node that %s', (_, bug) => {
     expect(findsBug((random) => new World(random, bug).run())).toBe(true);
   });
 });

@@ -8,6 +8,7 @@ import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
 import { BEGIN, CHUNK } from '../../src/sync/wire/message.js';
 import { Random } from '../../src/testing/random.js';
 import { operate, replicate, translate } from '../store/exchange.js';
+import { runs, SOAK } from '../runs.js';
 
 const clock = (): number => 1_700_000_000_000;
 
@@ -90,13 +91,13 @@ class World {
   }
 }
 
-test('a journal brings back the state after its last complete frame', { timeout: 300_000 }, () => {
+test('a journal brings back the state after its last complete frame', { timeout: 300_000 * SOAK }, () => {
   fc.assert(
     fc.property(fc.integer(), (seed) => {
       const world = new World(Random.seeded(seed));
       for (let i = 0; i < 300; i++) world.step();
       expect(world.wrong).toEqual([]);
     }),
-    { numRuns: 100 },
+    runs(100),
   );
 });

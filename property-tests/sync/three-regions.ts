@@ -2,6 +2,7 @@
 import * as fc from 'fast-check';
 import { Random } from '../../src/testing/random.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';
+import { runs } from '../runs.js';
 
 /** Time for links to be made, and for heartbeats and frames to cross them. */
 export const QUIET_MS = 600;
@@ -60,12 +61,11 @@ export function must(holds: boolean, message: string): void {
 }
 
 const choices = fc.array(fc.nat({ max: 1_000_000_007 }), { minLength: 100, maxLength: 600, size: 'max' });
-const seed = process.env['SEED'] === undefined ? undefined : Number(process.env['SEED']);
 
 /** Describes the smallest world in which `run` finds something wrong; undefined if there is none among so many. */
 export function smallestBug(worlds: number, run: (random: Random) => void): string | undefined {
   const property = fc.property(choices, (list) => run(Random.chosen(list)));
-  return fc.defaultReportMessage(fc.check(property, { numRuns: worlds, ...(seed !== undefined && { seed }) }));
+  return fc.defaultReportMessage(fc.check(property, runs(worlds)));
 }
 
 /** Whether `run` finds something wrong in one of 60 worlds. */

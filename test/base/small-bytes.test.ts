@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import * as full from '../../src/base/bytes.js';
 import * as small from '../../src/base/small-bytes.js';
+import { runs } from '../../property-tests/runs.js';
 
 const text = fc.string({ unit: 'grapheme' });
 const values = fc.anything({
@@ -24,7 +25,7 @@ it('the small writer and reader agree with the full ones', () => {
       expect([reader.any(), reader.uint()]).toEqual([value, uint]);
       expect(new full.Reader(bytes).any()).toEqual(value);
     }),
-    { numRuns: 300 },
+    runs(300),
   );
 });
 

@@ -5,6 +5,7 @@ import { eventsInOrder, eventsOf } from '../../examples/call-centre/events.js';
 import type { CallRecord, Column } from '../../examples/call-centre/record.js';
 import { parseCalls } from '../../examples/call-centre/record.js';
 import { syntheticLines } from '../../examples/call-centre/synthetic.js';
+import { runs } from '../../property-tests/runs.js';
 import { rowOf, tableOf } from './call-rows.js';
 
 function eventsFor(cells: Partial<Record<Column, string>>): [string, string][] {
@@ -114,6 +115,7 @@ describe('the events of one call', () => {
         expect(kinds.indexOf('queued') <= kinds.indexOf('unqueued')).toBe(true);
         expect(kinds.includes('answered')).toBe(cells.server === 'ADA');
       }),
+      runs(100),
     );
   });
 });

@@ -2,6 +2,7 @@ import { array, assert, constantFrom, oneof, property, uint8Array } from 'fast-c
 import { expect, it } from 'vitest';
 import { checkKey } from '../../../src/base/key.js';
 import { bytesOfName, nameOf } from '../../../src/node/redis/names.js';
+import { runs } from '../../../property-tests/runs.js';
 
 const nameOfBytes = (bytes: Uint8Array): string => nameOf(Buffer.from(bytes), 0, bytes.length);
 
@@ -24,5 +25,6 @@ it('every key is a valid name in the store, and has its bytes back', () => {
       const name = checkKey(nameOfBytes(key));
       expect(Buffer.from(bytesOfName(name) as string)).toEqual(key);
     }),
+    runs(100),
   );
 });

@@ -4,6 +4,7 @@ import { TABLE } from '../../../src/sync/wire/message.js';
 import { testIdentity } from '../../../src/testing/identity.js';
 import { code } from '../../error-code.js';
 import { Lab, type LabNode } from '../lab.js';
+import { runs } from '../../../property-tests/runs.js';
 
 const PEER_LINK = 2;
 
@@ -82,7 +83,7 @@ const CODES = new Set([
   'EVICTED',
 ]);
 const anyMessage = fc.nat({ max: messages.length - 1 });
-const settings = { numRuns: 400 };
+const settings = runs(400);
 
 describe('a frame', () => {
   it('contains cells of every type', () => {

@@ -1,0 +1,27 @@
+/**
+ * Decides how many cases a generated test runs, and which ones. Two environment variables change that:
+ *
+ * - `SOAK=30` runs thirty times as many cases, to find rare bugs. Time limits grow by the same factor.
+ * - `SEED=n` sets the seed of fast-check, or the first seed of a test that numbers its cases. A failure prints its seed.
+ */
+
+function wholeNumber(name: string, min: number): number | undefined {
+  const text = process.env[name];
+  if (text === undefined) return undefined;
+  if (!/^-?\d+$/.test(text) || Number(text) < min)
+    throw new Error(`${name} must be a whole number of at least ${min}; got "${text}"`);
+  return Number(text);
+}
+
+export const SOAK = wholeNumber('SOAK', 1) ?? 1;
+const SEED = wholeNumber('SEED', -(2 ** 31));
+
+/** Returns the settings of fast-check for a property that usually runs `count` times. */
+export function runs(count: number): { readonly numRuns: number; readonly seed?: number } {
+  return { numRuns: count * SOAK, ...(SEED !== undefined && { seed: SEED }) };
+}
+
+/** Returns the seeds of a test that usually runs `count` cases, numbered from `first`. */
+export function seeds(count: number, first = 1): number[] {
+  return Array.from({ length: count * SOAK }, (_, i) => (SEED ?? first) + i);
+}
