@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { finish } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
 import type { Snapshot } from '../../src/store/snapshots/snapshot.js';
 import { pair } from '../sync/lab.js';
@@ -194,6 +195,35 @@ describe('a snapshot', () => {
     const snapshot = db.snapshot();
     for (const name of names.slice(0, 600)) db.increment(name);
     expect(snapshot.keys()).toEqual(names);
+  });
+
+  it('lists a key whose new expiry has the cell of a dropped key', () => {
+    const { lab, a } = pair();
+    a.store.increment('calls');
+    const snapshot = a.store.snapshot();
+    a.store.increment('brief');
+    expect(snapshot.keys()).toEqual(['calls']);
+    a.store.delete('brief');
+    lab.run(60_000);
+    a.store.expire('calls', 60_000);
+    expect(snapshot.keys()).toEqual(['calls']);
+  });
+
+  it('lists all keys while another listing has paused, wherever it has paused', () => {
+    const names = Array.from({ length: 150 }, (_, i) => `key ${100 + i}`);
+    for (let steps = 0, hasEnded = false; !hasEnded; steps++) {
+      const db = store();
+      for (const name of names) db.increment(name);
+      const view = db.snapshotView();
+      for (const name of names.slice(0, 140)) db.delete(name);
+      const paused = view.keysInSteps('', '', 1000);
+      let result: string[] | undefined;
+      for (let i = 0; i < steps && result === undefined; i++) result = paused.next().value as typeof result;
+      for (const name of names.slice(140)) db.increment(name);
+      expect(view.keys('', '', 1000)).toEqual(names);
+      hasEnded = result !== undefined;
+      expect(result ?? finish(paused)).toEqual(names);
+    }
   });
 
   it('lists keys in pages, in the order of their bytes', () => {

@@ -65,6 +65,8 @@ export class SnapshotImages {
   isClosed = false;
   /** Whether they were released because they took too much memory. */
   isForcedClosed = false;
+  /** Called when a cell is dropped, after which its number may be reused. */
+  onDrop: (cell: number) => void = () => undefined;
 
   constructor(replica: ImagedReplica, time: number) {
     this.#replica = replica;
@@ -127,6 +129,7 @@ export class SnapshotImages {
   delete(cell: number): void {
     const segment = this.#segments[cell >>> SEGMENT_BITS];
     if (segment !== undefined) segment[cell & MASK] = UNCHANGED;
+    this.onDrop(cell);
   }
 
   /** The cells that have changed since the last call. */

@@ -5,6 +5,9 @@
  * Example: a snapshot is taken with the keys `a` and `b`. Then `b` is deleted, and `c` is created. Of the present keys
  * `a` and `c`, only `a` is unchanged. Of the changed keys `b` and `c`, only `b` existed. So the list is `a`, `b`.
  *
+ * Several listings of one snapshot can take turns, and a caller can abandon one at any pause. Invariant: at every
+ * pause, each key in `#changed` that existed in the snapshot is also in `#changedThatExisted`.
+ *
  * Cost: a cell for each changed key that existed.
  */
 import { fromUtf8, utf8 } from '../../base/text.js';
@@ -32,6 +35,8 @@ export class SnapshotKeys {
   readonly #existsInCopy: (key: string) => Steps<boolean>;
   /** The cells of the keys that have changed since the snapshot was taken. */
   readonly #changed = new Set<number>();
+  /** Changed cells whose keys may not be in `#changed` yet. */
+  readonly #pending: number[] = [];
   #changedNames: SortedNames | undefined;
 
   /**
@@ -42,6 +47,8 @@ export class SnapshotKeys {
     this.#present = present;
     this.#images = images;
     this.#existsInCopy = existsInCopy;
+    // Another key may reuse the number of the cell.
+    images.onDrop = (cell) => this.#changed.delete(cell);
   }
 
   /** Up to `limit` keys with a prefix, in order, after the key `after`. Errors: SNAPSHOT_CLOSED. */
@@ -64,12 +71,13 @@ export class SnapshotKeys {
     const present = yield* this.#present.keyOrder.page(prefix, after, size);
     yield* this.noteChanges();
     this.#images.checkOpen();
+    // Before the next pause, in which another listing can find further changes.
+    const unchanged = present.filter((name) => !this.hasChanged(name));
     const existed = yield* this.#changedThatExisted.page(prefix, after, size);
     // A list whose page is full may have more names. So the result is complete only up to `end`, the earliest name at
     // which a full page ends.
     const fullPages = [present, existed].filter((names) => names.length >= size);
     const [end] = fullPages.map((names) => utf8(names.at(-1) as string)).sort(compareBytes);
-    const unchanged = present.filter((name) => !this.hasChanged(name));
     const merged = sortedUpTo([...unchanged, ...existed], end);
     const keys = merged.slice(0, size);
     // Together, two lists can exceed the size although neither page is full.
@@ -95,19 +103,28 @@ export class SnapshotKeys {
   /** Finds the keys that have changed since the last call. */
   *noteChanges(): Steps<void> {
     const { cells } = this.#present;
-    for (const [i, changedCell] of this.#images.takeChanged().entries()) {
-      if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
-      if (!cells.exists(changedCell)) continue;
-      const keyCell = this.#present.keyOf(changedCell);
-      if (this.#changed.has(keyCell) || cells.hasFlag(keyCell, INTERNAL)) continue;
-      this.#changed.add(keyCell);
-      const key = cells.name(keyCell);
-      // The name can belong to other types as well.
-      const cellsOfKey = cells.cellsOfKey(key);
-      const needsCopy = cellsOfKey.some((cell) => this.#dependsOnTime(cell));
-      const hasExisted = needsCopy ? yield* this.#existsInCopy(key) : cellsOfKey.some((cell) => this.#wasLive(cell));
-      if (hasExisted) this.#changedThatExisted.add(utf8(key));
+    for (const cell of this.#images.takeChanged()) this.#pending.push(cell);
+    for (let i = 1; this.#pending.length > 0; i++) {
+      // A cell stays pending until its key is noted, so that another listing finds it during a pause.
+      const cell = this.#pending.at(-1) as number;
+      const keyCell = cells.exists(cell) ? this.#present.keyOf(cell) : NO_CELL;
+      if (keyCell === NO_CELL || this.#changed.has(keyCell) || cells.hasFlag(keyCell, INTERNAL)) this.#pending.pop();
+      else yield* this.#noteKey(keyCell);
+      if (i % ITEMS_PER_STEP === 0) yield;
     }
+  }
+
+  /** Records that a key has changed, and whether it existed in the snapshot. */
+  *#noteKey(keyCell: number): Steps<void> {
+    const { cells } = this.#present;
+    const key = cells.name(keyCell);
+    // The name can belong to other types as well.
+    const cellsOfKey = cells.cellsOfKey(key);
+    const needsCopy = cellsOfKey.some((cell) => this.#dependsOnTime(cell));
+    const hasExisted = needsCopy ? yield* this.#existsInCopy(key) : cellsOfKey.some((cell) => this.#wasLive(cell));
+    if (hasExisted) this.#changedThatExisted.add(utf8(key));
+    // The cell may have been dropped while the key was copied.
+    if (!needsCopy || (cells.exists(keyCell) && cells.name(keyCell) === key)) this.#changed.add(keyCell);
   }
 
   /** Created at its first use, because most snapshots are never listed. */

@@ -33,6 +33,7 @@ import { SnapshotKeys } from './snapshot-keys.js';
 import { homeOf, NO_PARENT } from '../cells.js';
 import type { UnadoptedTime } from '../expiry/expiry-index.js';
 import { timeLeft } from '../expiry/key-expiry.js';
+import type { CellNumbers } from '../indexes/containers.js';
 import { Replica } from '../replica.js';
 import { sumsName } from '../handles/session-sums.js';
 import { scaleName } from '../scale-conflicts.js';
@@ -180,8 +181,23 @@ export class SnapshotView {
 
   /** Copies the cells of all types that have this name. */
   *#copyKey(to: Replica, name: string): Steps<void> {
-    const { cells } = this.present.replica;
-    for (const cell of cells.cellsOfKey(name)) yield* this.#copyTree(to, cell, NO_PARENT);
+    yield* this.#copyTrees(to, this.present.replica.cells.cellsOfKey(name), NO_PARENT);
+  }
+
+  /** Calls `#copyTree` for each cell, with pauses. */
+  *#copyTrees(to: Replica, cells: CellNumbers, parent: number): Steps<void> {
+    if (cells.length === 0) return;
+    const dropped = this.present.replica.watchDrops();
+    try {
+      for (let i = 0; i < cells.length; i++) {
+        const cell = cells[i] as number;
+        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
+        // A cell can be dropped during a pause, and its number reused. Such a cell was empty when the view was created.
+        if (!dropped.cells.has(cell)) yield* this.#copyTree(to, cell, parent);
+      }
+    } finally {
+      dropped.end();
+    }
   }
 
   /** Copies a cell and all cells below it. @param parent the copy of the cell's container, or NO_PARENT */
@@ -189,21 +205,8 @@ export class SnapshotView {
     const from = this.present.replica;
     // Merges pending large frames into the cell: the version vector of the view may already cover their writes.
     from.resolveTree(cell);
-    if (!from.isContainer(cell)) return this.#copyState(to, cell, parent);
-    const copy = this.#createCopy(to, cell, parent);
-    const children = from.containers.children(cell);
-    const dropped = from.watchDrops();
-    try {
-      for (let i = 0; i < children.length; i++) {
-        const child = children[i] as number;
-        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
-        // A child can be dropped during a pause, and its number reused. Such a child was empty when the view was
-        // created.
-        if (!dropped.cells.has(child)) yield* this.#copyTree(to, child, copy);
-      }
-    } finally {
-      dropped.end();
-    }
+    if (!from.isContainer(cell)) this.#copyState(to, cell, parent);
+    else yield* this.#copyTrees(to, from.containers.children(cell), this.#createCopy(to, cell, parent));
   }
 
   /** Copies a cell without children, with the state that it had when the view was created. */
