@@ -150,8 +150,8 @@ export class Replica {
    * this counter, to measure the memory of a command.
    */
   listedBytes = 0;
-  /** True while `change` runs a repair. If it remains true after an exception, the state is inconsistent. */
-  isChanging = false;
+  /** True while `repair` runs. If it remains true after an exception, the state is inconsistent. */
+  isRepairing = false;
 
   // Set by the layers above.
 
@@ -430,11 +430,11 @@ export class Replica {
 
   // Changes, and cells that are dropped.
 
-  /** Runs a repair of cells (sync/scrub/cell-repair.ts). If `work` throws, `isChanging` deliberately stays true. */
-  change<T>(work: () => T): T {
-    this.isChanging = true;
+  /** Runs a repair of cells (sync/scrub/cell-repair.ts). If `work` throws, `isRepairing` deliberately stays true. */
+  repair<T>(work: () => T): T {
+    this.isRepairing = true;
     const result = work();
-    this.isChanging = false;
+    this.isRepairing = false;
     return result;
   }
 

@@ -458,15 +458,15 @@ export class Replicator {
 
   /**
    * Processes input of a peer with `run`, and returns whether that succeeded. An error goes to `#handleError`. Only an
-   * error that has interrupted a change of the data is thrown again, because the process must not replicate half a
-   * change.
+   * error that has interrupted a repair is thrown again, because the process must not replicate half a repair. For the
+   * same reason, frames are merged outside of this method (`#applyFrames`).
    */
   #attempt(link: Link, now: number, run: () => void): boolean {
     try {
       run();
       return true;
     } catch (error) {
-      if (this.#store.replica.isChanging) throw error;
+      if (this.#store.replica.isRepairing) throw error;
       this.#handleError(link, asMerganserError(error), now);
       this.#releaseClosed();
       return false;

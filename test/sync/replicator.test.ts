@@ -388,10 +388,10 @@ describe('an unexpected error while processing the input of a peer', () => {
     expect(a.store.counter('calls').value()).toBe(1);
   });
 
-  it('is thrown if it interrupted a change of the data', () => {
+  it('is thrown if it interrupted a repair', () => {
     const { lab, a, b } = pair();
     vi.spyOn(a.replicator.barriers, 'receive').mockImplementationOnce(() => {
-      a.store.replica.change(() => {
+      a.store.replica.repair(() => {
         throw new RangeError('Invalid array length');
       });
     });

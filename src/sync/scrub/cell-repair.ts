@@ -46,7 +46,7 @@ export function encodeForRepair(replica: Replica, path: CellPath): Uint8Array | 
   const { cells, slots } = replica;
   const cell = cellAt(replica, path);
   if (cell === NO_CELL) return undefined;
-  replica.change(() => {
+  replica.repair(() => {
     // A large frame may still have changes for the cell.
     replica.resolveTree(cell);
     dropImpossible(replica, cell);
@@ -81,7 +81,7 @@ export function mergeForRepair(
   const cell = findOrCreate(replica, path);
   // A guess must know which writes the peer has made itself.
   const peerActor = link.process && actors.actorOfIncarnation(link.process.node, link.process.incarnation);
-  return replica.change(() => {
+  return replica.repair(() => {
     // A large frame may still have changes for the cell.
     replica.resolveTree(cell);
     const before = cellDigest(replica, cell);
