@@ -143,15 +143,14 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   }
 
   override update(id: string, changes: Partial<T>, options?: KeyWriteOptions): Promise<boolean> {
-    const schema = this.#schema;
-    if (schema === undefined) return super.update(id, changes, options);
+    if (this.#schema === undefined) return super.update(id, changes, options);
     return this.promised(async () => {
       const checked = checkWriteOptions(options, KEY_WRITE_OPTIONS);
       const given = copyOf(changes);
       // A validator needs the whole document.
       const document = await this.get(id, { timeout: checked?.timeout, signal: checked?.signal });
       if (document === undefined) return false;
-      return super.update(id, { ...given, ...validateChanges(schema, this.keyOf(id), document, given) }, checked);
+      return super.update(id, this.#validChanges(id, document, given), checked);
     });
   }
 
@@ -175,20 +174,21 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
    * waits for `timeoutMs`, 2,000 by default, and then rejects with INSUFFICIENT_RIGHTS.
    */
   take(query?: Query<T>, options: TakeCallOptions<T> = {}): Promise<Entry<T> | undefined> {
-    // The client for web pages has no room for the validation.
-    if (!IN_PAGE && this.#schema !== undefined) {
-      const [schema, unchecked] = [this.#schema, new Collection<T>(this.calls, this.name, {})];
-      return this.promised(() => takeValid(unchecked, schema, query, options));
-    }
     return this.promised(() => {
       const { set, atLeastOnce, timeoutMs, ...writeOptions } = checkWriteOptions(options, TAKE_OPTIONS) ?? {};
-      const changes = set === undefined ? {} : setAndRemoved(set);
-      // Encoded once, because the caller may change its objects between two attempts.
-      const operand = toOperand(
-        withoutUndefined({ name: this.name, query: toSentQuery(query), atLeastOnce, ...changes }),
-      );
-      return retryWhileRightsLack(timeoutMs, () =>
-        this.calls.send<Entry<T> | undefined>(Op.store.take, writeOptions, operand),
+      const send = (conditions?: Query<T>, changes?: Partial<T>): Promise<Entry<T> | undefined> => {
+        const fields = changes === undefined ? {} : setAndRemoved(changes);
+        // Encoded once, because the caller may change its objects between two attempts.
+        const operand = toOperand(
+          withoutUndefined({ name: this.name, query: toSentQuery(conditions), atLeastOnce, ...fields }),
+        );
+        return retryWhileRightsLack(timeoutMs, () => this.calls.send(Op.store.take, writeOptions, operand));
+      };
+      if (this.#schema === undefined || set === undefined) return send(query, set);
+      const [conditions, given] = [copyOf(query ?? {}) as Query<T>, copyOf(set)];
+      // A validator needs a whole document, so the changes are checked with the first one that could be taken.
+      return this.find({ ...conditions, limit: 1 }, { timeout: options.timeout, signal: options.signal }).then(
+        ([first]) => first && send(conditions, this.#validChanges(first.id, first.doc, given)),
       );
     });
   }
@@ -278,6 +278,11 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
     return withCallerErrors(() => this.#fieldsOf(id).subscribe(Op.map.entries, received, options));
   }
 
+  /** The changes of a document as the schema returns them. Requires a schema. Errors: BAD_VALUE. */
+  #validChanges(id: string, document: object, changes: Partial<T>): Partial<T> {
+    return { ...changes, ...validateChanges(this.#schema as StandardSchema<T>, this.keyOf(id), document, changes) };
+  }
+
   /** The calls for reading a document as a map. */
   #fieldsOf(id: string): Calls {
     return this.calls.on(newTarget('map', this.keyOf(id)));
@@ -348,26 +353,6 @@ if (!IN_PAGE) {
     subscribe: 2,
     subscribeDocument: 2,
   });
-}
-
-/**
- * Like `take`, but validates the changes in `set`. A validator needs a whole document, so they are applied to the first
- * one that could be taken. @param collection has no schema
- */
-async function takeValid<T extends object>(
-  collection: Collection<T>,
-  schema: StandardSchema<T>,
-  query: Query<T> | undefined,
-  options: TakeCallOptions<T>,
-): Promise<Entry<T> | undefined> {
-  const checked = withCallerErrors(() => checkWriteOptions(options, TAKE_OPTIONS)) ?? {};
-  const { set, timeout, signal } = checked;
-  if (set === undefined) return collection.take(query, checked);
-  const [conditions, given] = [copyOf(query ?? {}) as Query<T>, copyOf(set)];
-  const [first] = await collection.find({ ...conditions, limit: 1 }, { timeout, signal });
-  if (first === undefined) return undefined;
-  const valid = validateChanges(schema, documentKey(documentPrefix(collection.name), first.id), first.doc, given);
-  return collection.take(conditions, { ...checked, set: { ...given, ...valid } });
 }
 
 /** The names and values of a document's fields, which nodes list in no particular order. */

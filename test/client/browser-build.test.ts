@@ -105,6 +105,18 @@ it('sends the same operands for every method of a collection', async () => {
   expect(inPage).toEqual(inNode);
 });
 
+it('checks the changes of take with the schema', async () => {
+  const validate = (value: unknown): { value: object } | { issues: { message: string }[] } =>
+    'state' in (value as object) ? { value: value as object } : { issues: [{ message: 'state is missing' }] };
+  const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+  const outcomes = await withBoth(async (db) => {
+    const calls = db.collection<{ state?: string | undefined }>('calls', { schema });
+    await calls.set('c1', { state: 'queued' });
+    return calls.take({}, { set: { state: undefined } }).catch((error: forNode.MerganserError) => error.code);
+  });
+  expect(outcomes).toEqual(['BAD_VALUE', 'BAD_VALUE']);
+});
+
 it('receives the error for wrong settings of a key from the node', async () => {
   const mistakes: ((db: forNode.Database) => Promise<unknown>)[] = [
     async (db) => db.log('a', { cap: 0 }).size(),
