@@ -74,7 +74,7 @@ export const ERRORS = {
   SESSION_TAKEN:
     'Another process continues this session, as after cloning a running process. Connect again in each of them.',
   SESSION_EXPIRED:
-    'The client had no connection for too long, and the nodes have ended its session. It begins a new one by itself. Whether the rejected increments were counted is unknown.',
+    'The client had no connection for too long, and the nodes have ended its session. It begins a new one by itself. Whether the rejected writes were executed is unknown.',
   QUEUE_FULL: 'Too many operations wait for the connection. Await the earlier ones, or raise `maxQueued`.',
   DISCONNECTED: 'This client closed the connection before the operation was answered. Its outcome is unknown.',
   CONNECT_FAILED: 'No endpoint could be reached. Check the address, and that the server runs.',

@@ -2,16 +2,18 @@
  * A client session: numbers the calls of a client, and assigns the node's answers to them. It outlives connections.
  *
  * Reads and writes are numbered separately, and a write keeps its number (`id`) for ever. After a reconnect, the node's
- * first answer, the *welcome*, reports `done`: the number of the last write that the node has seen. The client sends
- * exactly the unanswered writes above `done` again, in their original order with the reads. Unanswered writes up to
- * `done` are complete; if they require durability, the client requests only the confirmation again.
+ * first answer, the *welcome*, reports `done`: the number of the last write that the node has executed. The client
+ * sends the unanswered writes above `done` again, in their original order with the reads, except those that were
+ * aborted or have timed out. Unanswered writes up to `done` are complete; if they require durability, the client
+ * requests only the confirmation again.
  *
  * Example: the session has sent the writes 1 to 5, and the connection breaks after the answer to 2. The next welcome
  * reports 4. Then 3 and 4 are done, and the client sends 5 again.
  *
  * After a move to another node, session-reads.ts decides when reads are sent. The new node's `done` covers only the
  * writes that replication has brought to it, so unanswered writes still in transit are executed again there
- * (docs/client.md).
+ * (docs/client.md). With `exactlyOnce`, a session that the nodes may have ended gets a new id (`#renew`). `done` then
+ * begins at 0, so the writes that were sent under the old id are rejected instead of repeated.
  *
  *   the application makes a call   `write`, `read`, `subscribe`: queue it in the outbox (outbox.ts)
  *   the turn ends                  `flush`: sends the queued calls
@@ -110,7 +112,7 @@ export class Session implements NodeMessageHandler {
   #turnTime: number | undefined;
   /** The `order` of the last call. Unlike ids, it counts reads and writes together. */
   #lastOrder = 0;
-  /** The highest write number that a node has confirmed. */
+  /** The highest write number that a node has answered. */
   #highestAnswered = 0;
   /** The functions with which `#whenAnswered` checks its condition after each answer. */
   readonly #answerListeners = new Set<() => void>();
@@ -357,8 +359,9 @@ export class Session implements NodeMessageHandler {
 
   /**
    * With `exactlyOnce`, continues under a new session id, because the nodes may have ended the old session. Ending it
-   * adds its sums to the counters, so sending the sums again would count them twice. Increments that were sent
-   * but not answered are rejected, because it is unknown whether those sums contain them.
+   * adds its sums to the counters, so sending the sums again would count them twice. Writes that were sent but not
+   * answered are rejected, because no node can tell the new session whether they were executed. Only writes of shares
+   * are repeated: the shares of the old session end with it.
    */
   #renew(): void {
     if (this.#sums === undefined) return;
@@ -366,13 +369,11 @@ export class Session implements NodeMessageHandler {
     this.#sums = new Shares();
     this.#nodeProcess = undefined;
     this.#highestAnswered = 0;
-    const increments = this.#writes.all().filter(({ operation }) => operation.code === Op.counter.increment);
+    const inDoubt = this.#writes.all().filter(({ sent, operation }) => sent && !isShare(operation.code));
     const message = 'the nodes have ended the session while there was no connection';
-    this.#drop(
-      increments.filter(({ sent }) => sent),
-      new MerganserError('SESSION_EXPIRED', message),
-    );
-    for (const write of increments) if (!write.sent) this.#sums.noteCalled(write);
+    this.#drop(inDoubt, new MerganserError('SESSION_EXPIRED', message));
+    for (const write of this.#writes.all())
+      if (write.operation.code === Op.counter.increment) this.#sums.noteCalled(write);
   }
 
   #unanswered(): Call[] {
@@ -411,30 +412,38 @@ export class Session implements NodeMessageHandler {
   }
 
   /**
-   * Rebuilds the queue after a reconnect: everything that the node has not seen, in the order of the calls. `done` is
-   * the last write that the node has seen, and `isKnown` whether its process already holds this session.
+   * Continues after a reconnect. `done` is the last write that the node has executed, and `isKnown` whether its process
+   * already holds this session.
    */
   #resume(channel: Channel, { node, incarnation, isKnown, done }: Welcome): void {
     for (const { isInternal, id } of this.#reads.all()) if (isInternal) this.#reads.remove(id);
     const process = `${node}@${incarnation}`;
     const isOtherProcess = process !== this.#nodeProcess;
     this.#nodeProcess = process;
-    // Cancelled writes that the node has not seen are not sent again.
+    // Cancelled writes that the node has not executed are not sent again.
     for (const write of this.#writes.all()) if (write.id > done && write.isCancelled) this.#forget(write);
-    const unanswered = this.#writes.all();
-    const unseen = unanswered.filter(({ id }) => id > done);
-    const subscriptions = [...this.#subscriptions.all()];
-    const reads = this.#reads.all();
-    this.#sessionReads.resume(isOtherProcess, [...subscriptions, ...reads]);
-    if (this.#sessionReads.areWaiting) this.#outbox.restart(unseen);
-    else this.#outbox.restart([...subscriptions, ...[...reads, ...unseen].sort((a, b) => a.order - b.order)]);
+    const executed = this.#writes.all().filter(({ id }) => id <= done);
+    const missing = this.#writes.all().filter(({ id }) => id > done);
+    this.#queueAgain(missing, isOtherProcess);
     // A process that does not know the session lacks its shares. If the session returns to an earlier process, the
     // shares there may be outdated.
     if (!isKnown || isOtherProcess)
       for (const shares of [this.#shares, this.#sums]) if (shares) this.#outbox.repeatShares(channel, shares.all());
-    // `unanswered` is sorted by number, so it begins with the writes that the node has seen.
-    this.#confirm(channel, unanswered.slice(0, unanswered.length - unseen.length));
+    this.#confirm(channel, executed);
     if (this.#sessionReads.areWaiting) void this.#sessionReads.catchUp();
+  }
+
+  /**
+   * Queues the subscriptions, and then these writes and all reads in the order of their calls. If reads must wait until
+   * the node has caught up, queues only the writes.
+   */
+  #queueAgain(writes: Call[], isOtherProcess: boolean): void {
+    const subscriptions = [...this.#subscriptions.all()];
+    const reads = this.#reads.all();
+    this.#sessionReads.resume(isOtherProcess, [...subscriptions, ...reads]);
+    if (this.#sessionReads.areWaiting) return this.#outbox.restart(writes);
+    const calls = [...reads, ...writes].sort((a, b) => a.order - b.order);
+    return this.#outbox.restart([...subscriptions, ...calls]);
   }
 
   /** Sends the reads that waited for the node. @param error rejects them instead */
@@ -448,15 +457,15 @@ export class Session implements NodeMessageHandler {
   }
 
   /**
-   * Completes unanswered writes that the node has already seen. Writes that need no durability are done. For the
+   * Completes unanswered writes that the node has executed. Writes that need no durability are done. For the
    * others, the node is requested to confirm their durability: one message for each run of writes with the same
    * `durable`.
    */
-  #confirm(channel: Channel, seen: readonly Call[]): void {
-    for (let i = 0; i < seen.length;) {
-      const { id: first, durable } = seen[i] as Call;
-      while (seen[i]?.durable === durable) i += 1;
-      const { id: last } = seen[i - 1] as Call;
+  #confirm(channel: Channel, executed: readonly Call[]): void {
+    for (let i = 0; i < executed.length;) {
+      const { id: first, durable } = executed[i] as Call;
+      while (executed[i]?.durable === durable) i += 1;
+      const { id: last } = executed[i - 1] as Call;
       if (durable === 0) this.writesDone(first, last);
       else {
         const batch = this.#outbox.newBatch(durable);

@@ -85,6 +85,22 @@ describe('with exactlyOnce, increments', () => {
     expect(us.store.counter('calls').value()).toBe(16);
   });
 
+  it('do not make other writes count twice when the client begins a new session', async () => {
+    const { us, eu, wire, db } = await setUp();
+    await db.counter('calls').increment();
+    wire.deaf = true;
+    const share = db.gauge('busy').add(2);
+    const appended = db.log('events', { cap: 9 }).append('ring');
+    await expect.poll(() => us.store.log('events', { cap: 9 }).size()).toBe(1);
+    endSession(us, db);
+    wire.deaf = false;
+    wire.cut();
+    await expect(appended).rejects.toMatchObject({ code: 'SESSION_EXPIRED', mayBeDone: true });
+    await share;
+    await connectRegions(us, eu);
+    expect(us.store.log('events', { cap: 9 }).size()).toBe(1);
+  });
+
   it('are repeated after a long time in which the client only read', async () => {
     const { us, wire, db } = await setUp();
     await db.counter('calls').increment(5);
