@@ -251,7 +251,7 @@ export class Driver implements TransportEvents {
       // Also if a watcher of the embedding application throws: the application gets the error, and the step continues.
       this.#options.finishStep();
       const { journal, isBackingUp } = this.#options;
-      this.#options.replicator.collectGhosts(this.now(), isBackingUp() ? NO_REMOVALS : journal?.removalsOnDisk);
+      this.#options.replicator.collectGhosts(this.now(), isBackingUp() ? NO_REMOVALS : journal?.encodedRemovals);
     }
   }
 

@@ -391,7 +391,7 @@ export class MerganserNode {
     const isSavedOrFailed = (): boolean => {
       if (journal.synced.covers(vv) || journal.status.problem !== undefined) return true;
       if (this.#exit.isClosing) throw new MerganserError('SHUTTING_DOWN', `${this.name} is stopping`);
-      // Requested again in each step, because a request covers only the data that the journal has encoded by then.
+      // Requested again in each step, so that the journal makes no pauses while a large group takes several runs.
       journal.requestSync();
       return false;
     };

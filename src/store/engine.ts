@@ -142,6 +142,8 @@ export class Engine extends Store {
 
   /** Refuses every write with this error from now on; undefined accepts them again. Reads and merges continue. */
   fence(error: MerganserError | undefined): void {
+    // A key that stayed half replaced would keep all other writes from the disk and from peers.
+    this.replica.finishReplacements();
     this.#access.guard.fence = error;
   }
 

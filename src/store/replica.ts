@@ -18,6 +18,7 @@
  *     The exception is a cell that was dropped; then `ghostFloor` covers the change;
  *   - after `reindex`, the LIVE flag of a cell, the live count of its parent and the number of keys agree.
  */
+import { finish, type Steps } from '../base/steps.js';
 import { ActorTable, INITIAL_ACTOR } from '../base/actor.js';
 import { assert } from '../base/assert.js';
 import { NEVER } from '../base/expiry-time.js';
@@ -141,10 +142,10 @@ export class Replica {
   /** Called with each cell under a reserved name that was created or has changed. */
   readonly onReservedChange: Set<(cell: number) => void> = new Set();
   /**
-   * Number of keys whose content an import is replacing in several steps. No frame is encoded meanwhile, so that other
+   * The remaining steps for each key whose content an import is replacing. No frame is encoded meanwhile, so that other
    * replicas receive either the old content or the new one.
    */
-  keysInReplacement = 0;
+  readonly replacements: Set<Steps<void>> = new Set();
   /**
    * Containers add the memory of each element that a read returns, in bytes. node/redis/large-reads.ts resets and reads
    * this counter, to measure the memory of a command.
@@ -410,7 +411,13 @@ export class Replica {
    * replaced. Frames may only be encoded when it is 0.
    */
   get unmergedCells(): number {
-    return (this.overlay?.pending ?? 0) + this.keysInReplacement;
+    return (this.overlay?.pending ?? 0) + this.replacements.size;
+  }
+
+  /** Runs the remaining steps of all `replacements` at once. */
+  finishReplacements(): void {
+    for (const steps of this.replacements) finish(steps);
+    this.replacements.clear();
   }
 
   /**

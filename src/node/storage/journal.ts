@@ -30,7 +30,8 @@
  *
  * Invariants:
  *   - `synced` covers a change only if an `fsync` has confirmed it, and all earlier files are synced too;
- *   - removed cells are dropped from memory only after the journal has the removal (`removalsOnDisk`).
+ *   - removed cells are dropped from memory only after the journal has encoded the removal (`encodedRemovals`);
+ *   - while nothing can be encoded (`#isBlocked`), a timer separates the runs, so that the event loop can end that state.
  *
  * Source: the state of `fsync` after an error: Rebello et al., "Can Applications Recover from fsync Failures?", USENIX
  * ATC 2020.
@@ -49,8 +50,8 @@ import { ignoreErrors, type OpenJournal } from './open-journal.js';
 import { type Recovered, Recovery } from './recovery.js';
 
 /**
- * When the journal calls `fsync` by itself: before it acknowledges anything, once a second, or never. Checkpoints and
- * `requestSync` call it under every policy.
+ * When the journal calls `fsync` by itself: after every run, once a second, or never. Checkpoints and `requestSync`
+ * call it under every policy.
  */
 export const FSYNC_POLICIES = ['always', '1s', 'off'] as const;
 export type FsyncPolicy = (typeof FSYNC_POLICIES)[number];
@@ -74,7 +75,7 @@ export interface JournalOptions {
   readonly timers: Timers;
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
-  /** Called when `synced` has advanced. */
+  /** Called when `synced` has advanced. The node then answers the clients that wait (clients/durability.ts). */
   readonly onSynced: () => void;
   /** Called between parts of the data while the folder is read. */
   readonly checkMemory: () => void;
@@ -107,8 +108,8 @@ export class Journal implements DiskPort {
   #runBegan = 0;
   /** The time of the last call of `step`. */
   #steppedAt = 0;
-  /** Whether a sync was requested since the last run began. The next run then begins without a pause. */
-  #hasNewSyncRequest = false;
+  /** Whether the next run begins without a pause, because a caller waits for a sync. */
+  #skipsNextPause = false;
   /** The last request to sync is complete when the disk has everything up to this version vector. */
   #requestedUpTo: VersionVector = new VersionVector();
   #cancelSyncTimer: (() => void) | undefined;
@@ -138,7 +139,7 @@ export class Journal implements DiskPort {
   /**
    * The replica may drop the tombstones of removals up to this version vector, because the journal has encoded them.
    */
-  get removalsOnDisk(): VersionVector {
+  get encodedRemovals(): VersionVector {
     const { current, checkpoint } = this.#files;
     // No removal may be dropped while a checkpoint is being encoded. An empty vector covers none.
     if (checkpoint?.isComplete === false) return new VersionVector();
@@ -190,7 +191,7 @@ export class Journal implements DiskPort {
     this.#steppedAt = this.#options.now();
     if (this.#running !== undefined || this.#isClosed || !this.#hasWork) return;
     const { groupWaitMs } = this.#pace;
-    if (groupWaitMs > 0 && !this.#hasNewSyncRequest) return this.#stepAfter(groupWaitMs);
+    if (groupWaitMs > 0 && !this.#skipsNextPause) return this.#stepAfter(groupWaitMs);
     this.#runBegan = this.#steppedAt;
     this.#running = this.#run().finally(() => this.#endRun());
   }
@@ -202,8 +203,16 @@ export class Journal implements DiskPort {
   #endRun(): void {
     this.#running = undefined;
     if (this.#hasUnfinishedWork) this.#pace.continueGroup();
-    if (this.#hasNewSyncRequest) this.step();
-    else if (this.#hasUnfinishedWork) this.#stepAfter(this.#isUrgent ? 0 : PAUSE_MS);
+    const mustContinue = this.#skipsNextPause || this.#hasUnfinishedWork;
+    if (!mustContinue) return;
+    if (this.#isBlocked) this.#stepAfter(PAUSE_MS);
+    else if (this.#skipsNextPause) this.step();
+    else this.#stepAfter(this.#isUrgent ? 0 : PAUSE_MS);
+  }
+
+  /** Whether nothing can be encoded, because a large frame is being merged or an import is replacing a key. */
+  get #isBlocked(): boolean {
+    return this.#replica.unmergedCells > 0;
   }
 
   #stepAfter(ms: number): void {
@@ -231,18 +240,25 @@ export class Journal implements DiskPort {
 
   /** Calls `fsync` as soon as all changes up to now are written, regardless of the policy. */
   requestSync(): void {
-    this.#hasNewSyncRequest = true;
+    this.#skipsNextPause = true;
     this.#requestedUpTo = this.#replica.vv.clone();
     this.step();
   }
 
+  /** Whether the last call of `requestSync` is not fulfilled yet. A large group takes several runs until then. */
+  get #isSyncRequested(): boolean {
+    return !this.synced.covers(this.#requestedUpTo);
+  }
+
   /** Writes and syncs all changes up to now. Returns whether the disk has them. */
   async save(): Promise<boolean> {
-    this.#replica.finishMerging();
     const vv = this.#replica.vv.clone();
     // Tries once more, even if the disk has just failed.
     this.#retryAt = Number.NEGATIVE_INFINITY;
-    while (!this.synced.covers(vv) && !this.#waitsAfterFailure) {
+    while (!this.synced.covers(vv) && !this.#waitsAfterFailure && !this.#isClosed) {
+      // Both would block the journal, and both can begin again during each run.
+      this.#replica.finishMerging();
+      this.#replica.finishReplacements();
       this.requestSync();
       await this.#running;
     }
@@ -280,7 +296,7 @@ export class Journal implements DiskPort {
     const hasCheckpointWork = current === undefined || checkpoint !== undefined;
     if (hasCheckpointWork) return true;
     const hasUnwrittenChanges = !current.written.covers(this.#replica.vv);
-    const mustSync = this.#hasNewSyncRequest && !this.synced.covers(current.written);
+    const mustSync = this.#isSyncRequested && !this.synced.covers(current.written);
     return hasUnwrittenChanges || mustSync || this.#mustCheckFiles;
   }
 
@@ -291,14 +307,13 @@ export class Journal implements DiskPort {
   /** Writes the next part of all open files, and syncs them if necessary. */
   async #run(): Promise<void> {
     // Reset now, so that a request that arrives from now on causes another run.
-    const hadSyncRequest = this.#hasNewSyncRequest;
-    this.#hasNewSyncRequest = false;
+    this.#skipsNextPause = false;
     try {
       await this.#writeFiles();
       const { current } = this.#files;
       if (current !== undefined) await this.#syncIfDue(current);
-      // Without a current file, nothing can be synced before the checkpoint is complete, so the request stays open.
-      else if (hadSyncRequest) this.#hasNewSyncRequest = true;
+      // Without a current file, nothing can be synced before the checkpoint is complete.
+      else this.#skipsNextPause = this.#isSyncRequested;
     } catch (error) {
       await this.#handleFailure(error as Error);
     }
@@ -343,10 +358,7 @@ export class Journal implements DiskPort {
     if (this.#mustCheckFiles) await this.#checkFiles();
     const { written } = file;
     if (this.synced.covers(written)) return;
-    // Not `#hasNewSyncRequest`, which each run clears: a large group takes several runs, and the request must hold
-    // until the last one.
-    const isRequested = !this.synced.covers(this.#requestedUpTo);
-    if (fsync === 'always' || isRequested) {
+    if (fsync === 'always' || this.#isSyncRequested) {
       await Promise.all([file.sync(), this.#checkFiles()]);
       this.#noteSynced(written);
     } else if (fsync === '1s') {

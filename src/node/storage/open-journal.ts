@@ -1,6 +1,9 @@
 /**
  * A journal file that is being written. It begins with a header, and continues with encoded changes of the replica.
  * Between them are sync marks, which state how many bytes of the file were synced (sync-mark.ts).
+ *
+ * A group of changes is one frame. A small group is one message; a large one has a message for each *slice* of its
+ * cells (sync/journal/journal-writer.ts). Each message becomes one record of the file (records.ts).
  */
 import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -18,8 +21,8 @@ import { encodeMark, MARK_BYTES } from './sync-mark.js';
 const MARK_MS = 1000;
 const MARK_RECORD_BYTES = RECORD_OVERHEAD_BYTES + MARK_BYTES;
 /** One call of `encode` ends after this many bytes for each RUN_MS of its budget, and after MAX_BYTES in any case. */
-const BYTES_PER_SLICE = 4 << 20;
-const MAX_BYTES = 4 * BYTES_PER_SLICE;
+const BYTES_PER_RUN = 4 << 20;
+const MAX_BYTES = 4 * BYTES_PER_RUN;
 /**
  * A large group of changes is encoded in slices, and ends with one message that has all remaining cells. That message
  * may have the size of one slice for each RUN_MS of the budget, up to this number.
@@ -119,9 +122,10 @@ export class OpenJournal {
   encode(budgetMs: number, now: () => number): EncodedChanges {
     const { writer } = this;
     const began = now();
-    // A budget of 8 ms, twice the usual one, permits two slices and 8 MiB.
-    const slices = Math.min(MAX_SLICES, budgetMs / RUN_MS);
-    const maxBytes = Math.min(slices * BYTES_PER_SLICE, MAX_BYTES);
+    // A budget of 8 ms, twice the usual one, permits 8 MiB, and a last message with the cells of two slices.
+    const budgetFactor = budgetMs / RUN_MS;
+    const maxBytes = Math.min(budgetFactor * BYTES_PER_RUN, MAX_BYTES);
+    const slices = Math.min(budgetFactor, MAX_SLICES);
     const mustMark = this.#syncedBytes > this.#markedBytes && began - this.#markedAt >= MARK_MS;
     const parts: Uint8Array[] = [];
     let bytes = 0;

@@ -186,21 +186,19 @@ export class KeyImport {
   *#replaceInSteps(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
     const { guard, replica } = this.#access;
     checkCapacity(replica.cells, writes.length * MAX_TRANSACTION_CHANGES);
+    guard.checkWritable();
     guard.checkMemory();
     this.#keysInImport.add(last.key);
-    replica.keysInReplacement++;
     const steps = this.#rewrite(last, writes);
+    replica.replacements.add(steps);
     try {
-      do {
-        yield;
-        // Waits while the node refuses writes. `checkReadable` throws once the node is closed, which ends the wait.
-        for (; guard.isFenced; guard.checkReadable()) yield LATER;
-      } while (steps.next().done !== true);
+      do yield;
+      while (steps.next().done !== true);
     } finally {
       // If the caller has given up, the rest is replaced at once, because the node neither replicates nor writes to
-      // disk during a replacement. A closed node refuses the rest, so other nodes and the disk keep the old content.
+      // disk during a replacement.
       finish(steps);
-      replica.keysInReplacement--;
+      replica.replacements.delete(steps);
       this.#keysInImport.delete(last.key);
     }
   }

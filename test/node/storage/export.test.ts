@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
-import { LATER } from '../../../src/base/steps.js';
 import { TYPE_NAMES } from '../../../src/crdt/schema.js';
 import { exportKeys, importKeys } from '../../../src/node/storage/export.js';
 import type { Engine } from '../../../src/store/engine.js';
@@ -290,7 +289,7 @@ it('while a key is replaced, other nodes and the disk have the old content', asy
   }
 });
 
-it('a replacement that has begun is completed although the memory is full and writes are refused for some time', async () => {
+it('a replacement that has begun is completed although the memory is full and writes are refused from then on', async () => {
   const db = store();
   for (let i = 0; i < 2500; i++) db.set('k').add(`${i}`);
   const steps = db.importKeys(true, false).add({ key: 'k', type: 'set', value: ['new'] });
@@ -299,10 +298,8 @@ it('a replacement that has begun is completed although the memory is full and wr
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
   db.fence(new MerganserError('EVICTED', 'refused'));
-  for (let i = 0; i < 100; i++) expect(steps.next().value).toBe(LATER);
-  db.fence(undefined);
-  while (steps.next().done !== true);
   expect([db.set('k').values(), db.replica.unmergedCells]).toEqual([['new'], 0]);
+  expect(steps.next().done).toBe(true);
 });
 
 it('a key that was deleted after an incomplete import, and created again, exists', async () => {

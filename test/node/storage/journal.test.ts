@@ -2,6 +2,7 @@ import { mkdtemp, open, readdir, rm, truncate } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { finish, type Steps } from '../../../src/base/steps.js';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { Random } from '../../../src/testing/random.js';
@@ -99,6 +100,43 @@ describe('a journal of an application that writes in long turns', () => {
       behind.push((store.dot - journal.synced.get(store.replica.self)) / 4000);
     }
     expect(Math.max(...behind.slice(10))).toBeLessThan(10);
+  });
+});
+
+describe.each([false, true])('a journal while an import replaces a large key (has a file: %s)', (hasFile) => {
+  /** Its clock throws if the journal keeps running without a turn of the event loop. */
+  async function replacing(): Promise<{ disk: FailingDisk; machine: Machine; steps: Steps<void> }> {
+    let callsInTurn = 0;
+    const now = (): number => {
+      if (callsInTurn++ === 0) setImmediate(() => (callsInTurn = 0));
+      if (callsInTurn === 10_000) throw new Error('the journal has blocked the event loop');
+      return 0;
+    };
+    const disk = new FailingDisk(Random.seeded(1));
+    const machine = await Machine.start(disk, { now });
+    if (hasFile) await machine.settle();
+    const { store } = machine;
+    for (let i = 0; i < 2500; i++) store.set('k').add(`${i}`);
+    const steps = store.importKeys(true, false).add({ key: 'k', type: 'set', value: ['new'] });
+    while (store.set('k').size() === 2500) steps.next();
+    return { disk, machine, steps };
+  }
+
+  it('lets the import continue after a request to sync, and then syncs', async () => {
+    const { machine, steps } = await replacing();
+    const { journal, store } = machine;
+    journal.requestSync();
+    await machine.settle();
+    expect(journal.status.problem).toBeUndefined();
+    finish(steps);
+    await machine.settle();
+    expect(journal.synced.covers(store.replica.vv)).toBe(true);
+  });
+
+  it('has the new content after it is closed', async () => {
+    const { disk, machine } = await replacing();
+    await machine.journal.close();
+    expect((await Machine.start(disk)).store.set('k').values()).toEqual(['new']);
   });
 });
 
