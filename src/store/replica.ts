@@ -382,10 +382,10 @@ export class Replica {
 
   /**
    * Merges frames in one step.
-   * @param isDeferred for large frames: they become visible at once, but their cells are merged later (`overlay`)
+   * @param isLarge whether the frames become visible at once, but their cells are merged later (`overlay`)
    */
-  apply(frames: readonly DecodedFrame[], isDeferred?: boolean): void {
-    this.merger.apply(frames, isDeferred);
+  apply(frames: readonly DecodedFrame[], isLarge?: boolean): void {
+    this.merger.apply(frames, isLarge);
   }
 
   /**

@@ -6,20 +6,16 @@
  * the context to interpret a write that the local state lacks: if the context covers the write, it was seen and
  * removed; otherwise it is new.
  *
- * Several frames are applied together if each leaves out writes that another one brings. That happens when a node
- * receives the changes of different nodes from different peers (sync/replication/source-selection.ts). The version
- * vector must then not rise between them (H4 in docs/replication.md). Example: the first frame has a `top` that covers
- * eu:1, but leaves that write to the second frame. Under the raised vector, eu:1 would count as seen and removed. So
- * each cell of a causal type has its own context: the version vector before the step, joined with the `top` of each
- * frame that has contained the cell so far.
+ * A *full frame* has all cells of its sender. If the sender has dropped ghosts that this replica has not seen, the
+ * frame also removes content from the cells that it omits (`removesOmitted`).
  *
- * A *full frame* has all cells of its sender. If the sender has dropped ghosts (traces of removals) that this replica
- * lacks, the frame also removes content from the cells that it omits (`removesOmitted`), and raises the context of
- * every cell.
+ * A frame is *applied* when the version vector covers it, and *merged* when its states are in the cells. `apply` takes
+ * one of three paths, which all lead to `#mergeCell`:
  *
- * A frame is *applied* when the version vector covers it, and *merged* when its states are in the cells. A large frame
- * is applied at once, but stays in an *overlay* (overlay.ts). Each of its cells is merged
- * ("resolved") before its next use, or in the background.
+ *   one small frame                   `#applyOne`
+ *   frames that wait for each other   `#applyTogether`
+ *   a large frame                     `#applyLater` applies it at once, and keeps it in an *overlay* (overlay.ts). Each
+ *                                     cell is merged ("resolved") before its next use, or in the background
  */
 import { NEVER } from '../../base/expiry-time.js';
 import type { ActorTable } from '../../base/actor.js';
@@ -71,45 +67,66 @@ export class FrameMerger implements MergeTarget {
   }
 
   /**
-   * Applies frames together.
-   * @param isDeferred whether cells are merged later, as for a large frame; the frames keep their slots until then
+   * Applies frames in one step.
+   * @param isLarge whether their cells are merged later; the frames keep their slots until then
    */
-  apply(frames: readonly DecodedFrame[], isDeferred: boolean = frames.some(({ area }) => area !== undefined)): void {
-    if (isDeferred) this.#applyLater(frames);
-    else this.#applyNow(frames);
+  apply(frames: readonly DecodedFrame[], isLarge: boolean = frames.some(({ area }) => area !== undefined)): void {
+    if (isLarge) return this.#applyLater(frames);
+    // A frame with `removesOmitted` changes cells that it does not list, so no cell may still wait in the overlay.
+    if (frames.some(({ removesOmitted }) => removesOmitted)) this.finish();
+    if (frames.length === 1) this.#applyOne(frames[0] as DecodedFrame);
+    else this.#applyTogether(frames);
   }
 
-  /** Merges all cells of the frames, and then advances the version vector. */
-  #applyNow(frames: readonly DecodedFrame[]): void {
-    const replica = this.#replica;
-    // A full frame changes cells that it does not list, so no cell may still wait for an earlier large frame.
-    if (frames.some(({ removesOmitted }) => removesOmitted)) this.finish();
+  /** The usual case: merges each cell under the version vector, and then raises the version vector. */
+  #applyOne(frame: DecodedFrame): void {
+    const { vv, beforeImages } = this.#replica;
+    for (let i = 0; i < frame.cells.length; i++) {
+      const cell = frame.cells[i] as number;
+      this.overlay?.resolve(cell);
+      // Open snapshots keep the state from before the merge.
+      beforeImages.save(cell);
+      this.#mergeCell(cell, vv, frame, frame.heads[i] as number);
+    }
+    if (frame.removesOmitted) this.#removeFromAllOmitted(frame);
+    vv.join(frame.top);
+  }
+
+  /**
+   * Like `#applyOne`, for frames of which each leaves out writes that another one brings. That happens when a node
+   * receives the changes of different nodes from different peers (sync/replication/source-selection.ts).
+   *
+   * The version vector must not rise between these frames (H4 in docs/replication.md). Example: the first frame has a
+   * `top` that covers eu:1, but leaves that write to the second frame. Under the raised vector, eu:1 would count as
+   * seen and removed. So each cell of a causal type has its own context: the version vector before the step, joined
+   * with the `top` of each frame that has contained the cell so far.
+   */
+  #applyTogether(frames: readonly DecodedFrame[]): void {
+    const { vv, beforeImages } = this.#replica;
     /** The contexts of the cells that earlier frames of this call have contained. */
     const contexts = new Map<number, VersionVector>();
     /** The context of cells that no frame has contained so far. */
-    let defaultContext = replica.vv;
+    let defaultContext = vv;
     for (const frame of frames) {
-      // `raised.raise(context)` is the context joined with `top`.
+      // `raised.raise(context)` is the context joined with `top`. Only later frames use the result.
       const raised = new RaisedContexts(frame.top);
-      // Raised contexts are only of use to later frames. The usual frame is the only one, and so the last.
-      const isLast = frame === frames.at(-1);
+      const hasSuccessor = frame !== frames.at(-1);
       for (let i = 0; i < frame.cells.length; i++) {
         const cell = frame.cells[i] as number;
         const context = contexts.get(cell) ?? defaultContext;
         this.overlay?.resolve(cell);
-        // Open snapshots keep the state from before the merge.
-        replica.beforeImages.save(cell);
+        beforeImages.save(cell);
         this.#mergeCell(cell, context, frame, frame.heads[i] as number);
-        if (!isLast && this.isCausal(cell)) contexts.set(cell, raised.raise(context));
+        if (hasSuccessor && this.isCausal(cell)) contexts.set(cell, raised.raise(context));
       }
-      if (!frame.removesOmitted) continue;
-      this.#removeFromAllOmitted(frame);
-      if (isLast) continue;
-      // A full frame has determined the state of every cell, so it raises all contexts.
-      for (const [cell, context] of contexts) contexts.set(cell, raised.raise(context));
-      defaultContext = raised.raise(defaultContext);
+      if (frame.removesOmitted) this.#removeFromAllOmitted(frame);
+      if (frame.removesOmitted && hasSuccessor) {
+        // The frame has determined the state of the omitted cells too, so it raises the context of every cell.
+        for (const [cell, context] of contexts) contexts.set(cell, raised.raise(context));
+        defaultContext = raised.raise(defaultContext);
+      }
     }
-    for (const { top } of frames) replica.vv.join(top);
+    for (const { top } of frames) vv.join(top);
   }
 
   /** Advances the version vector at once and merges each cell on first use. */
@@ -203,10 +220,10 @@ export class FrameMerger implements MergeTarget {
   }
 
   /**
-   * Merges a cell of the overlay. This method and the next two set `mergedOverlay` meanwhile: a snapshot that was
-   * opened after the frame was applied includes the frame, and must not keep the state from before the merge.
+   * This method and the next two set `mergedOverlay` for all calls of `save`, also those within `reindex`: a snapshot
+   * that was opened after the frame was applied includes the frame, and must not keep the state from before the merge.
    */
-  merge(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void {
+  mergeFromOverlay(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void {
     const { beforeImages } = this.#replica;
     beforeImages.mergedOverlay = this.overlay?.id;
     beforeImages.save(cell);
@@ -216,9 +233,10 @@ export class FrameMerger implements MergeTarget {
 
   /**
    * The fast path for a new cell. The staging area has already put the received state, a single slot, into the cell's
-   * own record (its *home* slot). Makes that slot the state, or returns false if the cell needs a real merge.
+   * *home* slot (the slot within the cell's record). Makes that slot the state, or returns false if the cell needs a
+   * real merge.
    */
-  adoptSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean {
+  adoptHomeSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean {
     const { slots, cells, beforeImages } = this.#replica;
     const slot = homeOf(cell);
     const isNewWrite = slots.dot(slot) > context.get(slots.actor(slot));
@@ -226,8 +244,7 @@ export class FrameMerger implements MergeTarget {
     beforeImages.mergedOverlay = this.overlay?.id;
     beforeImages.save(cell);
     cells.setHead(cell, slot);
-    slots.hasNewDots = true;
-    this.#noteMerged(cell, this.#replica.type(cell), slot, frame);
+    this.#noteMerged(cell, this.#replica.type(cell), slot, frame, isNewWrite);
     beforeImages.mergedOverlay = undefined;
     return true;
   }
@@ -254,21 +271,22 @@ export class FrameMerger implements MergeTarget {
     const head = cells.head(cell);
     const newHead = type.merge(slots, head, context, frame.slots, otherHead, frame.top);
     if (newHead !== head) cells.setHead(cell, newHead);
-    this.#noteMerged(cell, type, newHead, frame);
+    this.#noteMerged(cell, type, newHead, frame, slots.hasNewDots);
   }
 
   /**
-   * Updates the indexes and the changes feed after a frame was merged into a cell. `slots.hasNewDots` tells whether the
-   * frame brought writes that the cell lacked.
+   * Updates the indexes and the changes feed after a frame was merged into a cell.
+   * @param hasNewDots whether the frame brought writes that the cell lacked
    */
-  #noteMerged(cell: number, type: Crdt, head: number, frame: DecodedFrame): void {
+  #noteMerged(cell: number, type: Crdt, head: number, frame: DecodedFrame, hasNewDots: boolean): void {
     const { slots, changes, countersToRebalance } = this.#replica;
-    if (slots.hasNewDots && type.isRebalanced === true) countersToRebalance.add(cell);
+    if (hasNewDots && type.isRebalanced === true) countersToRebalance.add(cell);
     // One flag for the whole replica: until the first key with an expiry arrives, `reindex` skips the expiry index.
+    // The flag is in `slots` because the data types, which see nothing else of the replica, set it for local writes.
     if (!slots.mayExpire && type.expiry !== undefined)
       slots.mayExpire = head !== NO_SLOT && type.expiry.time(slots, head) !== NEVER;
-    // A full frame can also remove entries without bringing new dots. Watchers must notice that.
-    if (slots.hasNewDots || frame.removesOmitted) changes.touch(cell);
+    // A frame with `removesOmitted` can also remove entries without bringing new dots. Watchers must notice that.
+    if (hasNewDots || frame.removesOmitted) changes.touch(cell);
     this.#replica.reindex(cell);
   }
 

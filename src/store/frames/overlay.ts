@@ -24,12 +24,12 @@ export interface MergeTarget {
   /** Whether the merge of the cell depends on its context (frame-merger.ts). */
   isCausal(cell: number): boolean;
   /** Merges a frame's state of the cell under the given context. */
-  merge(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void;
+  mergeFromOverlay(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void;
   /**
-   * Makes the received slot, which waits in the cell's record, the state of the cell. Returns false if the slot must be
-   * merged instead: the cell has a state already, or the replica has seen the slot's write and removed it.
+   * Makes the received slot, which waits in the cell's home slot, the state of the cell. Returns false if the slot must
+   * be merged instead: the cell has a state already, or the replica has seen the slot's write and removed it.
    */
-  adoptSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean;
+  adoptHomeSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean;
   /** Handles a cell that a full frame (one with all cells of its sender) omits: removes what the sender has removed. */
   removeOmitted(cell: number, frame: DecodedFrame): void;
   /** The child cells of a container. */
@@ -50,7 +50,7 @@ export class Overlay {
   readonly #layers: Layer[] = [];
   /** The version vector before the frames were applied. */
   readonly #previousVector: VersionVector;
-  /** Whether one of the frames is a full frame, so that each existing cell may change. */
+  /** Whether one of the frames also removes content from the cells that it omits, so that each cell may change. */
   readonly #removesOmitted: boolean;
   /** Upper limit (exclusive) of the cell numbers that existed when the frames were applied. */
   readonly #end: number;
@@ -117,7 +117,7 @@ export class Overlay {
       area.releaseSegmentBefore(this.#cursor);
       next = Math.min(next, area.nextListed(this.#cursor));
     }
-    // A full frame also changes the cells that it omits, so none can be skipped.
+    // Such a frame also changes the cells that it omits, so none can be skipped.
     if (this.#removesOmitted) return;
     assert(next < this.#end, 'pending cells are listed');
     this.#cursor = next;
@@ -149,11 +149,11 @@ export class Overlay {
   /** Merges the state that one frame has for the cell. */
   #mergeListed(cell: number, context: VersionVector, frame: DecodedFrame, area: StagingArea): void {
     this.#unmerged--;
-    // The usual case: the cell is new here, and its received state already lies in its final place.
-    const isAdopted = area.isInRecord(cell) && this.#target.adoptSlot(cell, context, frame);
-    if (isAdopted) return area.keepInRecord(cell);
+    // The usual case: the cell is new here, and its received state already lies in the home slot, its final place.
+    const isAdopted = area.isInHome(cell) && this.#target.adoptHomeSlot(cell, context, frame);
+    if (isAdopted) return area.keepInHome(cell);
     const head = area.takeState(cell);
-    this.#target.merge(cell, context, frame, head);
+    this.#target.mergeFromOverlay(cell, context, frame, head);
     area.releaseState(cell, head);
   }
 }

@@ -11,9 +11,9 @@
  *
  *   UNLISTED          the frame does not contain the cell
  *   head + 1          the state begins at `head`, in the slots of the staging area
- *   IN_RECORD         the state is one slot, and already lies in the record of the cell. The cell has no head until the
- *                     frame is merged, so no reader sees it. This is the usual case, because most cells are new here
- *   IN_RECORD_WHOLE   the same, for a state that is marked as complete, and not a delta (`IS_WHOLE` in chain-codec.ts)
+ *   IN_HOME           the state is one slot, and already lies in the home slot. The cell has no head until the frame is
+ *                     merged, so no reader sees it. This is the usual case, because most cells are new here
+ *   IN_HOME_WHOLE     the same, for a state that is marked as complete, and not a delta (`IS_WHOLE` in chain-codec.ts)
  *   MERGED            the state has been merged
  *
  * The frame can also refer to a cell that it does not contain, such as the parent of a listed one. Such a cell is
@@ -40,8 +40,8 @@ export const SEGMENT_CELLS: number = MASK + 1;
 // The entries that the header lists. Entries above 0 are `head + 1` (`entryOfState`).
 const UNLISTED = 0;
 const MERGED = -1;
-const IN_RECORD = -2;
-const IN_RECORD_WHOLE = -3;
+const IN_HOME = -2;
+const IN_HOME_WHOLE = -3;
 
 /** Cost of skipping an unlisted cell, relative to processing a listed one. */
 export const UNLISTED_COST: number = 1 / 64;
@@ -92,7 +92,7 @@ export class StagingArea {
       return this.#addPart(cell, headIn(previousEntry), head);
     if (isState(previousEntry)) this.#free(cell, previousEntry);
     else this.unmerged++;
-    this.#setEntry(cell, this.#moveToRecord(cell, head));
+    this.#setEntry(cell, this.#moveToHome(cell, head));
   }
 
   #addPart(cell: number, head: number, partHead: number): void {
@@ -113,13 +113,13 @@ export class StagingArea {
     return segment === undefined ? UNLISTED : (segment[cell & MASK] as number);
   }
 
-  /** Whether the state of the cell is in its record. */
-  isInRecord(cell: number): boolean {
-    return isInRecord(this.#entryOf(cell));
+  /** Whether the state of the cell is in its home slot. */
+  isInHome(cell: number): boolean {
+    return isInHome(this.#entryOf(cell));
   }
 
-  /** Records that the slot in the cell's record has become the state of the cell. */
-  keepInRecord(cell: number): void {
+  /** Records that the home slot has become the state of the cell. */
+  keepInHome(cell: number): void {
     this.unmerged--;
     this.#setEntry(cell, MERGED);
   }
@@ -127,7 +127,7 @@ export class StagingArea {
   /** Returns the head of a cell's state, which is about to be merged. The caller releases it. */
   takeState(cell: number): number {
     const entry = this.#entryOf(cell);
-    const head = isInSlots(entry) ? headIn(entry) : this.#moveFromRecord(cell, entry);
+    const head = isInSlots(entry) ? headIn(entry) : this.#moveFromHome(cell, entry);
     this.unmerged--;
     this.#setEntry(cell, MERGED);
     return head;
@@ -139,10 +139,10 @@ export class StagingArea {
   }
 
   /**
-   * Moves a state into the record of its cell, if the state is one slot and the record is free. Returns the entry of
-   * the cell.
+   * Moves a state into the home slot of its cell, if the state is one slot and the home slot is free. Returns the entry
+   * of the cell.
    */
-  #moveToRecord(cell: number, head: number): number {
+  #moveToHome(cell: number, head: number): number {
     const { slots } = this;
     const { cells, slots: replicaSlots } = this.#replica;
     // The IS_WHOLE mark is an additional slot in front, which does not count.
@@ -150,8 +150,8 @@ export class StagingArea {
     const slot = isWhole ? slots.next(head) : head;
     const isOneSlot = slot !== NO_SLOT && slots.next(slot) === NO_SLOT;
     if (!isOneSlot) return entryOfState(head);
-    const isRecordFree = cells.head(cell) === NO_SLOT && replicaSlots.next(homeOf(cell)) === VACANT;
-    if (!isRecordFree) return entryOfState(head);
+    const isHomeFree = cells.head(cell) === NO_SLOT && replicaSlots.next(homeOf(cell)) === VACANT;
+    if (!isHomeFree) return entryOfState(head);
     const value = slots.value(slot);
     // The slot can go to its final place only if a merge into an empty cell would keep it unchanged.
     if (this.#replica.type(cell).isSlotKept?.(value) !== true) return entryOfState(head);
@@ -159,16 +159,16 @@ export class StagingArea {
     replicaSlots.home = homeOf(cell);
     replicaSlots.push(NO_SLOT, slots.actor(slot), slots.dot(slot), value);
     slots.freeChain(head);
-    return isWhole ? IN_RECORD_WHOLE : IN_RECORD;
+    return isWhole ? IN_HOME_WHOLE : IN_HOME;
   }
 
-  /** Moves a state from the record back into the staging area, for an ordinary merge. Returns its head. */
-  #moveFromRecord(cell: number, entry: number): number {
+  /** Moves a state from the home slot back into the staging area, for an ordinary merge. Returns its head. */
+  #moveFromHome(cell: number, entry: number): number {
     const { slots: replicaSlots } = this.#replica;
     const home = homeOf(cell);
     const head = this.slots.push(NO_SLOT, replicaSlots.actor(home), replicaSlots.dot(home), replicaSlots.value(home));
     replicaSlots.freeChain(home);
-    return entry === IN_RECORD_WHOLE ? this.slots.push(head, CELL, 0, IS_WHOLE) : head;
+    return entry === IN_HOME_WHOLE ? this.slots.push(head, CELL, 0, IS_WHOLE) : head;
   }
 
   #free(cell: number, entry: number): void {
@@ -237,13 +237,13 @@ function headIn(entry: number): number {
 
 /** Whether an entry is that of a cell with a state that is not merged. */
 function isState(entry: number): boolean {
-  return isInSlots(entry) || isInRecord(entry);
+  return isInSlots(entry) || isInHome(entry);
 }
 
 function isInSlots(entry: number): boolean {
   return entry > 0;
 }
 
-function isInRecord(entry: number): boolean {
-  return entry === IN_RECORD || entry === IN_RECORD_WHOLE;
+function isInHome(entry: number): boolean {
+  return entry === IN_HOME || entry === IN_HOME_WHOLE;
 }

@@ -30,8 +30,9 @@ export class BeforeImages {
   limitBytes: number = Number.POSITIVE_INFINITY;
   /**
    * Set while a large frame that was applied earlier is merged into a cell: the id of its overlay (frames/overlay.ts).
-   * An implicit argument of `save`. A snapshot that was opened after the frame was applied must show the merged state,
-   * so `save` makes no image for that snapshot.
+   * A snapshot that was opened after the frame was applied must show the merged state, so `save` makes no image for
+   * that snapshot. This is no parameter of `save`, because the merge also calls `save` indirectly: `Replica.reindex`
+   * does so for a key that appears or disappears.
    */
   mergedOverlay: number | undefined;
   /** Called when a snapshot is closed because memory is short. */

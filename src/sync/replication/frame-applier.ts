@@ -48,10 +48,11 @@ const VERIFIED = 'verified';
 /** Whether this node is sending the peer a bulk transfer of which fewer than `cells` cells are left. */
 export type IsSendingSmallerTransfer = (link: Link, cells: number, now: number) => boolean;
 
-interface Decoded {
+/** A parked frame that has passed stage 3. */
+interface ReadyFrame {
   readonly link: Link;
   readonly frame: ParkedFrame;
-  readonly staged: DecodedFrame;
+  readonly decoded: DecodedFrame;
 }
 
 export class FrameApplier {
@@ -63,7 +64,7 @@ export class FrameApplier {
   readonly #claims: FrameClaims;
   readonly #isSendingSmallerTransfer: IsSendingSmallerTransfer;
   /** Holds the decoded states of a small frame until they are merged. Reused for each frame. */
-  readonly #staging: Slots;
+  readonly #scratchSlots: Slots;
   #outcomes: Outcome[] = [];
   /** Whether the last call of `selectJoint` found no frames. It is called again after a frame was parked or merged. */
   #isBlocked = false;
@@ -78,7 +79,7 @@ export class FrameApplier {
     this.#replica = replica;
     this.#sliceCells = sliceCells;
     this.#isSendingSmallerTransfer = isSendingSmallerTransfer;
-    this.#staging = new Slots(replica.actors);
+    this.#scratchSlots = new Slots(replica.actors);
   }
 
   /** Must be called when a frame was added to a queue. */
@@ -116,15 +117,15 @@ export class FrameApplier {
     const claims = this.#verifyClaims(link, stream, frame, now);
     if (claims === WAITING) return false;
     if (claims === DISCARDED) return true;
-    // A large frame needs its decoded states until all of its cells are merged, so it cannot use `#staging`.
+    // A large frame needs its decoded states until all of its cells are merged, so it cannot use `#scratchSlots`.
     const isLarge = this.#isLarge(frame);
-    const staging = isLarge ? new Slots(this.#replica.actors) : this.#staging;
-    const staged = this.#decode(link, stream, frame, staging, now);
-    if (staged === DISCARDED) return true;
+    const slots = isLarge ? new Slots(this.#replica.actors) : this.#scratchSlots;
+    const decoded = this.#decode(link, stream, frame, slots, now);
+    if (decoded === DISCARDED) return true;
     stream.unpark(1);
     // There was memory for this frame, so the receiver can stop postponing the peer's frames (receiver.ts).
     stream.postponed = undefined;
-    this.#merge([{ link, frame, staged }], isLarge);
+    this.#merge([{ link, frame, decoded }], isLarge);
     return true;
   }
 
@@ -147,27 +148,27 @@ export class FrameApplier {
       if (claims === WAITING) return false;
       if (claims === DISCARDED) return true;
     }
-    const decoded: Decoded[] = [];
+    const ready: ReadyFrame[] = [];
     for (const { link, stream, frame } of frames) {
-      const staged = this.#decode(link, stream, frame, new Slots(this.#replica.actors), now);
-      if (staged === DISCARDED) return true;
-      decoded.push({ link, frame, staged });
+      const decoded = this.#decode(link, stream, frame, new Slots(this.#replica.actors), now);
+      if (decoded === DISCARDED) return true;
+      ready.push({ link, frame, decoded });
     }
     queues.forEach(([, stream], i) => stream.unpark(counts[i] as number));
-    const isLarge = decoded.some(({ frame }) => this.#isLarge(frame));
-    this.#merge(decoded, isLarge);
+    const isLarge = ready.some(({ frame }) => this.#isLarge(frame));
+    this.#merge(ready, isLarge);
     return true;
   }
 
-  #merge(decoded: readonly Decoded[], isLarge: boolean): void {
-    const frames = decoded.map(({ staged }) => staged);
+  #merge(ready: readonly ReadyFrame[], isLarge: boolean): void {
+    const frames = ready.map(({ decoded }) => decoded);
     this.#replica.apply(frames, isLarge);
     this.#isBlocked = false;
-    for (const { link, frame, staged } of decoded) {
+    for (const { link, frame, decoded } of ready) {
       this.#replica.clock.observe(frame.hlc);
       // For statistics. The cells of a large frame are in its staging area instead of `cells`.
-      const cells = staged.area?.unmerged ?? staged.cells.length;
-      this.#outcomes.push({ kind: 'applied', link, top: staged.top, cells });
+      const cells = decoded.area?.unmerged ?? decoded.cells.length;
+      this.#outcomes.push({ kind: 'applied', link, top: decoded.top, cells });
     }
   }
 
@@ -209,7 +210,7 @@ export class FrameApplier {
     link: Link,
     stream: ReceiveStream,
     frame: ParkedFrame,
-    staging: Slots,
+    slots: Slots,
     now: number,
   ): DecodedFrame | typeof DISCARDED {
     return this.#orDiscard(link, stream, () => {
@@ -218,10 +219,10 @@ export class FrameApplier {
       const removesOmitted = this.#removesOmitted(frame);
       // Such a frame causes a scan of all local cells. `noteInspected` limits the rate of these scans for each peer.
       if (removesOmitted) stream.noteInspected(this.#replica.cells.end, now);
-      const staged = frame.transfer
+      const decoded = frame.transfer
         ? frame.transfer.finish(r, stream, frame, removesOmitted)
-        : decodeCells(this.#replica, stream, r, frame, removesOmitted, staging);
-      if (staged !== undefined) return staged;
+        : decodeCells(this.#replica, stream, r, frame, removesOmitted, slots);
+      if (decoded !== undefined) return decoded;
       this.#outcomes.push({ kind: 'unusable', link });
       stream.discard();
       return DISCARDED;
@@ -235,7 +236,7 @@ export class FrameApplier {
     } catch (error) {
       this.#outcomes.push({ kind: 'invalid', link, error: asMerganserError(error) });
       stream.discard();
-      this.#staging.clear();
+      this.#scratchSlots.clear();
       return DISCARDED;
     }
   }
