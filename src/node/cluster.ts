@@ -92,7 +92,7 @@ export class ClusterAdmin {
   /** The reasons why other nodes do not accept this process or its writes. */
   #exclusionProblems(): string[] {
     // `own` is the entry of this node in the member table.
-    const { own, divergence, evictions, rejection, nameOwnership } = this.#membership;
+    const { own, divergence, evictions, rejection, ownIncarnation } = this.#membership;
     const problems: string[] = [];
     if (own.state === 'evicted') {
       const lost = this.#membership.unsynced;
@@ -105,7 +105,7 @@ export class ClusterAdmin {
       problems.push(`EVICTED: ${cause}. Decide which one stays, and restart the other one without data`);
     }
     if (divergence !== undefined) problems.push(`DIVERGED_WRITES: ${divergence}`);
-    if (nameOwnership.duplicate !== undefined) problems.push(`DUPLICATE_NODE: ${nameOwnership.duplicate}`);
+    if (ownIncarnation.duplicate !== undefined) problems.push(`DUPLICATE_NODE: ${ownIncarnation.duplicate}`);
     if (rejection !== undefined)
       problems.push(`${rejection}. All other nodes refuse this process, so it takes no writes`);
     return problems;

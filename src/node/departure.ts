@@ -16,7 +16,7 @@
 import type { Objects } from '../objects/objects.js';
 import type { Engine } from '../store/engine.js';
 import type { Handover } from '../sync/membership/handover.js';
-import { hasEnded } from '../sync/membership/member-table.js';
+import { hasLeftOrWasEvicted } from '../sync/membership/member-table.js';
 import type { Member } from '../sync/membership/member.js';
 import type { Replicator } from '../sync/replicator.js';
 import type { Driver } from './driver.js';
@@ -134,10 +134,10 @@ export class Departure {
   /** Whether no data can be lost: the store is empty, or the cluster takes no more data from this process. */
   get #hasNothingToLose(): boolean {
     const { store, replicator } = this.#options;
-    const { own, rejection, nameOwnership } = replicator.membership;
-    const isRefusedByPeers = rejection !== undefined || nameOwnership.duplicate !== undefined;
+    const { own, rejection, ownIncarnation } = replicator.membership;
+    const isRefusedByPeers = rejection !== undefined || ownIncarnation.duplicate !== undefined;
     const isEmpty = store.replica.vv.dots.every((writes) => writes === 0);
-    return hasEnded(own) || isRefusedByPeers || isEmpty;
+    return hasLeftOrWasEvicted(own) || isRefusedByPeers || isEmpty;
   }
 
   /** The members that may still receive the data, as a reason for the wait; undefined if there are none. */

@@ -205,7 +205,7 @@ export class Replica {
   }
 
   /** Whether this process has written nothing and has not reused an earlier actor. */
-  get isFresh(): boolean {
+  get hasNoWrites(): boolean {
     return this.self === INITIAL_ACTOR && this.vv.get(INITIAL_ACTOR) === 0;
   }
 
@@ -215,7 +215,7 @@ export class Replica {
    */
   reuseActor(actor: number): void {
     assert(
-      this.isFresh && this.actors.get(actor).node === this.node,
+      this.hasNoWrites && this.actors.get(actor).node === this.node,
       'only a process without writes can reuse an actor, and only one of its node',
     );
     // The issuers of an actor are the incarnations that have written as that actor.

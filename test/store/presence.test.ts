@@ -232,7 +232,7 @@ describe('the members of a node', () => {
     lab.run(50);
     const again = lab.start('b', { incarnation: 2, joining: true });
     lab.link(again, a);
-    for (let i = 0; i < 100 && again.store.replica.isFresh; i++) lab.run(50);
+    for (let i = 0; i < 100 && again.store.replica.hasNoWrites; i++) lab.run(50);
     expect(again.store.replica.actors.get(again.store.replica.self).incarnation).toBe(1);
     again.store.presence('room').join('ann', 'again');
     expect(there(again)).toEqual(['ann']);

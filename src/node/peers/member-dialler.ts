@@ -6,7 +6,7 @@
  * the node with the smaller name dials at once, and the other one only if no connection appears.
  */
 import type { Membership } from '../../sync/membership/membership.js';
-import { hasEnded } from '../../sync/membership/member-table.js';
+import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 
 /** Interval of the checks; members change rarely. */
 const CHECK_MS = 250;
@@ -39,7 +39,7 @@ export class MemberDialler {
 
   #addressesToDial(now: number): Set<string> {
     const { own, table, members } = this.#membership;
-    if (hasEnded(own)) return new Set();
+    if (hasLeftOrWasEvicted(own)) return new Set();
     // Members that are known only from the data folder are always dialled.
     const urls = new Set(this.#membership.savedMembers.addresses);
     for (const { node, addresses } of table.all()) {

@@ -13,7 +13,7 @@
  */
 import type { Membership } from '../../sync/membership/membership.js';
 import type { SavedTable } from '../../sync/membership/saved-members.js';
-import { hasEnded } from '../../sync/membership/member-table.js';
+import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { NodeLog } from '../log.js';
 import type { Disk } from './disk.js';
 import { RecordEncoder, RecordReader } from './records.js';
@@ -176,6 +176,6 @@ export function incarnationIn(saved: SavedMembers, name: string): number {
 
 /** The fields that must not be lost, as text. Of each row: its process, the public key, and whether it has ended. */
 function essentialsOf({ complete, incarnation, forgotten, rows }: SavedMembers): string {
-  const processes = rows.map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasEnded(row)}`);
+  const processes = rows.map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasLeftOrWasEvicted(row)}`);
   return JSON.stringify([complete, incarnation, forgotten, processes.sort()]);
 }

@@ -3,7 +3,7 @@
  * the node starts, and closed when it stops.
  */
 import type { Engine } from '../../store/engine.js';
-import { hasEnded } from '../../sync/membership/member-table.js';
+import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { NodeLog } from '../log.js';
 import type { StorageStatus } from '../status.js';
 import { realTimers } from '../timers.js';
@@ -65,7 +65,7 @@ export class StoredData {
     const { folder, store, log, acceptDamage } = this.#options;
     const began = performance.now();
     const members = await this.members.load();
-    const hasOthers = this.#options.hasSeeds || members?.rows.some((row) => !hasEnded(row)) === true;
+    const hasOthers = this.#options.hasSeeds || members?.rows.some((row) => !hasLeftOrWasEvicted(row)) === true;
     const { torn, damage } = await this.journal.recover(acceptDamage || hasOthers);
     const ms = Math.round(performance.now() - began);
     const { bytes } = this.journal.status;

@@ -89,8 +89,8 @@ export class Admission {
 
   /**
    * Processes a message of a peer that is not admitted yet. Returns the peer's version vector if this message admits
-   * it. Errors: those of `checkHello` and `NameOwnership.decideConnection`; BAD_CERTIFICATE, NOT_A_MEMBER,
-   * UNKNOWN_TYPE, MALFORMED_MESSAGE.
+   * it. Errors: those of `checkHello`, `OwnIncarnation.checkMayLink` and `NameOwnership.decideConnection`;
+   * BAD_CERTIFICATE, NOT_A_MEMBER, UNKNOWN_TYPE, MALFORMED_MESSAGE.
    */
   receive(link: Link, kind: number, r: Reader, now: number): VersionVector | undefined {
     const handshake = this.#handshakes.of(link);
@@ -117,7 +117,11 @@ export class Admission {
     const handshake = this.#handshakes.of(link);
     const { hello, hasProved } = handshake;
     if (hello === undefined || hasProved) return undefined;
-    const mayTakePart = this.#membership.nameOwnership.decideConnection(link, hello, now) === 'admit';
+    const { ownIncarnation, nameOwnership } = this.#membership;
+    ownIncarnation.checkMayLink(hello);
+    // Can change the incarnation of this process, which closes all its links.
+    ownIncarnation.renumberIfSuperseded(link, hello, now);
+    const mayTakePart = nameOwnership.decideConnection(link, hello, now) === 'admit';
     if (!mayTakePart) return undefined;
     const signature = this.#options.identity.sign(proofText(hello.challenge, hello.key));
     this.#links.send(link, writeProof({ signature, row: this.#membership.own }));

@@ -17,7 +17,7 @@
  */
 import type { Link } from '../link.js';
 import type { Links } from '../links.js';
-import { hasEnded } from './member-table.js';
+import { hasLeftOrWasEvicted } from './member-table.js';
 import type { Membership } from './membership.js';
 
 export class Completeness {
@@ -35,7 +35,7 @@ export class Completeness {
   /** Announces that this node has become complete, or is complete no longer. */
   tick(now: number): void {
     const { own } = this.#membership;
-    if (hasEnded(own)) return;
+    if (hasLeftOrWasEvicted(own)) return;
     if (own.complete) {
       if (this.#hasLostItsReason()) this.#membership.announceComplete(false, now);
     } else if (this.#tryToComplete(now)) this.#membership.announceComplete(true, now);

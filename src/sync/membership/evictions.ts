@@ -13,7 +13,7 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
-import { hasEnded, type IncarnationId, type MemberRow, type MemberTable, withMark } from './member-table.js';
+import { hasLeftOrWasEvicted, type IncarnationId, type MemberRow, type MemberTable, withMark } from './member-table.js';
 import { isLinked, type Member } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
@@ -58,7 +58,7 @@ export class Evictions {
         `${node} cannot evict itself: let it leave, or evict it at another node`,
       );
     }
-    if (hasEnded(row))
+    if (hasLeftOrWasEvicted(row))
       throw new MerganserError('BAD_ARGUMENT', `incarnation ${row.incarnation} of ${node} is ${row.state}`);
     const member = this.#members.get(node);
     const isRunning = (member !== undefined && isLinked(member)) || row.state !== 'suspect';
@@ -76,7 +76,7 @@ export class Evictions {
    */
   carryOut({ node, incarnation }: IncarnationId, now: number, by?: IncarnationId): boolean {
     const row = this.#table.get(node);
-    if (row?.incarnation !== incarnation || hasEnded(row)) return false;
+    if (row?.incarnation !== incarnation || hasLeftOrWasEvicted(row)) return false;
     if (by !== undefined && this.isEvicted(by)) {
       if (node === this.#own.current.node) this.#ignoredOrder = { by, at: now };
       return false;

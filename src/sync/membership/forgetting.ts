@@ -35,7 +35,7 @@
  */
 import {
   compareRows,
-  hasEnded,
+  hasLeftOrWasEvicted,
   isSameProcess,
   type MemberRow,
   type MemberTable,
@@ -77,7 +77,7 @@ export class Forgetting {
     const own = this.#own.current;
     const { hash } = this.#table;
     const isUnchanged = this.#lastHash === hash && this.#wasShared === isShared;
-    if (hasEnded(own) || isUnchanged) return;
+    if (hasLeftOrWasEvicted(own) || isUnchanged) return;
     const change = this.#nextStep(own, isShared);
     if (change !== undefined) {
       this.#own.announce(change, now);
@@ -104,7 +104,7 @@ export class Forgetting {
    */
   excludes(row: MemberRow, forgottenByPeer: number): boolean {
     const { forgotten } = this.#own.current;
-    const isKeptByPeer = forgottenByPeer >= forgotten && !hasEnded(row);
+    const isKeptByPeer = forgottenByPeer >= forgotten && !hasLeftOrWasEvicted(row);
     return row.incarnation <= forgotten && !isKeptByPeer;
   }
 
@@ -120,7 +120,7 @@ export class Forgetting {
 
   /** The change that this node must make to its row next; undefined if there is none. */
   #nextStep(own: MemberRow, isShared: boolean): Change | undefined {
-    const others = [...this.#table.all()].filter((row) => row.node !== own.node && !hasEnded(row));
+    const others = [...this.#table.all()].filter((row) => row.node !== own.node && !hasLeftOrWasEvicted(row));
     const { forgotten, forgetting } = own;
 
     // A node that has joined later takes over what the others have agreed on.
@@ -144,7 +144,7 @@ export class Forgetting {
   #timeToPropose(own: MemberRow): number {
     const { keptMembers } = this.#options;
     if (this.#table.endedCount <= 2 * keptMembers) return 0;
-    const startTimes = [...this.#table.all()].filter(hasEnded).map(({ incarnation }) => incarnation);
+    const startTimes = [...this.#table.all()].filter(hasLeftOrWasEvicted).map(({ incarnation }) => incarnation);
     startTimes.sort((a, b) => a - b);
     const newestToDrop = startTimes.at(-keptMembers - 1) as number;
     // T must exceed the last agreed one, even if all rows to drop are older: those processes have ended since then.
@@ -152,7 +152,7 @@ export class Forgetting {
   }
 
   #dropEnded(upTo: number): void {
-    const ended = [...this.#table.all()].filter((row) => hasEnded(row) && row.incarnation <= upTo);
+    const ended = [...this.#table.all()].filter((row) => hasLeftOrWasEvicted(row) && row.incarnation <= upTo);
     for (const row of ended) this.#table.drop(row);
     const nodes = ended.map(({ node }) => node);
     this.#members.forget(nodes, upTo);
@@ -175,7 +175,7 @@ export function excludedUpTo({ forgotten, forgetting }: Change): number {
  */
 export function refusedUpTo(own: Change, previous: MemberRow | undefined): number {
   const excluded = excludedUpTo(own);
-  if (previous === undefined || hasEnded(previous)) return excluded;
+  if (previous === undefined || hasLeftOrWasEvicted(previous)) return excluded;
   return Math.max(own.forgotten, Math.min(excluded, excludedUpTo(previous)));
 }
 
@@ -185,7 +185,7 @@ export function refusedUpTo(own: Change, previous: MemberRow | undefined): numbe
  */
 function contradictsForgetting(row: MemberRow, known: MemberRow | undefined, own: MemberRow): boolean {
   // Only a complete member can contradict, and only an incomplete node that has proposed or forgotten something.
-  if (own.complete || !row.complete || hasEnded(row) || excludedUpTo(own) === 0) return false;
+  if (own.complete || !row.complete || hasLeftOrWasEvicted(row) || excludedUpTo(own) === 0) return false;
   // A member that is unknown here cannot have taken part in the agreement.
   if (known === undefined) return true;
   // An outdated row proves nothing: it may come from before the agreement.

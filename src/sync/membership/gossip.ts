@@ -108,7 +108,7 @@ export class Gossip {
 
   /**
    * Sends the peer a row that is not in the table: that of a second process with the peer's name. The peer can then
-   * continue as a later incarnation (name-ownership.ts).
+   * continue as a later incarnation (own-incarnation.ts).
    */
   forward(link: Link, row: MemberRow): void {
     const { receivedHash } = this.#exchanges.of(link);

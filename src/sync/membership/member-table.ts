@@ -105,7 +105,7 @@ export function isEnding({ state }: MemberRow): boolean {
 }
 
 /** Whether this incarnation is no member any more. */
-export function hasEnded({ state }: MemberRow): boolean {
+export function hasLeftOrWasEvicted({ state }: MemberRow): boolean {
   return state === 'closed' || state === 'evicted';
 }
 
@@ -189,7 +189,8 @@ export class MemberTable {
   digestOfRunning(upTo: number): number {
     let digest = 0;
     for (const row of this.#rows.values())
-      if (row.incarnation <= upTo && !hasEnded(row)) digest ^= hashText(`${row.node} ${row.incarnation} ${row.key}`);
+      if (row.incarnation <= upTo && !hasLeftOrWasEvicted(row))
+        digest ^= hashText(`${row.node} ${row.incarnation} ${row.key}`);
     return digest >>> 0;
   }
 
@@ -203,7 +204,7 @@ export class MemberTable {
   /** Adds a row to `hash` and `endedCount`, or removes it from them. */
   #updateTotals(row: MemberRow, by: 1 | -1): void {
     this.hash = (this.hash ^ hashOf(row)) >>> 0;
-    if (hasEnded(row)) this.endedCount += by;
+    if (hasLeftOrWasEvicted(row)) this.endedCount += by;
   }
 }
 

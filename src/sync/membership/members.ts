@@ -26,7 +26,7 @@
 import { type ActorTable, INITIAL_ACTOR } from '../../base/actor.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { isLinked, type Member, newMember } from './member.js';
-import { hasEnded, withMark, type MemberTable, type MemberRow } from './member-table.js';
+import { hasLeftOrWasEvicted, withMark, type MemberTable, type MemberRow } from './member-table.js';
 
 /** See `Member.suspicionFactor`. */
 const MAX_SUSPICION_FACTOR = 1024;
@@ -73,9 +73,9 @@ export class Members {
   /** Applies a changed row of the member table. Returns the id of the link to close, if an incarnation has ended. */
   update(row: MemberRow, now: number): number | undefined {
     const { node, incarnation } = row;
-    this.#actors.nodes.setMember(node, incarnation, hasEnded(row));
+    this.#actors.nodes.setMember(node, incarnation, hasLeftOrWasEvicted(row));
     const known = this.#byNode.get(node);
-    if (hasEnded(row)) return this.#endMember(row, known);
+    if (hasLeftOrWasEvicted(row)) return this.#endMember(row, known);
     const member = known ?? this.#former.get(node) ?? newMember(row, now);
     this.#byNode.set(node, member);
     this.#former.delete(node);
@@ -123,7 +123,7 @@ export class Members {
     const { node } = this.#actors.get(actor);
     if (node === ownName || this.#byNode.has(node)) return false;
     const row = this.#table.get(node);
-    if (row !== undefined) return !hasEnded(row);
+    if (row !== undefined) return !hasLeftOrWasEvicted(row);
     return this.#actors.newestIssuer(actor).incarnation > this.#actors.nodes.endedUpTo(node);
   }
 
@@ -143,7 +143,7 @@ export class Members {
    * Whether the member's process is presumed to have ended. Either it is down, or this node has had no contact with it
    * for `ms`, and it has been suspected for `ms` without refuting that.
    */
-  isGone({ down, linkId, contactAt, suspectedAt }: Member, now: number, ms: number): boolean {
+  isPresumedDead({ down, linkId, contactAt, suspectedAt }: Member, now: number, ms: number): boolean {
     if (down) return true;
     const isOutOfContact = linkId === undefined && now - contactAt >= ms;
     const hasFailedToRefute = suspectedAt !== undefined && now - suspectedAt >= ms;
@@ -277,7 +277,7 @@ export class Members {
     member.silentSince = undefined;
     member.suspectedAt ??= now;
     const row = this.#table.get(member.node);
-    if (row !== undefined && !hasEnded(row)) this.#table.put(withMark(row, 'suspect'), now);
+    if (row !== undefined && !hasLeftOrWasEvicted(row)) this.#table.put(withMark(row, 'suspect'), now);
   }
 
   #markDown(member: Member, now: number): void {

@@ -42,7 +42,7 @@ import { Evictions } from './evictions.js';
 import { Forgetting, type ForgettingOptions } from './forgetting.js';
 import { Gossip } from './gossip.js';
 import {
-  hasEnded,
+  hasLeftOrWasEvicted,
   isEnding,
   isSameProcess,
   type MemberRow,
@@ -55,12 +55,14 @@ import {
 import { LONG_AGO, type Member } from './member.js';
 import { Members } from './members.js';
 import { type NameOwnershipOptions, NameOwnership } from './name-ownership.js';
+import { OwnIncarnation, type OwnIncarnationOptions } from './own-incarnation.js';
 import { OwnRow, type OwnRowOptions } from './own-row.js';
 import { SavedMembers } from './saved-members.js';
 import { Rejection } from './rejection.js';
 import type { TableMessage } from './table-message.js';
 
-export interface MembershipOptions extends OwnRowOptions, NameOwnershipOptions, ForgettingOptions {
+export interface MembershipOptions
+  extends OwnRowOptions, NameOwnershipOptions, OwnIncarnationOptions, ForgettingOptions {
   /** A temporary member, one with a new name at each start, is evicted when it has been down for this long. */
   readonly temporaryMs: number;
 }
@@ -70,6 +72,7 @@ export class Membership {
   readonly members: Members;
   readonly gossip: Gossip;
   readonly nameOwnership: NameOwnership;
+  readonly ownIncarnation: OwnIncarnation;
   readonly evictions: Evictions;
   readonly savedMembers: SavedMembers;
   readonly #store: Engine;
@@ -93,7 +96,8 @@ export class Membership {
     this.members = members;
     this.gossip = gossip;
     this.evictions = evictions;
-    this.nameOwnership = new NameOwnership(store, options, links, { table, members, gossip, ownRow, evictions });
+    this.nameOwnership = new NameOwnership(options, links, { table, members, gossip, ownRow, evictions });
+    this.ownIncarnation = new OwnIncarnation(store, options, links, { table, members, ownRow });
     this.savedMembers = new SavedMembers(table, members, ownRow);
     this.#ownRow = ownRow;
     this.#forgetting = new Forgetting(table, members, ownRow, options);
@@ -265,10 +269,10 @@ export class Membership {
     const { code, message } = goodbye;
     switch (code) {
       case 'DUPLICATE_NODE':
-        this.nameOwnership.receiveDuplicate(link, message, now);
+        this.ownIncarnation.receiveDuplicate(link, message, now);
         break;
       case 'STALE_INCARNATION':
-        if (this.nameOwnership.receiveRefusal(link, goodbye, now) === 'stands')
+        if (this.ownIncarnation.receiveRefusal(link, goodbye, now) === 'stands')
           this.#rejection.noteRefusal(code, message, now);
         break;
       case 'EVICTED':
@@ -293,7 +297,7 @@ export class Membership {
     const isTableShared = [...this.#links.all()].some((link) => this.gossip.hasSameTable(link));
     this.#forgetting.tick(isTableShared, now);
     for (const link of this.#links.all()) this.gossip.send(link, now, heartbeatMs);
-    if (!hasEnded(this.own)) this.#rejection.tick(now);
+    if (!hasLeftOrWasEvicted(this.own)) this.#rejection.tick(now);
   }
 
   get #isRunning(): boolean {
@@ -347,7 +351,7 @@ export class Membership {
     }
     // The row is that of another process with this name. If it is not older, this process tries to become the newest.
     if (row.incarnation < own.incarnation) return;
-    const isRenumbered = this.nameOwnership.takeIncarnationAfter(row.incarnation, from, now);
+    const isRenumbered = this.ownIncarnation.takeIncarnationAfter(row.incarnation, from, now);
     // The error closes the link, because the peer knows this process by its previous incarnation.
     if (isRenumbered)
       throw new MerganserError('STALE_INCARNATION', `${own.node} continues as incarnation ${this.own.incarnation}`);
@@ -362,11 +366,11 @@ export class Membership {
       return;
     }
     // If the process announces that it continues an earlier actor, late writes of that actor are refused from now on.
-    const pendingReuse = hasEnded(row) || reuses === undefined ? undefined : { ...reuses, incarnation };
+    const pendingReuse = hasLeftOrWasEvicted(row) || reuses === undefined ? undefined : { ...reuses, incarnation };
     this.#store.replica.actors.nodes.setPendingReuse(node, pendingReuse);
     const endedLinkId = this.members.update(row, now);
     const member = this.members.get(node);
-    if (hasEnded(row)) this.savedMembers.noteArrived(node);
+    if (hasLeftOrWasEvicted(row)) this.savedMembers.noteArrived(node);
     // A joining node learns of all members at once, and cannot know which of them are new. So it treats none of them as
     // a newcomer (see `connect`). The same holds for members that were saved on disk.
     const mayBeOldMember = this.own.state === 'joining' || this.savedMembers.isAwaited(node);

@@ -5,7 +5,7 @@
 import type { Identity } from '../wire/identity.js';
 import { PROTOCOL } from '../wire/handshake.js';
 import {
-  hasEnded,
+  hasLeftOrWasEvicted,
   type IncarnationId,
   MAX_VERSION,
   type MemberRow,
@@ -63,7 +63,7 @@ export class OwnRow {
   /** Changes the row, unless this incarnation has ended. */
   announce(change: Partial<Statement>, now: number): void {
     const { current } = this;
-    if (hasEnded(current)) return;
+    if (hasLeftOrWasEvicted(current)) return;
     this.#put({ ...current, ...change, version: Math.min(MAX_VERSION, current.version + 1) }, now);
   }
 

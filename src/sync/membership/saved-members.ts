@@ -13,7 +13,7 @@
  * saved ones are exempt. Example: `a` crashes before the deletion of a key reaches its disk, and `b` has dropped the
  * tombstone since. Only a full frame of `b` that lacks the key can delete it at `a` again.
  */
-import { hasEnded, type MemberRow, type MemberTable, withoutMark } from './member-table.js';
+import { hasLeftOrWasEvicted, type MemberRow, type MemberTable, withoutMark } from './member-table.js';
 import { isLinked } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
@@ -49,7 +49,7 @@ export class SavedMembers {
   /** Sets the member table that was read from the disk. */
   load(saved: SavedTable): void {
     this.#saved = saved;
-    for (const row of saved.rows) if (!hasEnded(row)) this.#awaited.add(row.node);
+    for (const row of saved.rows) if (!hasLeftOrWasEvicted(row)) this.#awaited.add(row.node);
   }
 
   /** Whether the node is a saved member whose data has not arrived since this process started. */
@@ -82,7 +82,7 @@ export class SavedMembers {
 
   /** Members on the disk that are not in the member table yet. */
   get unmet(): readonly MemberRow[] {
-    return this.#onlyOnDisk.filter((row) => !hasEnded(row));
+    return this.#onlyOnDisk.filter((row) => !hasLeftOrWasEvicted(row));
   }
 
   get #onlyOnDisk(): readonly MemberRow[] {
@@ -107,7 +107,7 @@ export class SavedMembers {
 
   /** Regions of the members on the disk, until the node has learnt the members from the cluster. */
   get regions(): readonly string[] {
-    return (this.#saved?.rows ?? []).filter((row) => !hasEnded(row)).map(({ region }) => region);
+    return (this.#saved?.rows ?? []).filter((row) => !hasLeftOrWasEvicted(row)).map(({ region }) => region);
   }
 
   /** Whether the disk has all members, so that the node can `resume`. */
@@ -133,7 +133,7 @@ export class SavedMembers {
     for (const row of rows) {
       if (row.node === own.node) continue;
       // An eviction remains valid, but a suspicion from before the restart is outdated.
-      const isNew = this.#table.put(hasEnded(row) ? row : withoutMark(row), now);
+      const isNew = this.#table.put(hasLeftOrWasEvicted(row) ? row : withoutMark(row), now);
       if (isNew) this.#fromDisk.add(row.node);
     }
     return true;

@@ -87,11 +87,11 @@ export class ActorReuse {
     this.#requestVectors(members, now);
 
     const { actors, vv } = this.#replica;
-    const announcement = this.#membership.own.reuses;
+    const { actorIncarnation, since: announcedLastDot } = this.#membership.own.reuses ?? {};
     const candidates = this.#earlierActors().filter((actor) => this.#hasAllDots(actor, members));
-    const announced = candidates.find((actor) => actors.get(actor).incarnation === announcement?.actorIncarnation);
-    // Step 3. The announcement is in the member table, so all members had it when they answered. `since` is its n.
-    if (announced !== undefined && vv.get(announced) === announcement?.since) {
+    const announced = candidates.find((actor) => actors.get(actor).incarnation === actorIncarnation);
+    // Step 3. The announcement is in the member table, so all members had it when they answered.
+    if (announced !== undefined && vv.get(announced) === announcedLastDot) {
       this.#replica.reuseActor(announced);
       return;
     }
@@ -122,7 +122,7 @@ export class ActorReuse {
 
   /** Whether this process is still joining and has not written yet, and an earlier actor exists. */
   get #isPossible(): boolean {
-    return this.#membership.own.state === 'joining' && this.#replica.isFresh && this.#earlierActors().length > 0;
+    return this.#membership.own.state === 'joining' && this.#replica.hasNoWrites && this.#earlierActors().length > 0;
   }
 
   /** The actors of this node's earlier incarnations, the one with most dots first. */

@@ -17,7 +17,7 @@ import type { Replica } from '../../store/replica.js';
 import { isLinked, isRemote, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';
-import { hasEnded, type MemberRow } from '../membership/member-table.js';
+import { hasLeftOrWasEvicted, type MemberRow } from '../membership/member-table.js';
 import type { Barriers } from './barrier.js';
 import { isFinal, knowsAllWriters } from './finality.js';
 import { horizonOf } from './horizon.js';
@@ -60,7 +60,7 @@ export class MemberClusterView implements ClusterView {
   isKnownToAll(dot: number): boolean {
     const { self, vv } = this.#replica;
     const { members, table } = this.#membership;
-    for (const row of table.all()) if (!hasEnded(row) && !row.complete) return false;
+    for (const row of table.all()) if (!hasLeftOrWasEvicted(row) && !row.complete) return false;
     for (const { acknowledged } of members.others())
       if (acknowledged.get(self) < dot || !vv.covers(acknowledged)) return false;
     return knowsAllWriters(this.#replica, this.#membership);
@@ -168,7 +168,7 @@ export class MemberClusterView implements ClusterView {
 
   memberWithoutType(tag: number): string | undefined {
     for (const row of this.#membership.table.all())
-      if (!hasEnded(row) && row.types?.includes(tag) !== true) return row.node;
+      if (!hasLeftOrWasEvicted(row) && row.types?.includes(tag) !== true) return row.node;
     return undefined;
   }
 

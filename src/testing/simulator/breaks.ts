@@ -59,7 +59,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
       replicator.actorReuse.tick = () => {
         const { actors, node, vv } = replica;
         const earlier = vv.dots.findIndex((n, i) => i > 0 && n > 0 && actors.get(i).node === node);
-        if (earlier > 0 && replica.isFresh && replicator.membership.own.state === 'joining')
+        if (earlier > 0 && replica.hasNoWrites && replicator.membership.own.state === 'joining')
           replica.reuseActor(earlier);
       };
     },

@@ -2,7 +2,7 @@
  * Lets simulated nodes depart from their cluster: a node leaves for good, or an operator evicts it. Also lists the
  * codes with which connections end in a correct cluster.
  */
-import { hasEnded } from '../../sync/membership/member-table.js';
+import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { Process } from './process.js';
 
 /** Codes with which a connection between correct nodes may end. */
@@ -37,7 +37,7 @@ export function evict(operator: Process, victim: Process, processes: readonly Pr
   const { membership } = operator.replicator;
   if (processes.some((process) => hasEvicted(process, operator))) return false;
   const row = membership.table.get(victim.name);
-  if (row === undefined || hasEnded(row)) return false;
+  if (row === undefined || hasLeftOrWasEvicted(row)) return false;
   const force = true;
   membership.evict(victim.name, force, now);
   victim.wasEvicted ||= row.incarnation === victim.store.replica.incarnation;

@@ -264,7 +264,7 @@ describe('a second process of a node', () => {
     lab.link(again, b);
     lab.run(4000);
     expect(again.events).toContainEqual(expect.objectContaining({ event: 'duplicate' }));
-    expect(again.replicator.membership.nameOwnership.duplicate).toContain(
+    expect(again.replicator.membership.ownIncarnation.duplicate).toContain(
       'another process runs as a in region region of a',
     );
     expect(() => again.store.increment('calls')).toThrow(expect.objectContaining({ code: 'DUPLICATE_NODE' }));
@@ -288,7 +288,7 @@ describe('a second process of a node', () => {
     const again = lab.start('a', { incarnation: 2, joining: true, isEarly: true });
     lab.link(again, c);
     lab.run(6000);
-    expect(again.replicator.membership.nameOwnership.duplicate).toBeDefined();
+    expect(again.replicator.membership.ownIncarnation.duplicate).toBeDefined();
     expect([b, c].map((node) => row(node, 'a')?.incarnation)).toEqual([1, 1]);
     expect(a.closed).toEqual([]);
   });

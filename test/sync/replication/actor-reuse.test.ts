@@ -203,7 +203,7 @@ describe('a restarted node', () => {
     trio.lab.run(50);
     trio.lab.link(again, trio.get('c'));
     trio.join(again);
-    expect(again.store.replica.isFresh).toBe(false);
+    expect(again.store.replica.hasNoWrites).toBe(false);
     again.store.increment('calls');
     trio.lab.run(100);
     expect([...trio.nodes.values()].map(({ store }) => store.counter('calls').value())).toEqual([1, 1, 1]);
@@ -275,7 +275,7 @@ describe('a lost write', () => {
     for (let i = 0; i < 100 && again.replicator.membership.own.reuses === undefined; i++) lab.run(10);
     lab.hold(c, again, true);
     lab.run(500);
-    expect(again.store.replica.isFresh).toBe(true);
+    expect(again.store.replica.hasNoWrites).toBe(true);
     lab.link(d, a);
     // It sends a the writes of b when they are late there.
     lab.run(2000);
@@ -310,7 +310,7 @@ describe('a crash during actor reuse', () => {
   function said(trio: Trio): LabNode {
     const node = trio.start('b');
     for (let i = 0; i < 100 && node.replicator.membership.own.reuses === undefined; i++) trio.lab.run(10);
-    expect([node.replicator.membership.own.reuses, node.store.replica.isFresh]).toEqual([
+    expect([node.replicator.membership.own.reuses, node.store.replica.hasNoWrites]).toEqual([
       { actorIncarnation: 2, since: 1 },
       true,
     ]);

@@ -1,0 +1,164 @@
+/**
+ * Decides what this process does when it learns of another process with the name of its node: it takes a later
+ * incarnation, or it stops serving clients. name-ownership.ts is the other side, which judges the processes of peers.
+ *
+ * An incarnation is the start time of a process. If the clock was set back, a process can start at 11:00 while its
+ * peers remember one from 12:00. It then renumbers itself to just after 12:00, unless another node may have its writes.
+ *
+ *   a peer opens a link                             `checkMayLink`, then `renumberIfSuperseded`
+ *   a peer refuses this process as outdated         `receiveRefusal`
+ *   a later row of this node arrives                `takeIncarnationAfter`
+ *   a peer reports a running process of this name   `receiveDuplicate`
+ */
+import { INITIAL_ACTOR } from '../../base/actor.js';
+import { type ErrorCode, MerganserError } from '../../base/error.js';
+import { MAX_START_AHEAD_MS } from '../../base/limits.js';
+import type { Engine } from '../../store/engine.js';
+import type { Links } from '../links.js';
+import type { Link } from '../link.js';
+import type { Identity } from '../wire/identity.js';
+import type { Goodbye } from '../wire/message.js';
+import type { Hello } from '../wire/handshake.js';
+import { hasLeftOrWasEvicted, isEnding, type MemberRow, type MemberTable } from './member-table.js';
+import type { Members } from './members.js';
+import type { OwnRow } from './own-row.js';
+
+export interface OwnIncarnationOptions {
+  readonly identity: Identity;
+  /** Wall clock, milliseconds since 1970. */
+  readonly wall: () => number;
+}
+
+/** The parts of membership on which the decisions depend. */
+interface Parts {
+  readonly table: MemberTable;
+  readonly members: Members;
+  readonly ownRow: OwnRow;
+}
+
+export class OwnIncarnation {
+  readonly #store: Engine;
+  readonly #options: OwnIncarnationOptions;
+  readonly #links: Links;
+  readonly #parts: Parts;
+  /** The error message if another process runs under the name of this node, which therefore serves no clients. */
+  duplicate: string | undefined;
+
+  constructor(store: Engine, options: OwnIncarnationOptions, links: Links, parts: Parts) {
+    this.#store = store;
+    this.#options = options;
+    this.#links = links;
+    this.#parts = parts;
+  }
+
+  /**
+   * Refuses a link if this process can have no links any more, or if the peer has the name of this node. Errors:
+   * DUPLICATE_NODE, PEER_LEFT, SELF_LINK.
+   */
+  checkMayLink({ node, key }: Hello): void {
+    const own = this.#own;
+    if (this.duplicate !== undefined) throw new MerganserError('DUPLICATE_NODE', this.duplicate);
+    if (hasLeftOrWasEvicted(own)) throw new MerganserError('PEER_LEFT', `${own.node} was ${own.state}`);
+    if (node === own.node) this.#refuseNamesake(key);
+  }
+
+  /**
+   * Takes a later incarnation if the peer has writes that a later incarnation of this node made, and if that is still
+   * possible. Errors: STALE_INCARNATION after it has done so, because the handshake of this link has the old
+   * incarnation.
+   */
+  renumberIfSuperseded(link: Link, { vv }: Hello, now: number): void {
+    const { node, incarnation } = this.#own;
+    for (const actor of vv) {
+      // The issuers are the incarnations that have written as this actor, oldest first.
+      const last = actor.issuers.at(-1)?.incarnation ?? actor.incarnation;
+      const isLaterProcess = actor.node === node && last > incarnation;
+      if (!isLaterProcess) continue;
+      const hasNewIncarnation = this.takeIncarnationAfter(last, link, now);
+      if (hasNewIncarnation)
+        throw new MerganserError('STALE_INCARNATION', `${node} continues as incarnation ${this.#own.incarnation}`);
+    }
+  }
+
+  /**
+   * Processes a peer's refusal of this process because a later incarnation is known. The refusal is resolved if this
+   * process has, or can take, a still later incarnation.
+   */
+  receiveRefusal(link: Link, refusal: Goodbye, now: number): 'resolved' | 'stands' {
+    const latest = Math.max(refusal.newestIncarnation, refusal.excludedUpTo ?? 0);
+    if (latest < this.#own.incarnation) return 'resolved';
+    const isNameUnknown = refusal.newestIncarnation === 0;
+    return this.takeIncarnationAfter(latest, link, now, isNameUnknown) ? 'resolved' : 'stands';
+  }
+
+  /**
+   * Lets this process take the incarnation after `latest`, if no other node can have its writes. Returns whether it
+   * did.
+   * @param latest the latest incarnation of this node that a peer knows
+   * @param link the link to that peer. The caller closes it; the others are closed here
+   * @param isNameUnknown whether the peer knows no process with the name of this node
+   */
+  takeIncarnationAfter(latest: number, link: Link | undefined, now: number, isNameUnknown = false): boolean {
+    const { replica } = this.#store;
+    const { node } = this.#own;
+    const isCredible = latest <= this.#options.wall() + MAX_START_AHEAD_MS;
+    const hasNoWritesElsewhere = this.#isUnwrittenJoiner || (isNameUnknown && this.#hasAlwaysBeenAlone);
+    if (!isCredible || !hasNoWritesElsewhere) return false;
+    replica.adoptIncarnation(latest + 1);
+    this.#parts.ownRow.renumber(latest + 1, now);
+    const message = `incarnation ${latest} of ${node} is known, so this process continues as ${latest + 1}`;
+    this.#closeOthers(link, 'STALE_INCARNATION', message, now);
+    this.#links.report('renumbered', node, message);
+    return true;
+  }
+
+  /**
+   * Processes a peer's report that another process runs under this node's name: if this process is new, it has no
+   * writes to lose, and refuses writes from now on.
+   */
+  receiveDuplicate(link: Link, message: string, now: number): void {
+    // Only a peer at an address that this node has dialled can stop it: any process can connect to its port.
+    if (!link.dialled) return;
+    const isUnadmitted = this.#isUnwrittenJoiner && !this.#parts.members.isAnyLinked;
+    if (!isUnadmitted || this.duplicate !== undefined) return;
+    this.duplicate = message;
+    this.#store.fence(new MerganserError('DUPLICATE_NODE', message));
+    this.#closeOthers(link, 'DUPLICATE_NODE', message, now);
+    this.#links.report('duplicate', this.#own.node, message);
+  }
+
+  get #own(): MemberRow {
+    return this.#parts.ownRow.current;
+  }
+
+  /** Whether this process is still joining, and has no writes. */
+  get #isUnwrittenJoiner(): boolean {
+    return this.#own.state === 'joining' && this.#store.replica.hasNoWrites;
+  }
+
+  /** Whether this process has never met another node, and its actor exists only in its memory. */
+  get #hasAlwaysBeenAlone(): boolean {
+    const { self, isActorOnDisk } = this.#store.replica;
+    const { forgotten: forgottenUpTo } = this.#own;
+    // Former members are still in the table, unless some were forgotten. The time 0 means that none was.
+    const hasMetNoNode = this.#parts.table.size === 1 && forgottenUpTo === 0;
+    // INITIAL_ACTOR is the new actor with which each process starts. An actor that was reused or saved is known
+    // outside this process, so its incarnation must not change.
+    const isActorInMemoryOnly = self === INITIAL_ACTOR && !isActorOnDisk;
+    return hasMetNoNode && isActorInMemoryOnly;
+  }
+
+  /** Refuses a peer with the name of this node. Errors: SELF_LINK if it is this process; DUPLICATE_NODE, PEER_LEFT. */
+  #refuseNamesake(key: string): never {
+    const { node, state } = this.#own;
+    if (key === this.#options.identity.key) throw new MerganserError('SELF_LINK', `both ends are ${node}`);
+    // The other process replaces this one, and may try again.
+    if (isEnding(this.#own)) throw new MerganserError('PEER_LEFT', `${node} is ${state}`);
+    throw new MerganserError('DUPLICATE_NODE', `both ends are called ${node}: give one of them another name`);
+  }
+
+  /** Closes all links, except one. */
+  #closeOthers(except: Link | undefined, code: ErrorCode, message: string, now: number): void {
+    for (const link of this.#links.all()) if (link !== except) this.#links.close(link, code, message, now);
+  }
+}
