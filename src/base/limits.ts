@@ -76,54 +76,92 @@ export const MAX_EDITOR_MESSAGE_BYTES: number = 4 * MAX_DOC_BYTES;
 /** Nesting of a `doc` that is read as plain data, far below the depth at which the stack overflows. */
 export const MAX_DOC_DEPTH: number = 500;
 
-// Clients of the SDK. The node enforces these limits in node/clients and protocol; the SDK checks some of them as well,
-// so that a call fails before it is sent. A *connection* is one WebSocket; a *session* outlives its connections.
+// Clients of the SDK, by the scope of the limit. Each comment ends with the file that enforces the limit, and with the
+// result of exceeding it. The SDK checks some limits as well, so that a call fails before it is sent.
 
-/** One message from a client. */
+// Per message of a client, or answer to it.
+
+/** One message from a client. node/clients/connection.ts: MESSAGE_TOO_LARGE. */
 export const MAX_CLIENT_MESSAGE_BYTES: number = 4 << 20;
 /**
  * A text or byte array among the operands of a client's operation. Half of a message, so that it fits beside other
- * operations.
+ * operations. protocol/operands.ts: MESSAGE_TOO_LARGE.
  */
 export const MAX_OPERAND_BYTES: number = 2 << 20;
-/** Encoded settings with which a client opens a key of a registered type. */
+/** Encoded settings with which a client opens a key of a registered type. client/settings.ts: MESSAGE_TOO_LARGE. */
 export const MAX_SETTINGS_BYTES: number = 4096;
 /**
  * A session token (for reading one's own writes; not an access token) or a log cursor. Both encode a version vector,
- * and this length allows some thousand actors.
+ * and this length allows some thousand actors. store/tokens/dot-codec.ts: a longer text is invalid.
  */
 export const MAX_TOKEN_CHARACTERS: number = 65_536;
-/** One answer to a client, encoded. A log, a set or a series is sent as a whole. */
+/**
+ * One answer to a client, encoded. A log, a set or a series is sent as a whole. protocol/value-encoder.ts:
+ * VALUE_TOO_LARGE.
+ */
 export const MAX_ANSWER_BYTES: number = 64 << 20;
-/** The text of an error that a client receives; longer texts are truncated. */
+/** The text of an error that a client receives. protocol/answer.ts truncates longer texts. */
 export const MAX_ERROR_BYTES: number = 4096;
-/** Answers of one client connection that may wait for other regions. */
+
+// Per write of a client.
+
+/**
+ * Fields of a document in a collection, which is written in one step of about ten milliseconds.
+ * store/collections/collection.ts: BAD_ARGUMENT.
+ */
+export const MAX_DOCUMENT_FIELDS: number = 2000;
+/**
+ * Writes of one transaction, which a node executes in one step of a few milliseconds. protocol/transaction.ts:
+ * BAD_ARGUMENT.
+ */
+export const MAX_TRANSACTION_WRITES: number = 1000;
+/**
+ * Keys, elements and fields that one transaction may change. A write with an expiry changes two.
+ * node/clients/operations.ts: BAD_ARGUMENT.
+ */
+export const MAX_TRANSACTION_CHANGES: number = 2 * MAX_TRANSACTION_WRITES;
+
+// Per connection, which is one WebSocket.
+
+/** Answers that may wait for other regions or for the disk. node/clients/durability.ts: QUEUE_FULL. */
 export const MAX_PENDING_ANSWERS: number = 65_536;
-/** Subscriptions of one client connection, also of a Redis client. */
+/** Subscriptions, also of a Redis client. node/clients/subscriptions.ts: TOO_MANY_SUBSCRIPTIONS. */
 export const MAX_SUBSCRIPTIONS: number = 10_000;
 /**
- * Keys that one client connection refers to by number. A further key takes over the oldest number. The node remembers
- * the names, so this limits the memory of each connection to about 0.4 MB with short keys.
+ * Keys that the client refers to by number. A further key takes over the oldest number. The node remembers the names,
+ * so this limits the memory of each connection to about 0.4 MB with short keys. node/clients/target.ts:
+ * MALFORMED_MESSAGE for a higher number.
  */
 export const MAX_TARGETS: number = 1024;
-/** Operations that may wait for their answers in the SDK, at a few hundred bytes each. The node has no such limit. */
+
+// Per session, which outlives its connections.
+
+/**
+ * Operations that may wait for their answers in the SDK, at a few hundred bytes each. The node has no such limit.
+ * client/session.ts: QUEUE_FULL.
+ */
 export const DEFAULT_MAX_QUEUED: number = 500_000;
-/** Fields of a document in a collection, which is written in one step of about ten milliseconds. */
-export const MAX_DOCUMENT_FIELDS: number = 2000;
-/** Writes of one transaction of a client, which a node executes in one step of a few milliseconds. */
-export const MAX_TRANSACTION_WRITES: number = 1000;
-/** Keys, elements and fields that one transaction of a client may change. A write with an expiry changes two. */
-export const MAX_TRANSACTION_CHANGES: number = 2 * MAX_TRANSACTION_WRITES;
-/** Snapshots that one client session may hold. Each keeps the earlier states of all keys that change. */
+/**
+ * Open snapshots. Each keeps the earlier states of all keys that change. node/clients/snapshots.ts closes the oldest
+ * one, whose reads then fail with SNAPSHOT_CLOSED.
+ */
 export const MAX_CLIENT_SNAPSHOTS: number = 4;
-/** How long a client may hold a snapshot. A longer report should read an export. */
+/**
+ * How long a snapshot stays open. A longer report should read an export. node/clients/snapshots.ts: SNAPSHOT_CLOSED.
+ */
 export const MAX_SNAPSHOT_MS: number = 600_000;
 /**
  * How long nodes keep a session with `exactlyOnce` after its client was lost. Afterwards the sums of its increments
  * become part of the counters, and would count twice if the client sent them again (store/handles/session-sums.ts).
  */
 export const EXACTLY_ONCE_MS: number = 3_600_000;
-/** Sessions with `exactlyOnce` of one access token at one node. Each takes some hundred bytes in every region. */
+
+// Per access token.
+
+/**
+ * Sessions with `exactlyOnce` at one node. Each takes some hundred bytes in every region.
+ * node/clients/session-quota.ts: TOO_MANY_SESSIONS.
+ */
 export const MAX_EXACTLY_ONCE_SESSIONS: number = 10_000;
 
 // Replication.

@@ -31,9 +31,12 @@
  * and is ready. If `us` cannot be reached, `eu` gives up after three attempts, waits briefly for members that may dial
  * it, and is ready as the first node of its cluster.
  *
- * Exceptions: a supplied node skips steps 3 to 5. If no data has arrived for `joinMs`, it skips steps 1 and 2 as well.
+ * Exceptions: a supplied node skips steps 3 to 5. After `joinMs` in which no data has arrived, a supplied node skips
+ * steps 1 and 2 as well. Any other node then stops waiting for seeds that it cannot reach (step 2), and for the members
+ * that its disk names (step 4).
  *
- * Invariant: a node is not ready before `begin`, because until then not all seeds are known.
+ * Invariants: a node is not ready before `begin`, because until then not all seeds are known. A node that has become
+ * ready stays ready until it stops, even if it loses all links.
  */
 import { performance } from 'node:perf_hooks';
 import { type ErrorCode, MerganserError } from '../base/error.js';
@@ -49,10 +52,10 @@ const LOG_MS = 3_000;
 /** The states of a member that has become ready. */
 const SERVING: ReadonlySet<string> = new Set(['alive', 'stopping', 'leaving']);
 /**
- * After these codes, the node dials the seed again: the connection broke (without a code), the seed is stopping, or its
- * address led to this node itself and may lead to another one next time.
+ * After these codes, the node dials the seed again: the seed is stopping, or its address led to this node itself and
+ * may lead to another one next time.
  */
-const TRANSIENT_CODES: ReadonlySet<string | undefined> = new Set([undefined, 'PEER_LEFT', 'SELF_LINK']);
+const TRANSIENT_CODES: ReadonlySet<string> = new Set(['PEER_LEFT', 'SELF_LINK']);
 /**
  * A seed that knows a later incarnation of this node refuses the first attempt with this code. The node then takes a
  * higher number and dials again.
@@ -115,8 +118,8 @@ export class Readiness {
   #isSearching = true;
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
   #mayBeRedialled = true;
-  /** Whether no data arrived within the last `joinMs`. */
-  #isStalled = false;
+  /** Whether no data arrived in the last period of `joinMs`; also true if no transfer has ever begun. */
+  #hasReceivedNothingForJoinMs = false;
   #waiting: { readonly resolve: () => void; readonly reject: (error: MerganserError) => void }[] = [];
   /** When the node became ready; infinite before. */
   #readyAt = Number.POSITIVE_INFINITY;
@@ -216,11 +219,11 @@ export class Readiness {
     });
   }
 
-  /** Updates `#isStalled` every `joinMs`. */
+  /** Updates `#hasReceivedNothingForJoinMs` every `joinMs`. */
   #watchTransfer(): void {
     const before = this.#arrivedBytes;
     this.#after(this.#options.joinMs, () => {
-      this.#isStalled = this.#arrivedBytes === before;
+      this.#hasReceivedNothingForJoinMs = this.#arrivedBytes === before;
       this.#watchTransfer();
     });
   }
@@ -235,21 +238,21 @@ export class Readiness {
   }
 
   /** The peers that have sent all their data, which `PeerStatus` calls live. */
-  #syncedPeers(): ReadonlySet<string> {
+  #peersThatSentAll(): ReadonlySet<string> {
     return new Set(this.#options.peers().flatMap(({ node, state }) => (state === 'live' ? [node] : [])));
   }
 
   /** Whether a serving member has sent all its data. */
   #isSupplied(): boolean {
-    const syncedPeers = this.#syncedPeers();
-    return this.#servingMembers().some((node) => syncedPeers.has(node));
+    const peersThatSentAll = this.#peersThatSentAll();
+    return this.#servingMembers().some((node) => peersThatSentAll.has(node));
   }
 
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */
   #searchBlocker(): Blocker | undefined {
     const { peers, seeds, refusal, transfer } = this.#options;
     const isSupplied = this.#isSupplied();
-    if (isSupplied && this.#isStalled) return undefined;
+    if (isSupplied && this.#hasReceivedNothingForJoinMs) return undefined;
     // Step 1: data that is arriving.
     const sending = peers().filter(({ state }) => state === 'syncing');
     if (sending.length > 0)
@@ -271,9 +274,9 @@ export class Readiness {
   /** Step 4: why a member that knows this node from before may still link to it, or refuse it. */
   #earlierMemberBlocker(): string | undefined {
     const { diallingMember, untriedMembers } = this.#options;
-    const untried = this.#isStalled ? [] : untriedMembers();
+    const untried = this.#hasReceivedNothingForJoinMs ? [] : untriedMembers();
     if (untried.length > 0) return `dialling ${untried.join(', ')}, which the data folder names`;
-    const address = this.#syncedPeers().size === 0 ? diallingMember() : undefined;
+    const address = this.#peersThatSentAll().size === 0 ? diallingMember() : undefined;
     if (address !== undefined) {
       const remedy = 'give both the same secret, authorities and --cluster, or start this one with --join none';
       return `a node at ${address} knows this one from before and has no link to it yet; if this lasts, ${remedy}`;
@@ -283,22 +286,30 @@ export class Readiness {
 
   /** Why the node still waits for a seed; undefined if the seed has sent its data or is not expected to send it. */
   #seedBlocker(seed: SeedStatus, isSupplied: boolean): Blocker | undefined {
-    const { url, state, code, synced, failures, isSilent, trouble } = seed;
-    if (synced) return undefined;
-    // The two nodes have another connection, and the seed's data arrives over that one. This is checked before `state`,
-    // because the duplicate connection counts as connected while it closes.
-    if (code === 'DUPLICATE_LINK') return this.#syncedPeers().size > 0 ? undefined : `dialling ${url} again`;
-    if (state === 'connected') return `waiting for the data of ${url}`;
-    if (isSilent) return `${url} accepts connections and has not answered yet`;
-    if (TRANSIENT_CODES.has(code)) return failures >= ATTEMPTS || this.#isStalled ? undefined : `dialling ${url}`;
-    if (code === RETRIED_CODE && failures < ATTEMPTS) return `dialling ${url} again`;
-    // The other causes matter only while the node lacks the data.
-    if (isSupplied) return undefined;
-    // A seed that fell silent may only be busy, so it counts neither as unreachable nor as refusing.
-    if (code === 'PEER_SILENT') return `dialling ${url} again, which has stopped answering`;
-    // The seed refuses this node, or this node refuses the seed.
-    const cause = trouble?.replace(`${code}: `, '');
-    return { code: code as ErrorCode, message: `${url} and this node do not link: ${cause}` };
+    const { url, code, failures, trouble } = seed;
+    switch (phaseOf(seed)) {
+      case 'sentAll':
+        return undefined;
+      case 'duplicate':
+        // The seed's data arrives over the other connection.
+        return this.#peersThatSentAll().size > 0 ? undefined : `dialling ${url} again`;
+      case 'sending':
+        return `waiting for the data of ${url}`;
+      case 'unanswered':
+        return `${url} accepts connections and has not answered yet`;
+      case 'unreachable':
+        return failures >= ATTEMPTS || this.#hasReceivedNothingForJoinMs ? undefined : `dialling ${url}`;
+      case 'retrying':
+        return `dialling ${url} again`;
+      // The last two phases matter only while the node lacks the data.
+      case 'timedOut':
+        return isSupplied ? undefined : `dialling ${url} again, which has stopped answering`;
+      case 'refused': {
+        if (isSupplied) return undefined;
+        const cause = trouble?.replace(`${code}: `, '');
+        return { code: code as ErrorCode, message: `${url} and this node do not link: ${cause}` };
+      }
+    }
   }
 
   /** What must still happen after the search for data. */
@@ -318,4 +329,33 @@ export class Readiness {
     this.#options.ready(this.#options.seeds().filter((seed) => !seed.synced && !isRedundant(seed)));
     this.#settle(undefined);
   }
+}
+
+/** How far the contact with a seed has come. */
+type SeedPhase =
+  /** All its data has arrived. */
+  | 'sentAll'
+  /** The connection was closed, because the two nodes have another one. */
+  | 'duplicate'
+  | 'sending'
+  /** It accepts connections, and has not answered on them. */
+  | 'unanswered'
+  /** No attempt has succeeded so far: the connection failed or broke, or ended with one of TRANSIENT_CODES. */
+  | 'unreachable'
+  /** It has refused this node with RETRIED_CODE. */
+  | 'retrying'
+  /** It has stopped answering on a link. It may only be busy, so it counts neither as unreachable nor as refusing. */
+  | 'timedOut'
+  /** The seed refuses this node, or this node refuses the seed. */
+  | 'refused';
+
+function phaseOf({ state, code, synced, failures, isSilent }: SeedStatus): SeedPhase {
+  if (synced) return 'sentAll';
+  // This is checked before `state`, because the duplicate connection counts as connected while it closes.
+  if (code === 'DUPLICATE_LINK') return 'duplicate';
+  if (state === 'connected') return 'sending';
+  if (isSilent) return 'unanswered';
+  if (code === undefined || TRANSIENT_CODES.has(code)) return 'unreachable';
+  if (code === RETRIED_CODE && failures < ATTEMPTS) return 'retrying';
+  return code === 'PEER_SILENT' ? 'timedOut' : 'refused';
 }

@@ -4,6 +4,28 @@
  * arguments are keys, which permissions the client needs, the reply to COMMAND, and the table in docs/redis.md.
  *
  * Positions of arguments count from the name of the command: in `SET k v`, SET is argument 0 and the key is argument 1.
+ *
+ * Example of a command that writes. execution.ts has checked its arity, and the permission for its effects:
+ *
+ *   append: {
+ *     arity: 3, keys: ONE_KEY, effects: ['write'], mergeNote: 'the last write wins',
+ *     run({ strings, reply }, request) {
+ *       const value = Buffer.concat([strings.bytes(request.key(1)), request.bytesAt(2)]);
+ *       strings.setKeepingExpiry(request.key(1), value);
+ *       reply.integer(value.length);
+ *     },
+ *   }
+ *
+ * Checklist for such a command:
+ *
+ *   - Check all arguments before the first write. After an exception, execution.ts withdraws the reply that the command
+ *     has written since its last pause, but no write. So a reply may precede the write, and should if it can fail.
+ *   - An expired key may be large, and must be removed in steps. execution.ts does that for a command with one key, or
+ *     with `targetAt`. Other commands call `store.removeExpiredInSteps` (MSETNX) or `strings.replace` (MSET).
+ *   - If the command overwrites a key of any type, as SET does, that key may be large too: write within
+ *     `strings.replace`. Call `strings.set` directly only if the key is a string or absent, as in GETSET and SETNX.
+ *   - Overwriting another type, or setting an expiry, needs the permission to delete. Either list 'delete' in `effects`
+ *     (SETEX), or check it when it applies, with `strings.checkReplacement` and `permissions.check` (SET).
  */
 import type { Steps } from '../../base/steps.js';
 import type { Effect } from '../../protocol/methods.js';
@@ -140,7 +162,7 @@ export interface Command {
    */
   runQuickly?(this: void, context: Context, request: Request): boolean;
   /**
-   * Writes one reply, or throws a `RedisError` or `MerganserError` before anything has changed. Returns nothing if the
+   * Writes one reply, or throws a `RedisError` or `MerganserError` before any data has changed. Returns nothing if the
    * command is complete, steps for long work (other clients are served in between), or `Blocked` if the command waits
    * for other clients.
    */

@@ -1,4 +1,4 @@
-/** Commands for strings. `../strings.ts` stores their values. */
+/** Commands for strings. `../strings.ts` stores their values; `../command.ts` explains how to write a command. */
 import { ANY_INTEGER, ANY_STRING } from '../../../base/bytes.js';
 import { EncodedPrimitive } from '../../../base/encoded-primitive.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
@@ -199,6 +199,7 @@ function getQuickly({ store, reply }: Context, request: Request): boolean {
 function setQuickly({ store, reply, server }: Context, request: Request): boolean {
   if (request.count !== 3 || !request.isPlainKey(1)) return false;
   const { bytes } = request;
+  // Each write needs a timestamp. Only the first SET of a batch of requests reads the clock; the others reuse its time.
   const { hasReadClock } = server;
   if (!store.byteKeys.setText(bytes, request.start(1), request.end(1), request.start(2), request.end(2), hasReadClock))
     return false;
