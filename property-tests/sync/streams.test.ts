@@ -11,7 +11,7 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { isErrorCode } from '../../src/base/error.js';
-import { joinMods } from '../../src/crdt/chain.js';
+import { joinDotsInto } from '../../src/crdt/chain.js';
 import { MAX_DOT } from '../../src/base/limits.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { Engine } from '../../src/store/engine.js';
@@ -238,7 +238,7 @@ class Replay {
     const { replica } = store;
     replica.finishMerging();
     const mods = new VersionVector();
-    replica.cells.forEach((cell) => joinMods(replica.slots, replica.cells.head(cell), mods));
+    replica.cells.forEach((cell) => joinDotsInto(replica.slots, replica.cells.head(cell), mods));
     if (!replica.vv.covers(mods)) throw new Error('a cell has a dot above the version vector');
     if (store.keys().length !== store.size) throw new Error(`${store.keys().length} keys, counted as ${store.size}`);
     if (!/^[0-9a-f]+$/.test(store.digest())) throw new Error('the digest is not a number');

@@ -15,7 +15,7 @@ export function hasDotsBeyond(slots: Slots, head: number, context: VersionVector
 }
 
 /** Raises `into` to the cell's *mods*: the last dot of each actor that changed the cell. */
-export function joinMods(slots: Slots, head: number, into: VersionVector): void {
+export function joinDotsInto(slots: Slots, head: number, into: VersionVector): void {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const actor = slots.actor(slot);
     if (isActorKind(actor)) into.raise(actor, slots.dot(slot));

@@ -21,7 +21,7 @@ import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_DOT } from '../base/limits.js';
 import { addObject, cellObject, objectInCell, readMods, recordDot, writeMods } from './cell-object.js';
-import { mergeLatest, joinMods } from './chain.js';
+import { mergeLatest, joinDotsInto } from './chain.js';
 import type { Crdt, TypeName, WireContext } from './crdt.js';
 import { CELL, NO_SLOT, type Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
@@ -116,7 +116,7 @@ function read<T>(slots: Slots, r: Reader, context: WireContext, type: Content<T>
   if (encoded === NO_CONTENT) return head;
   const number = checkGeneration(encoded - 1);
   const mods = new VersionVector();
-  joinMods(slots, head, mods);
+  joinDotsInto(slots, head, mods);
   const state: Generation<T> = { number, content: type.read(r, context, mods) };
   return addObject(slots, head, state);
 }

@@ -35,7 +35,7 @@
 import { MAX_AHEAD_MS } from '../base/limits.js';
 import type { LazyValue } from '../base/value.js';
 import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
-import { mergeLatest, joinMods, hasDotsBeyond } from './chain.js';
+import { mergeLatest, joinDotsInto, hasDotsBeyond } from './chain.js';
 import type { Crdt } from './crdt.js';
 import { canonical, canonicalInSteps, divide, read, write } from './log-codec.js';
 import type { Entry, EntryParts, Id } from './log-entries.js';
@@ -180,7 +180,7 @@ function merge(slots: Slots, head: number, localContext: VersionVector, otherSlo
     const { cap, lift, floor, entries, lastArrival } = theirs;
     const copy = { ...emptyLog(cap), lift, floor, entries: entries.clone(), lastArrival };
     if (entries.length >= cap && entries.allNewerThan(localContext))
-      joinMods(otherSlots, otherHead, copy.possiblyDropped);
+      joinDotsInto(otherSlots, otherHead, copy.possiblyDropped);
     applyCap(copy, cap);
     return addObject(slots, newHead, copy);
   }
@@ -191,7 +191,7 @@ function merge(slots: Slots, head: number, localContext: VersionVector, otherSlo
   const isNew = ({ actor, n }: Entry): boolean => n > localContext.get(actor);
   // If all entries of a full log are new here, the sender's cap may have dropped others that never arrive.
   const mayHaveGap = entries.length >= mine.cap && entries.every(isNew);
-  if (mayHaveGap) joinMods(otherSlots, otherHead, mine.possiblyDropped);
+  if (mayHaveGap) joinDotsInto(otherSlots, otherHead, mine.possiblyDropped);
   mine.lastArrival = mine.entries.addAll(slots, entries, mine.lastArrival);
   applyCap(mine, mine.cap);
   return newHead;

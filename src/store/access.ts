@@ -64,7 +64,10 @@ export class Access {
   readonly rights: Rights;
   readonly registerFields: RegisterFields;
   readonly plainFields: PlainFields;
-  /** Removes the remains of an expired key, before a key with its name is created. Set by `ExpiryCleanup`. */
+  /**
+   * Removes the remains of an expired key, before a key with its name is created. engine.ts sets it to
+   * `ExpiryCleanup.removeNow`.
+   */
   removeExpired: (key: string) => void = () => undefined;
   /** The expiry of keys that are created without one. */
   defaultExpiry: DefaultExpiry | undefined;

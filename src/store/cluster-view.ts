@@ -45,7 +45,7 @@ export interface ClusterView {
    * Whether this node must remove the given node's expired keys and ended presences: because it is that node, or
    * because that node does not run and this one is the member that takes over its work (its heir).
    */
-  isHeirOf(node: string): boolean;
+  isSelfOrHeirOf(node: string): boolean;
   /**
    * Whether the clock of another node shows about the same time.
    * @param wall milliseconds since 1970
@@ -100,7 +100,7 @@ export const NO_CLUSTER: ClusterView = {
   memberWithoutType: () => undefined,
   isServing: () => true,
   servers: () => [],
-  isHeirOf: () => true,
+  isSelfOrHeirOf: () => true,
   confirmsTime: () => false,
   horizon: () => ({ wall: Number.POSITIVE_INFINITY, monotonic: Number.POSITIVE_INFINITY }),
   knowsAllNodes: () => true,

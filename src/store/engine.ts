@@ -79,6 +79,7 @@ export class Engine extends Store {
     this.#maxCells = options.maxCells ?? MAX_CELLS;
     this.#presences = new PresenceCleanup(this.replica, access);
     this.#expiry = new ExpiryCleanup(access);
+    access.removeExpired = (key) => this.#expiry.removeNow(key);
     // Creates the catalog of collections now, because other regions may declare collections that are not used here yet.
     catalogOf(access);
   }
@@ -280,7 +281,7 @@ export class Engine extends Store {
    * would remove the key in one step, which takes long for a large container.
    */
   removeExpiredInSteps(key: string): Steps<void> | undefined {
-    return this.replica.expiryIndex.mayHideKeys ? this.#expiry.removalOf(key) : undefined;
+    return this.replica.expiryIndex.mayHideKeys ? this.#expiry.removeInSteps(key) : undefined;
   }
 
   /**
@@ -376,7 +377,7 @@ export class Engine extends Store {
   runBackgroundWork(now: number): void {
     this.rights.run(now);
     this.#presences.run(now);
-    this.#expiry.run(now);
+    this.#expiry.removeDueKeys(now);
     catalogOf(this.#access).homes.run(now);
     this.updateIndexes();
   }

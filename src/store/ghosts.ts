@@ -1,5 +1,5 @@
 /**
- * Drops ghosts (temporary tombstones): cells with nothing but traces of removals. The traces are necessary until every
+ * Drops ghosts (temporary tombstones): cells whose whole content was removed. A ghost is necessary until every
  * member has the removals, because a member that lacks them can still send the removed content.
  * sync/replication/ghost-collection.ts decides when that is the case.
  *
@@ -13,7 +13,7 @@
  * it has watchers.
  * Cost: one number per ghost; `collect` examines each ghost once per round.
  */
-import { hasDotsBeyond, joinMods } from '../crdt/chain.js';
+import { hasDotsBeyond, joinDotsInto } from '../crdt/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
 import { NO_SLOT, type Slots } from '../crdt/slots.js';
 import type { VersionVector } from '../crdt/version-vector.js';
@@ -33,8 +33,6 @@ interface ReplicaParts {
   readonly keyOrder: KeyOrder;
   readonly reservedKeyOrder: KeyOrder;
   readonly beforeImages: BeforeImages;
-  readonly presenceSeenAt: Map<number, number>;
-  readonly sessionSums: Map<number, unknown>;
   readonly onDrop: ReadonlySet<(dropped: ReadonlySet<number>) => void>;
   readonly overlay: { resolve(cell: number): void } | undefined;
   type(cell: number): Crdt;
@@ -60,7 +58,7 @@ export class Ghosts {
 
   /** Lists the cell if it has become a ghost. Its GHOST flag must not be set. */
   addIfGhost(cell: number): void {
-    if (!this.#isGhost(cell)) return;
+    if (!this.#isUnwatchedGhost(cell)) return;
     this.#replica.cells.setFlag(cell, GHOST, true);
     this.#unexamined.push(cell);
   }
@@ -69,10 +67,10 @@ export class Ghosts {
    * Drops ghosts whose removals are covered by `seen`, the dots that all members have acknowledged. Returns their
    * number.
    *
-   * Ghosts of cumulative types, such as counters, must be covered by `stable` instead: all members have these removals,
-   * and the writes that they made before they had them have arrived here. Example: `us` has added 5, and this node
-   * resets the counter. Before `us` receives the reset, it adds 1 and sends its sum 6. Only the ghost tells this node
-   * to subtract 5, so it must stay until that sum has arrived.
+   * The ghost of a *sum* (a counter or score: `Crdt.cumulative`) must be covered by `stable` instead: all members have
+   * these removals, and the writes that they made before they had them have arrived here. Example: `us` has added 5,
+   * and this node resets the counter. Before `us` receives the reset, it adds 1 and sends its sum 6. Only the ghost
+   * tells this node to subtract 5, so it must stay until that sum has arrived.
    * @param limit number of ghosts to examine; the next call continues with others
    */
   collect(seen: VersionVector, stable: VersionVector, limit: number = Number.POSITIVE_INFINITY): number {
@@ -85,7 +83,7 @@ export class Ghosts {
       if (cell === undefined) break;
       overlay?.resolve(cell);
       const acknowledged = this.#replica.type(cell).cumulative === true ? stable : seen;
-      if (!this.#isGhost(cell)) cells.setFlag(cell, GHOST, false);
+      if (!this.#isUnwatchedGhost(cell)) cells.setFlag(cell, GHOST, false);
       else if (!this.#isReferenced(cell) && this.#isCovered(cell, acknowledged)) dropped.add(cell);
       else this.#kept.push(cell);
     }
@@ -93,7 +91,7 @@ export class Ghosts {
     return dropped.size;
   }
 
-  #isGhost(cell: number): boolean {
+  #isUnwatchedGhost(cell: number): boolean {
     const { cells, slots, containers } = this.#replica;
     // Watchers refer to the cell by its number. The cell is examined again when its last watcher is removed.
     if (cells.hasFlag(cell, WATCHED)) return false;
@@ -113,34 +111,51 @@ export class Ghosts {
     return !hasDotsBeyond(slots, cells.head(cell), acknowledged);
   }
 
-  /** @param dropped receives further cells: containers that become empty */
+  /** @param dropped the ghosts to drop; receives the containers that lose their last child */
   #drop(dropped: Set<number>): void {
-    const { cells, slots, ghostFloor, changes, containers, beforeImages, presenceSeenAt, sessionSums } = this.#replica;
-    // The loop also visits the containers that it adds.
+    const { cells, onDrop } = this.#replica;
+    // The loop also visits the containers that `#unlinkFromParent` adds to the set.
     for (const cell of dropped) {
-      const head = cells.head(cell);
-      const type = this.#replica.type(cell);
-      // Raises `ghostFloor` to the dots of the cell.
-      joinMods(slots, head, ghostFloor);
-      // Another replica may still have the dropped slots of a counter. If the counter is used again here, its new
-      // slots must replace those, although their sums begin at 0 (crdt/counter.ts).
-      if (head !== NO_SLOT && type.cumulative === true) slots.hasDroppedSums = true;
-      type.free(slots, head);
-      changes.remove(cell);
-      beforeImages.dropCell(cell);
-      if (!cells.isChild(cell)) continue;
-      const parent = cells.parent(cell);
-      const wasLastChild = containers.remove(parent, cell);
-      if (wasLastChild && this.#isGhost(parent)) this.#dropEmptyContainer(parent, dropped);
+      this.#freeState(cell);
+      if (cells.isChild(cell)) this.#unlinkFromParent(cell, dropped);
     }
+    for (const notify of onDrop) notify(dropped);
+    this.#freeCells(dropped);
+  }
+
+  /** Frees the state of a ghost, after raising `ghostFloor` to its dots. */
+  #freeState(cell: number): void {
+    const { cells, slots, ghostFloor, changes, beforeImages } = this.#replica;
+    const head = cells.head(cell);
+    const type = this.#replica.type(cell);
+    joinDotsInto(slots, head, ghostFloor);
+    // A flag of the whole replica. Another replica may still have the dropped slots of a sum. If the sum is used again
+    // here, its new slots must replace those, although they begin at 0 (crdt/counter.ts).
+    if (head !== NO_SLOT && type.cumulative === true) slots.hasDroppedSums = true;
+    type.free(slots, head);
+    changes.remove(cell);
+    beforeImages.dropCell(cell);
+  }
+
+  /** Removes a child from its container. If that becomes empty, adds it to `dropped`, or leaves it to a later round. */
+  #unlinkFromParent(child: number, dropped: Set<number>): void {
+    const { cells, containers } = this.#replica;
+    const parent = cells.parent(child);
+    const wasLastChild = containers.remove(parent, child);
+    if (!wasLastChild || !this.#isUnwatchedGhost(parent)) return;
+    const isListed = cells.hasFlag(parent, GHOST);
+    if (isListed) return;
+    // `reindex` lists the container as a ghost.
+    if (this.#isReferenced(parent)) this.#replica.reindex(parent);
+    else dropped.add(parent);
+  }
+
+  /** Removes the cells from the indexes of names, so that their numbers can be reused. */
+  #freeCells(dropped: ReadonlySet<number>): void {
+    const { cells } = this.#replica;
     const children = [...dropped].filter((cell) => cells.isChild(cell));
     const keys = [...dropped].filter((cell) => !cells.isChild(cell));
-    for (const notify of this.#replica.onDrop) notify(dropped);
-    for (const cell of keys) {
-      presenceSeenAt.delete(cell);
-      sessionSums.delete(cell);
-      this.#keyOrderOf(cell).forget(cell);
-    }
+    for (const cell of keys) this.#keyOrderOf(cell).forget(cell);
     // Children first, because the name of a child contains the number of its parent.
     for (const cell of [...children, ...keys]) cells.drop(cell);
   }
@@ -148,14 +163,5 @@ export class Ghosts {
   #keyOrderOf(cell: number): KeyOrder {
     const { cells, keyOrder, reservedKeyOrder } = this.#replica;
     return !cells.hasFlag(cell, INTERNAL) ? keyOrder : reservedKeyOrder;
-  }
-
-  /** Drops a container whose last child was dropped: now if possible, otherwise in a later round. */
-  #dropEmptyContainer(parent: number, dropped: Set<number>): void {
-    const isListed = this.#replica.cells.hasFlag(parent, GHOST);
-    if (isListed) return;
-    // `reindex` lists the container as a ghost.
-    if (this.#isReferenced(parent)) this.#replica.reindex(parent);
-    else dropped.add(parent);
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Removes the presence entries that ended incarnations (runs of a node) left behind. The entries are invisible already
  * (crdt/presence.ts), but still take memory. One node is responsible for each ended incarnation
- * (`ClusterView.isHeirOf`). This only saves work, because duplicate removals are harmless.
+ * (`ClusterView.isSelfOrHeirOf`). This only saves work, because duplicate removals are harmless.
  *
  * In this file, a *member* is a member of a presence key, such as a user, and not a node of the cluster.
  *
@@ -58,7 +58,7 @@ export class PresenceCleanup {
     const { actors, presenceSeenAt, cluster } = this.#replica;
     for (let actor = 0; actor < actors.size; actor++) {
       const last = this.#lastEndedDot(actor);
-      if (last > (this.#cleanedUpTo.get(actor) ?? 0) && cluster.isHeirOf(actors.get(actor).node))
+      if (last > (this.#cleanedUpTo.get(actor) ?? 0) && cluster.isSelfOrHeirOf(actors.get(actor).node))
         this.#due.set(actor, last);
     }
     if (this.#due.size > 0) this.#keys = [...presenceSeenAt.keys()];

@@ -21,7 +21,7 @@
  * Both sides compute the same result from the same two states. A cell that has changed since the comparison is left to
  * the next one.
  */
-import { joinMods } from '../crdt/chain.js';
+import { joinDotsInto } from '../crdt/chain.js';
 import { actorOfKind, isActorKind, NO_SLOT, type Slots } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import { homeOf } from './cells.js';
@@ -80,6 +80,6 @@ export function repair(
 /** The last dot of each actor that has changed the cell. */
 function modsOf(slots: Slots, head: number): VersionVector {
   const mods = new VersionVector();
-  joinMods(slots, head, mods);
+  joinDotsInto(slots, head, mods);
   return mods;
 }

@@ -182,6 +182,12 @@ export class Replica {
     this.clock = new HybridClock(options.clock);
     this.expiryIndex = new ExpiryIndex(this, options.clock);
     this.beforeImages = new BeforeImages(this);
+    this.onDrop.add((dropped) => {
+      for (const cell of dropped) {
+        this.presenceSeenAt.delete(cell);
+        this.sessionSums.delete(cell);
+      }
+    });
     const self = this.actors.intern(options.node, options.incarnation);
     assert(self === this.self, 'the first actor is the one that this process began');
     this.vv.set(this.self, 0);

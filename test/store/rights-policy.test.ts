@@ -14,9 +14,9 @@ import {
 const RESTING: AccountView = {
   position: 0,
   publishedLimit: 0,
-  rights: 100,
+  totalRights: 100,
   received: 100,
-  requested: 0,
+  requestedTotal: 0,
   isLimitPending: false,
   recentUse: 0,
   refusedAmount: 0,
@@ -26,8 +26,8 @@ const RESTING: AccountView = {
 function settled(outlook: AccountView): AccountView {
   let now = outlook;
   for (let round = 0; round < 4; round++) {
-    const next = { ...now, publishedLimit: limitToPublish(now), requested: totalToRequest(now) };
-    if (next.publishedLimit === now.publishedLimit && next.requested === now.requested) return now;
+    const next = { ...now, publishedLimit: limitToPublish(now), requestedTotal: totalToRequest(now) };
+    if (next.publishedLimit === now.publishedLimit && next.requestedTotal === now.requestedTotal) return now;
     now = next;
   }
   throw new Error('the policy does not settle');
@@ -44,8 +44,8 @@ describe('the published amount', () => {
   it('covers a refused request, but never exceeds the rights', () => {
     expect(limitToPublish({ ...RESTING, refusedAmount: 80 })).toBe(80);
     expect(limitToPublish({ ...RESTING, refusedAmount: 180 })).toBe(100);
-    expect(limitToPublish({ ...RESTING, rights: 0 })).toBe(0);
-    expect(limitToPublish({ ...RESTING, rights: -5 })).toBe(0);
+    expect(limitToPublish({ ...RESTING, totalRights: 0 })).toBe(0);
+    expect(limitToPublish({ ...RESTING, totalRights: -5 })).toBe(0);
   });
 
   it('is not changed before other nodes know the last change', () => {
@@ -56,8 +56,8 @@ describe('the published amount', () => {
     for (let position = 0; position <= 12; position++)
       expect(limitToPublish({ ...RESTING, position, publishedLimit: 25 })).toBe(25);
     expect(limitToPublish({ ...RESTING, position: 20, publishedLimit: 25 })).toBe(40);
-    expect(limitToPublish({ ...RESTING, rights: 50, publishedLimit: 25 })).toBe(25);
-    expect(limitToPublish({ ...RESTING, rights: 40, publishedLimit: 25 })).toBe(10);
+    expect(limitToPublish({ ...RESTING, totalRights: 50, publishedLimit: 25 })).toBe(25);
+    expect(limitToPublish({ ...RESTING, totalRights: 40, publishedLimit: 25 })).toBe(10);
   });
 });
 
@@ -77,29 +77,32 @@ describe('the requested amount', () => {
   });
 
   it('is published once, and raised only if more is needed', () => {
-    const asking = { ...RESTING, requested: 240 };
+    const asking = { ...RESTING, requestedTotal: 240 };
     expect(totalToRequest({ ...asking, recentUse: 120 })).toBe(240);
     expect(totalToRequest({ ...asking, recentUse: 110 })).toBe(240);
     expect(totalToRequest({ ...asking, recentUse: 150 })).toBe(300);
   });
 
   it('is withdrawn when nothing is missing', () => {
-    expect(totalToRequest({ ...RESTING, requested: 150, recentUse: 50 })).toBe(100);
-    expect(totalToRequest({ ...RESTING, requested: 150, recentUse: 51 })).toBe(150);
-    expect(totalToRequest({ ...RESTING, requested: 900 })).toBe(100);
-    expect(totalToRequest({ ...RESTING, requested: 900, refusedAmount: 101 })).toBe(900);
+    expect(totalToRequest({ ...RESTING, requestedTotal: 150, recentUse: 50 })).toBe(100);
+    expect(totalToRequest({ ...RESTING, requestedTotal: 150, recentUse: 51 })).toBe(150);
+    expect(totalToRequest({ ...RESTING, requestedTotal: 900 })).toBe(100);
+    expect(totalToRequest({ ...RESTING, requestedTotal: 900, refusedAmount: 101 })).toBe(900);
   });
 
   it('is zero for a node that gives rights, unless it lacks more itself', () => {
     for (let use = 0; use < 100; use++) {
       for (let requested = 0; requested < 300; requested += 50) {
-        const asks = totalToRequest({ ...RESTING, received: 100, requested, recentUse: use }) > 100;
+        const asks = totalToRequest({ ...RESTING, received: 100, requestedTotal: requested, recentUse: use }) > 100;
         const gives =
-          rightsToGive({ lacks: 90, has: 90, precedesGiver: false }, 100, { recentUse: use, refusedAmount: 0 }) > 0;
+          rightsToGive({ outstanding: 90, unused: 90, precedesGiver: false }, 100, {
+            recentUse: use,
+            refusedAmount: 0,
+          }) > 0;
         if (asks && gives) throw new Error(`with a use of ${use} it asks and gives`);
       }
     }
-    expect(rightsToGive({ lacks: 90, has: 90, precedesGiver: false }, 100, RESTING)).toBe(50);
+    expect(rightsToGive({ outstanding: 90, unused: 90, precedesGiver: false }, 100, RESTING)).toBe(50);
   });
 
   it('settles from any start', () => {
@@ -110,12 +113,12 @@ describe('the requested amount', () => {
       const begun = {
         ...RESTING,
         position,
-        rights,
+        totalRights: rights,
         publishedLimit: Math.min(position + at(2), rights),
         recentUse: at(100) * 13,
       };
       const end = settled({ ...begun, refusedAmount: at(1000) * 40 });
-      if (end.publishedLimit > Math.max(end.position, end.rights) || unusedRights(end) < 0) wrong.push(end);
+      if (end.publishedLimit > Math.max(end.position, end.totalRights) || unusedRights(end) < 0) wrong.push(end);
     }
     expect(wrong).toEqual([]);
   });
@@ -123,7 +126,11 @@ describe('the requested amount', () => {
 
 describe('the given amount', () => {
   const CALM = { recentUse: 0, refusedAmount: 0 };
-  const asking = (lacks: number, has = 0, precedesGiver = false): Requester => ({ lacks, has, precedesGiver });
+  const asking = (outstanding: number, unused = 0, precedesGiver = false): Requester => ({
+    outstanding,
+    unused,
+    precedesGiver,
+  });
 
   it("covers the lack, but at most half of the giver's surplus", () => {
     expect(rightsToGive(asking(10), 100, CALM)).toBe(10);
@@ -149,7 +156,7 @@ describe('the given amount', () => {
     for (let has = 0; has < 200; has++) {
       for (let use = 0; use < 60; use += 0.5) {
         const left = has - rightsToGive(asking(1000, 500), has, { recentUse: use, refusedAmount: 0 });
-        if (left < has && totalToRequest({ ...RESTING, rights: left, received: left, recentUse: use }) > 0)
+        if (left < has && totalToRequest({ ...RESTING, totalRights: left, received: left, recentUse: use }) > 0)
           wrong.push([has, use]);
       }
     }

@@ -1,7 +1,11 @@
 /**
  * Chooses the index for a query (search.ts runs it). An index fits if its first fields have equality conditions. The
  * following field can provide a range or the order. Of several indexes, the choice prefers, in this order: more
- * equalities, the order of a query with a limit, a range, fewer documents.
+ * equalities, the order of a query with a limit, a range, fewer documents. An index can count its documents only if
+ * each of its fields has an equality. If none of the equally good indexes can count, the first one wins.
+ *
+ * An index that provides only the order is not used for a query without a limit. Such a query reads all documents in
+ * any case, and sorts those that match.
  *
  * Example: the index has the fields `region`, `status` and `at`. The query has the conditions `region` in ('eu', 'us'),
  * `status` = 'open', `at` > 5 and `agent` = 'ann'. Its plan has the look-ups ('eu', 'open') and ('us', 'open'), the
@@ -89,7 +93,10 @@ function lookupsIn(index: ValueIndex, filters: readonly Filter[]): { equalities:
   for (const { name } of index.fields) {
     const filter = filters.find(({ field, values }) => values !== undefined && field.name === name);
     const values = filter?.values ?? [];
-    if (filter === undefined || lookups.length * values.length > MAX_LOOKUPS) break;
+    // With too many combinations, the conditions on this field and on later ones go to `rest`.
+    const hasTooManyCombinations = lookups.length * values.length > MAX_LOOKUPS;
+    if (filter === undefined || hasTooManyCombinations) break;
+    // Both branches extend each look-up by each value. The first one, the usual case, allocates no arrays.
     if (values.length === 1) for (const lookup of lookups) lookup.push(values[0]);
     else lookups = lookups.flatMap((start) => values.map((value) => [...start, value]));
     equalities.push(filter);

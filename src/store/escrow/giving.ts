@@ -25,22 +25,22 @@ export function answerRequests(replica: Replica, change: RowChange, side: Side, 
   const { head } = change;
   let areAllAnswered = true;
   for (const [actor, row] of rowsOf(slots, head)) {
-    const lacks = outstandingRights(slots, head, actor, side);
-    if (lacks <= 0 || !isOtherRunningActor(replica, actor, self)) {
+    const outstanding = outstandingRights(slots, head, actor, side);
+    if (outstanding <= 0 || !isOtherRunningActor(replica, actor, self)) {
       demand.forgetRequest(actor);
       continue;
     }
     const firstSeenAt = demand.noteRequest(actor, row[side].requested, now);
     const isTurn = now - firstSeenAt >= givingDelay(self, possibleGivers(replica, head, side, actor));
     const requester = {
-      lacks,
-      has: unusedRightsOf(replica, head, actor, side),
+      outstanding,
+      unused: unusedRightsOf(replica, head, actor, side),
       // Breaks the tie if both nodes need all rights.
       precedesGiver: actors.compare(actor, self) < 0,
     };
     const gift = isTurn ? rightsToGive(requester, change.unused(side), demand) : 0;
     if (gift > 0) change.give(side, actor, gift);
-    if (gift < lacks) areAllAnswered = false;
+    if (gift < outstanding) areAllAnswered = false;
   }
   return areAllAnswered;
 }
@@ -60,6 +60,6 @@ function isOtherRunningActor({ actors }: Replica, actor: number, other: number):
 
 /** The rights that an actor has not spent, as far as this replica knows. */
 function unusedRightsOf({ slots }: Replica, head: number, actor: number, side: Side): number {
-  const rights = rightsOf(slots, head, actor, side);
-  return unusedRights({ rights, position: position(rowOf(slots, head, actor), side) });
+  const totalRights = rightsOf(slots, head, actor, side);
+  return unusedRights({ totalRights, position: position(rowOf(slots, head, actor), side) });
 }

@@ -1,5 +1,6 @@
 /**
- * Moves the rights of a bounded counter to the nodes that use them. The terms, from crdt/escrow.ts:
+ * Moves the rights of a bounded counter to the nodes that use them. Requests and gifts are not messages: each node
+ * writes them into its own row of the counter, and replication carries the rows. The terms, from crdt/escrow.ts:
  *
  *   right            the permission to change the counter by one, without asking other nodes
  *   side             `down` for the minimum and decrements, `up` for the maximum and increments
@@ -8,18 +9,25 @@
  *   published limit  the position that an actor promises not to pass. After its crash, the other nodes need to count
  *                    only the rights up to this limit as lost, and not all of its rights
  *
- * Each node calls `rebalance` for the counter, and does four things in one write of its row (row-change.ts):
+ * Each node calls `rebalance` for the counter, and does five things in one write of its row (row-change.ts):
  *
  *   1. It takes over the unspent rights of this node's earlier actors (previous-actors.ts).
  *   2. It takes this node's parts of the initial rights (initial-rights.ts).
- *   3. It gives rights to nodes that request them (giving.ts).
- *   4. It publishes a new limit, and requests the rights that it will need.
+ *   3. It forgets its old limits, if another node has received a newer one (crdt/published-limits.ts).
+ *   4. It gives rights to nodes that request them (giving.ts).
+ *   5. It publishes a new limit, and requests the rights that it will need.
  *
- * Example: `us` has sold its 30 seats, and requests more (step 4). `eu` has 20 unsold ones. When it has received the
- * request, it gives some of them to `us` (step 3), which can then publish a higher limit (step 4).
+ * Example: each node began with 30 seats. `us` has sold all of them, and `eu` 10. The rights of a node follow from both
+ * rows, so the gift changes only the row of the giver:
+ *
+ *                            row of `us`                 row of `eu`                   rights of `us`, `eu`
+ *   `us` requests (step 5)   position 30, requested 10   position 10                   30, 30
+ *   `eu` gives (step 4)      position 30, requested 10   position 10, given to us 10   40, 20
+ *
+ * When the row of `eu` has arrived, `us` can publish a higher limit (step 5).
  *
  * Invariant: only steps 1 and 2 add rights that no running node has given up, so they must never take a right twice.
- * Steps 3 and 4 only divide unused rights, in amounts that rights-policy.ts chooses.
+ * Steps 4 and 5 only divide unused rights, in amounts that rights-policy.ts chooses.
  */
 import { boundsOf, publishedLimits, rowsOf } from '../../crdt/bounded.js';
 import { hasFreeParts, outstandingRights, receivedRights, rightsOfEnded } from '../../crdt/bounded-rights.js';
@@ -57,7 +65,7 @@ export class Rebalancer {
   }
 
   /**
-   * Runs the four steps for a counter.
+   * Runs the five steps for a counter.
    * @param declared the bounds that a refused operation declared; they apply if the counter was never written
    * @param now milliseconds of a monotonic clock
    */
@@ -74,7 +82,6 @@ export class Rebalancer {
   }
 
   #runSteps(change: RowChange, bounds: Bounds, demands: Demands, now: number): RebalanceOutcome {
-    const { slots, cluster } = this.#replica;
     // Step 1.
     change.takeOver(this.#previousActors.inCounter(change.head));
     // Step 2.
@@ -82,14 +89,13 @@ export class Rebalancer {
       this.#initialRights.requireOwners();
       change.takeParts(this.#initialRights);
     }
-    // Before steps 3 and 4: forget the published limits that no longer bind this node, because another node has
-    // received a newer one since the last call.
-    publishedLimits(slots, change.head)?.forgetSuperseded((dot) => cluster.ensureBackedUp(dot));
+    // Step 3.
+    this.#releaseOldLimits(change.head);
     let hasOpenWork = false;
     for (const side of change.sides) {
-      // Step 3.
-      const areRequestsAnswered = answerRequests(this.#replica, change, side, demands[side], now);
       // Step 4.
+      const areRequestsAnswered = answerRequests(this.#replica, change, side, demands[side], now);
+      // Step 5.
       const account = this.#accountView(change, side, demands[side]);
       change.publishLimit(side, limitToPublish(account));
       change.request(side, totalToRequest(account));
@@ -100,15 +106,25 @@ export class Rebalancer {
     return { hasWritten, isSettled: !hasOpenWork && !this.#isLimitPending(change.head) };
   }
 
+  /**
+   * Forgets the published limits that no longer bind this node, because a newer one would survive its crash.
+   * `ensureBackedUp` returns whether other nodes, and the disk if there is one, have the write with the newer limit. If
+   * only the disk lacks the write, it also requests a sync, so that a later call succeeds.
+   */
+  #releaseOldLimits(head: number): void {
+    const { slots, cluster } = this.#replica;
+    publishedLimits(slots, head)?.forgetSuperseded((dot) => cluster.ensureBackedUp(dot));
+  }
+
   /** The numbers from which rights-policy.ts chooses the limit and the request. */
   #accountView(change: RowChange, side: Side, { recentUse, refusedAmount }: Demand): AccountView {
     const { slots, self } = this.#replica;
     const { publishedLimit, requested } = change.row[side];
     return {
       position: change.position(side),
-      rights: change.rights(side),
+      totalRights: change.rights(side),
       publishedLimit,
-      requested,
+      requestedTotal: requested,
       received: receivedRights(slots, change.head, self, side),
       isLimitPending: this.#isLimitPending(change.head),
       recentUse,

@@ -12,6 +12,13 @@
  *     spending 30, a node with 10 left requests 50.
  *   - Give: a node gives at most half of the rights that it does not need itself. Example: of 100 unused rights, a node
  *     that has recently spent 20 keeps 40 for itself, and gives up to 30.
+ *
+ * In two cases, a node that lacks rights itself still gives up to half of its unused ones:
+ *
+ *   - The requester needs far fewer rights. Example: a node has 100 and lacks 300 more. It gives 10 to a node that has
+ *     none and requests 10. Otherwise that node would never get any.
+ *   - Both nodes need the same rights. Example: each has 10, and needs 15 for one operation. The node whose name sorts
+ *     later gives 5. Otherwise neither operation would succeed.
  */
 
 /** Period over which use is measured, in milliseconds. */
@@ -54,15 +61,15 @@ export interface AccountView extends Need {
   /** Whether no other node is known to have the published limit yet. */
   readonly isLimitPending: boolean;
   /** All rights of the node, including the spent ones. */
-  readonly rights: number;
+  readonly totalRights: number;
   /** Total of all rights received. */
   readonly received: number;
   /** The node requests rights until it has received this total. */
-  readonly requested: number;
+  readonly requestedTotal: number;
 }
 
-export function unusedRights({ rights, position }: Pick<AccountView, 'rights' | 'position'>): number {
-  return Math.max(0, rights - position);
+export function unusedRights({ totalRights, position }: Pick<AccountView, 'totalRights' | 'position'>): number {
+  return Math.max(0, totalRights - position);
 }
 
 /** The rights that a node lacks for twice its recent use and its refused operation; negative if it has a surplus. */
@@ -91,43 +98,42 @@ function bestLeadOf(account: AccountView): number {
 
 /** The total to request: the node wants to have received this many rights since the counter was created. */
 export function totalToRequest(account: AccountView): number {
-  const { received, requested, recentUse, refusedAmount } = account;
+  const { received, requestedTotal, recentUse, refusedAmount } = account;
   const unused = unusedRights(account);
-  const outstanding = Math.max(0, requested - received);
-  const lacks = shortfall(account, unused);
+  const outstanding = Math.max(0, requestedTotal - received);
+  const ownShortfall = shortfall(account, unused);
   const isRunningOut = unused < Math.max(recentUse, refusedAmount);
-  if (isRunningOut && lacks > outstanding) return received + lacks;
+  if (isRunningOut && ownShortfall > outstanding) return received + ownShortfall;
   // A node that kept requesting while it gives would pass the same rights back and forth.
-  const shouldWithdraw = outstanding > 0 && lacks <= 0;
-  return shouldWithdraw ? received : requested;
+  const shouldWithdraw = outstanding > 0 && ownShortfall <= 0;
+  return shouldWithdraw ? received : requestedTotal;
 }
 
 /** A requesting node, as the giver sees it. */
 export interface Requester {
   /** The requested rights that it has not received yet. */
-  readonly lacks: number;
-  /** Its unused rights. */
-  readonly has: number;
+  readonly outstanding: number;
+  /** The rights that it has and has not spent. */
+  readonly unused: number;
   /** Whether its name sorts before the name of the giver. */
   readonly precedesGiver: boolean;
 }
 
 /** The number of rights to give. `unused` and `need` are those of the giver. */
 export function rightsToGive(requester: Requester, unused: number, need: Need): number {
-  const gift = Math.min(requester.lacks, Math.ceil(rightsToShare(requester, unused, need) / 2));
+  const gift = Math.min(requester.outstanding, Math.ceil(rightsToShare(requester, unused, need) / 2));
   // While the use decays, the surplus grows a little with each check, which would cause many tiny gifts.
-  const isWorthAWrite = gift === requester.lacks || gift >= MIN_GIFT_SHARE * unused;
+  const isWorthAWrite = gift === requester.outstanding || gift >= MIN_GIFT_SHARE * unused;
   return isWorthAWrite ? gift : 0;
 }
 
-/** The rights of which the giver gives up to half: its surplus, or in two cases all, although it lacks some itself. */
+/** The giver gives up to half of this amount. It is the giver's surplus, except in the two cases of the header. */
 function rightsToShare(requester: Requester, unused: number, need: Need): number {
-  const giverLacks = shortfall(need, unused);
-  if (giverLacks <= 0) return Math.abs(giverLacks);
-  // So that no node stays without any rights beside a node with a much larger demand.
-  const isRequesterModest = requester.lacks < giverLacks / 2 && requester.has <= unused / 2;
-  // So that one of two nodes gets the rights if both need all of them.
-  const hasRequesterPriority = requester.precedesGiver && requester.lacks <= unused;
+  const giverShortfall = shortfall(need, unused);
+  const surplus = Math.max(0, -giverShortfall);
+  if (giverShortfall <= 0) return surplus;
+  const isRequesterModest = requester.outstanding < giverShortfall / 2 && requester.unused <= unused / 2;
+  const hasRequesterPriority = requester.precedesGiver && requester.outstanding <= unused;
   return isRequesterModest || hasRequesterPriority ? unused : 0;
 }
 

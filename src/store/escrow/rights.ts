@@ -4,6 +4,9 @@
  * reports here which rights are spent or lacking, and rebalancer.ts moves them. This class decides which counters are
  * rebalanced, and when.
  *
+ * Requests and gifts of rights are not messages: each node writes them into its own row of the counter, and replication
+ * carries the rows. rebalancer.ts shows the rows before and after a gift.
+ *
  * Each step of the driver calls `run`, which works through a queue of counters (`replica.countersToRebalance`). A
  * counter enters the queue when:
  *
@@ -197,7 +200,7 @@ export class Rights {
       nextCheckAt: this.#now,
       intervalMs: MIN_CHECK_MS,
     };
-    // Deleted first, so that the new entry comes last in the order of the map.
+    // `#queueDueCounters` follows the order of the map. A counter that was created again goes last, like any new one.
     this.#active.delete(cell);
     this.#active.set(cell, counter);
     return counter;

@@ -67,7 +67,7 @@ export class RowChange {
 
   /** The rights that this node has not spent. */
   unused(side: Side): number {
-    return unusedRights({ rights: this.rights(side), position: this.position(side) });
+    return unusedRights({ totalRights: this.rights(side), position: this.position(side) });
   }
 
   /** The sides that have a bound. Rights exist only there. */

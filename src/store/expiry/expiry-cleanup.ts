@@ -14,8 +14,8 @@
  * the map stays.
  *
  * Registers wait only for the members that are connected. Their expiry is part of the value, so an extension is a
- * concurrent write, and survives the removal. Of another key, the extension would survive, but the content would be
- * gone.
+ * concurrent write, and survives the removal. Other types keep the expiry in a separate cell. A concurrent extension
+ * would keep that cell, but not the removed content, so these types wait for all members.
  *
  * The key is removed by the node that set the expiry or, if that node is down, by its heir. If neither removes it, any
  * other node does after ten seconds. Duplicate removals are harmless.
@@ -23,9 +23,9 @@
  * A removal begins in one of three ways. The last two do not wait for other members, because a writer is about to
  * replace the key:
  *
- *   `run`                    in the background
- *   `removalOf`              in steps, before a client writes to an expired key
- *   `Access.removeExpired`   at once, when any write finds an expired key
+ *   `removeDueKeys`   in the background
+ *   `removeInSteps`   before a client writes to an expired key
+ *   `removeNow`       when any write finds an expired key (`Access.removeExpired`)
  *
  * Cost: about a microsecond per key, and one dot; at most a few milliseconds per step.
  */
@@ -56,26 +56,33 @@ const REFUSED_MS = 600_000;
 /** A node that is not responsible removes a key if the responsible one has not done so within this time. */
 const OTHERS_AFTER_MS = 10_000;
 /** The horizon usually lags by a heartbeat or two. If a key has waited longer than this, a member is unreachable. */
-const BLOCKED_AFTER_MS = 5000;
+const UNREACHABLE_AFTER_MS = 5000;
 
 export class ExpiryCleanup {
   readonly #replica: Replica;
   readonly #access: Access;
-  /** The monotonic time of the current call of `run`. */
+  /** The monotonic time of the current call of `removeDueKeys`. */
   #now = 0;
-  /** When this node last found a key that waited for an unreachable member. OTHERS_AFTER_MS counts from then. */
-  #blockedAt = Number.NEGATIVE_INFINITY;
-  /** The removal that is in progress. A large container takes several calls of `run`. */
+  /**
+   * When this node last found any key that waited for an unreachable member. All keys share this time: OTHERS_AFTER_MS
+   * counts from it.
+   */
+  #lastUnreachableAt = Number.NEGATIVE_INFINITY;
+  /** The removal that is in progress. A large container takes several calls of `removeDueKeys`. */
   #removal: { readonly expiryCell: number; readonly steps: Steps<void> } | undefined;
 
   constructor(access: Access) {
     this.#access = access;
     this.#replica = access.replica;
-    access.removeExpired = (key) => this.#withExpiredVisible(() => finish(this.#deletionSteps(key)));
   }
 
-  /** @param now milliseconds of a monotonic clock */
-  run(now: number): void {
+  /** Removes an expired key in one step, however large it is. */
+  removeNow(key: string): void {
+    this.#withExpiredVisible(() => finish(this.#deletionSteps(key)));
+  }
+
+  /** Runs one step of the background work. @param now milliseconds of a monotonic clock */
+  removeDueKeys(now: number): void {
     this.#now = now;
     const { changes, expiryIndex, cluster, overlay } = this.#replica;
     expiryIndex.updateClock(now);
@@ -120,7 +127,7 @@ export class ExpiryCleanup {
     const wallNow = expiryIndex.timeToCompareWith(expiryCell);
     const ageMs = wallNow - expiresAt;
     const isPastEverywhere = this.#isPastEverywhere(expiresAt, horizon);
-    if (!isPastEverywhere && ageMs > BLOCKED_AFTER_MS) this.#blockedAt = this.#now;
+    if (!isPastEverywhere && ageMs > UNREACHABLE_AFTER_MS) this.#lastUnreachableAt = this.#now;
     const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE));
     if (this.#isRegister(expiryCell)) {
@@ -134,6 +141,7 @@ export class ExpiryCleanup {
   /** Whether this replica has all writes that the members made up to `time`, by their clocks and by its own. */
   #isPastEverywhere(time: number, horizon: Horizon | undefined): boolean {
     if (horizon === undefined) return false;
+    // The members' clocks alone are not enough: they may be ahead, or unknown for a member without a direct link.
     return horizon.wall >= time && horizon.monotonic >= this.#replica.expiryIndex.clock.monotonicAt(time);
   }
 
@@ -141,9 +149,10 @@ export class ExpiryCleanup {
   #isResponsible(expiryCell: number, ageMs: number): boolean {
     const { actors, cluster, expiryIndex, slots } = this.#replica;
     // When an unreachable member returns, the node that set the expiry gets OTHERS_AFTER_MS again to remove the key.
-    const isOverdue = ageMs >= OTHERS_AFTER_MS && this.#now - this.#blockedAt >= OTHERS_AFTER_MS;
+    const isOverdue = ageMs >= OTHERS_AFTER_MS && this.#now - this.#lastUnreachableAt >= OTHERS_AFTER_MS;
     const setter = slots.actor(expiryIndex.expirySlotOf(expiryCell));
-    return isOverdue || cluster.isHeirOf(actors.get(setter).node);
+    const isSetterOrHeir = cluster.isSelfOrHeirOf(actors.get(setter).node);
+    return isSetterOrHeir || isOverdue;
   }
 
   #continueInBackground(): void {
@@ -158,7 +167,7 @@ export class ExpiryCleanup {
   }
 
   /** Removes an expired key in steps, so that it can be written again; undefined if there is none with this name. */
-  removalOf(key: string): Steps<void> | undefined {
+  removeInSteps(key: string): Steps<void> | undefined {
     const expiryCell = this.#access.expiryCell(key);
     return expiryCell !== NO_CELL && this.#hideKeyIfDue(expiryCell)
       ? this.#removeForWriter(key, expiryCell)
@@ -180,7 +189,8 @@ export class ExpiryCleanup {
    */
   #runOneStep(expiryCell: number, steps: Steps<void>): boolean {
     try {
-      if (this.#hideKeyIfDue(expiryCell)) return steps.next().done !== true;
+      const isStillExpired = this.#hideKeyIfDue(expiryCell);
+      if (isStillExpired) return steps.next().done !== true;
       // The key was written again, or another region kept it from expiring.
       steps.return();
       return false;

@@ -7,7 +7,7 @@ import { DEFAULT_LOG_CAP } from '../../base/limits.js';
 import { finish, listAll, type Batches, sortInSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toLazyValue, toStorable } from '../../base/value.js';
-import { joinMods } from '../../crdt/chain.js';
+import { joinDotsInto } from '../../crdt/chain.js';
 import * as type from '../../crdt/log.js';
 import { entryBytes } from '../../crdt/log-codec.js';
 import { checkRanges } from '../../crdt/settings.js';
@@ -120,7 +120,7 @@ export class Log<T = unknown> extends Handle {
     const missed = cursor !== undefined && cursor !== '' && type.mayMissEntries(slots, head, received);
     // The next cursor covers what the reader had, and every write that this log has now.
     const covered = received.clone();
-    joinMods(slots, head, covered);
+    joinDotsInto(slots, head, covered);
     const nextCursor = writeCursor({ covered, foreign }, this.key, actors);
     const entries: type.Entry[] = [];
     for (const part of parts) {

@@ -17,7 +17,7 @@ import { checkElement } from '../../base/element.js';
 import { ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
 import { type LazyValue, toStorable, type Value } from '../../base/value.js';
-import { hasDotsBeyond, joinMods } from '../../crdt/chain.js';
+import { hasDotsBeyond, joinDotsInto } from '../../crdt/chain.js';
 import * as registers from '../../crdt/register.js';
 import { FIRST_ID, idOfSortKey, isAfter, isId, sortKeyOf } from '../../crdt/stream-id.js';
 import { stream } from '../../crdt/stream.js';
@@ -127,7 +127,7 @@ export abstract class StreamCells extends OrderedValues {
       const isNew = hasDotsBeyond(slots, head, covered);
       if (!isNew) continue;
       // Marks the entry as received: raises `covered` to the dot of the entry.
-      joinMods(slots, head, covered);
+      joinDotsInto(slots, head, covered);
       entries.push({ id: idOfSortKey(cells.name(cell)), value: this.valueIn(cell) as LazyValue });
     }
     return { entries, rank, isAtEnd: rank >= end };

@@ -45,7 +45,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { Writer } from '../../base/bytes.js';
-import { joinMods } from '../../crdt/chain.js';
+import { joinDotsInto } from '../../crdt/chain.js';
 import type { StateParts } from '../../crdt/crdt.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { NO_CELL } from '../../store/cells.js';
@@ -263,7 +263,7 @@ export class BulkSend {
   #noteSentInParts(cell: number): void {
     const { slots, cells } = this.#replica;
     const changes = new VersionVector();
-    joinMods(slots, cells.head(cell), changes);
+    joinDotsInto(slots, cells.head(cell), changes);
     this.#sentInParts.set(cell, changes);
   }
 

@@ -139,7 +139,7 @@ export class MemberClusterView implements ClusterView {
    * Whether this node cleans up after the ended processes of `node`. The current process of `node` does that if it is
    * up. Otherwise the serving node with the lowest name does.
    */
-  isHeirOf(node: string): boolean {
+  isSelfOrHeirOf(node: string): boolean {
     if (!this.isServing()) return false;
     for (const row of this.#membership.table.all()) if (this.#precedesAsHeir(row, node)) return false;
     return true;

@@ -1,10 +1,8 @@
 /**
- * Lets a replica drop the tombstones (*ghosts*) that no node needs any more: every member has acknowledged them, and
- * the disk of this node has them. If there are more than `maxGhosts`, members without a link are not waited for; they
- * receive a full frame when they return. Only the ghosts of counters and scores always wait for all members.
- *
- * After a restart, the members that only the disk names count as members without a link. Otherwise the node would drop
- * all ghosts of its journal before it meets them, and would have to send them all its data.
+ * Lets a replica drop the ghosts (temporary tombstones) that no node needs any more: every member has acknowledged
+ * their removals, and the journal of this node has encoded them. If there are more than `maxGhosts`, members without a
+ * link are not waited for; they receive a full frame when they return. Only the ghosts of *sums* (counters and scores)
+ * always wait for all members in the member table, and for all nodes that have written.
  *
  * All ghosts are inspected once per heartbeat, in portions, so that no call takes long. Example: there are 5,000. The
  * first call inspects 2,048 of them, and the next two calls inspect the others.
@@ -36,7 +34,7 @@ export class GhostCollection {
     this.#options = options;
   }
 
-  /** Inspects the next portion. @param journaled the version vector that the disk of this node reaches */
+  /** Inspects the next portion. @param journaled the version vector up to which the journal has encoded all removals */
   collect(now: number, journaled: VersionVector): void {
     const replica = this.#replica;
     const { heartbeatMs, maxGhosts } = this.#options;
@@ -45,13 +43,17 @@ export class GhostCollection {
       this.roundStartedAt = now;
       this.#leftToInspect = replica.ghosts.count;
     }
-    this.#leftToInspect -= GHOSTS_PER_CALL;
-    const areTooMany = replica.ghosts.count > maxGhosts;
     const { members, savedMembers } = this.#membership;
-    if (!areTooMany && savedMembers.unmet.length > 0) return;
+    const areTooMany = replica.ghosts.count > maxGhosts;
+    // After a restart, some members may be named only on the disk. If the node dropped the ghosts of its journal before
+    // it meets these members, it would have to send them all its data.
+    const waitsForSavedMembers = !areTooMany && savedMembers.unmet.length > 0;
+    // A skipped portion counts too, so that the round ends.
+    this.#leftToInspect -= GHOSTS_PER_CALL;
+    if (waitsForSavedMembers) return;
     // Most ghosts can be dropped once the members have seen the removal.
     const seen = areTooMany ? members.seenByLinked(journaled) : members.seenByAll(journaled);
-    // The ghost of a sum, such as a counter, must also be *stable*: no concurrent write is in transit any more.
+    // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
     const stable = members.stableVector(replica.vv, replica.node);
     stable.meet(journaled);
     replica.ghosts.collect(seen, stable, GHOSTS_PER_CALL);

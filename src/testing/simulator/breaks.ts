@@ -189,7 +189,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     bug: 'presence members of ended incarnations are hidden but never removed',
     bias: { types: ['presence'], faults: ['crash', 'cut', 'slow link'], shape: 'mesh' },
     introduce: ({ store: { replica } }) => {
-      replica.cluster.isHeirOf = () => false;
+      replica.cluster.isSelfOrHeirOf = () => false;
     },
   },
   'count-hidden-members': {
