@@ -20,8 +20,9 @@ export function useStableName(name: string, current: () => Current<unknown>): vo
   useEffect(() => {
     const { current: lastCurrent, changes } = last.current;
     const isChanged = current !== lastCurrent;
-    // A change counts only if the previous query had its result. An unchanged query resets the count.
-    const count = isChanged ? changes + Number(lastCurrent().value !== undefined) : 0;
+    // A change counts only if the previous query had its result. An unchanged query resets the count, and so does one
+    // whose result another component has received already: it causes no further rendering.
+    const count = isChanged && current().value === undefined ? changes + Number(lastCurrent().value !== undefined) : 0;
     if (count > MAX_CHANGES) {
       const message = `the query changes with each rendering, now to ${name.slice(0, 200)}; compute times such as Date.now() once, for example in useState, and declare the policy of a collection outside components`;
       throw new MerganserError('BAD_ARGUMENT', message);
