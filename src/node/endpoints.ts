@@ -277,6 +277,17 @@ export class Endpoints implements Transport {
     this.#redis?.stop();
   }
 
+  /** Like `disconnectClients`, but only until `resumeClients`. */
+  suspendClients(): void {
+    this.#gateway?.suspend();
+    this.#data?.endStreams();
+    this.#redis?.stop();
+  }
+
+  resumeClients(): void {
+    this.#gateway?.resume();
+  }
+
   /** Opens no further links to peers. */
   refusePeers(): void {
     this.#transport?.retire();

@@ -38,7 +38,9 @@ export function handleEvent(context: EventContext, { event, node, link, code, me
   if (event === 'fenced') return stopAsEvicted(context, message);
   if (event === 'refused' && link !== undefined) return endpoints.noteRefusal(link, code ?? 'PEER_LEFT', message);
   // Another process has the name of this node, or all peers refuse this process: it may not serve clients.
-  if (event === 'duplicate' || event === 'rejected') endpoints.disconnectClients();
+  if (event === 'duplicate') endpoints.disconnectClients();
+  if (event === 'rejected') endpoints.suspendClients();
+  if (event === 'accepted') endpoints.resumeClients();
   log[levelOf(event)]({ peer: node, event, ...(code !== undefined && { code }) }, message);
   if (event === 'synced' && link !== undefined) endpoints.noteSynced(link);
 }

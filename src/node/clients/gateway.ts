@@ -7,6 +7,7 @@
  *   the client leaves            `closeSession` after its goodbye; `loseSession` if the connection just ends
  *   the driver finishes a step   `step`: answers the writes that became durable, and pushes changed values
  *   every PROBE_MS               `#probeClients`: disconnects silent clients
+ *   all peers refuse the node    `suspend`, and `resume` if one accepts it again
  *   the node stops               `stopExecuting`, `stop`, `waitForClients`
  *
  * Invariants: sessions are accepted only after the node is ready, because only then does the store have their exact
@@ -87,6 +88,7 @@ export class Gateway implements ConnectionGateway {
   });
   #stopProbing: () => void;
   #isStopping = false;
+  #isSuspended = false;
   /** Called when the last client has disconnected. */
   #onLastClosed: (() => void) | undefined;
   /** Number of writes that clients sent, and their size in bytes. */
@@ -108,7 +110,7 @@ export class Gateway implements ConnectionGateway {
     this.slowLog = new SlowLog(options.slowMs);
     this.longWrites = new LongWrites(options.store);
     this.topics = new Topics(options);
-    this.rooms = new Rooms(options, this.turns);
+    this.rooms = new Rooms({ ...options, isReady: () => this.refusal === undefined }, this.turns);
     this.sessions = new ClientSessions({ ...options, wall: Date.now });
     this.#durability = new DurabilityQueue(options.copies);
     this.#countSharedMemory();
@@ -185,6 +187,7 @@ export class Gateway implements ConnectionGateway {
   /** The reason why no client can be served now. */
   get refusal(): MerganserError | undefined {
     if (this.#isStopping) return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
+    if (this.#isSuspended) return new MerganserError('NOT_READY', 'all other nodes refuse this node');
     if (this.#options.isReady()) return undefined;
     return new MerganserError('NOT_READY', 'the node is still joining its cluster');
   }
@@ -274,6 +277,17 @@ export class Gateway implements ConnectionGateway {
       if (performance.now() < end) connection.push();
       else this.turns.add(() => connection.push());
     }
+  }
+
+  /** Disconnects every client, and refuses new ones until `resume`. Their sessions end as after any lost connection. */
+  suspend(): void {
+    this.#isSuspended = true;
+    for (const connection of this.#connections) connection.fail(this.refusal as MerganserError);
+    this.rooms.disconnectEditors('NOT_READY');
+  }
+
+  resume(): void {
+    this.#isSuspended = false;
   }
 
   /**

@@ -211,20 +211,21 @@ export class ClientSessions {
    * put into `#ended`, from where `release` would delete it early.
    */
   #closeAfterRetention(session: ClientSession): void {
-    const { timers, times } = this.#options;
+    const { internalErrors, timers, times } = this.#options;
     const close = (): void => {
       this.#leaveState(session);
-      if (session.isOwn) this.#closing.close(session);
+      if (session.isOwn) internalErrors.run(() => this.#closing.close(session));
       else this.#quota.delete(session);
     };
     this.#stateTimers.set(session.id, timers.after(Math.max(times.retentionMs, EXACTLY_ONCE_MS), close));
   }
 
   #forgetAfterRetention(session: ClientSession): void {
-    const { timers, times } = this.#options;
+    const { internalErrors, timers, times } = this.#options;
     const forget = (): void => {
       this.#leaveState(session);
-      session.deleteOwnWindow();
+      // If the store refuses writes for a while, a later sweep deletes the window.
+      internalErrors.run(() => session.deleteOwnWindow());
     };
     this.#stateTimers.set(session.id, timers.after(times.retentionMs, forget));
     this.#ended.set(session.id, forget);
@@ -233,12 +234,13 @@ export class ClientSessions {
   /** Extends the windows of active sessions, and deletes expired ones that no running process needs. */
   #sweep(): void {
     const { store, timers, wall } = this.#options;
+    this.#stopSweeping = timers.after(SWEEP_MS, () => this.#sweep());
+    if (store.isFenced) return;
     for (const session of this.#sessions.values()) if (session.connection !== undefined) this.#extendWindow(session);
     this.#nextSwept = forgetExpired(store, wall(), this.#nextSwept, {
       isForgotten: (id) => !this.#sessions.has(id) && !this.#stateTimers.has(id),
       close: (id) => this.#closing.close(new ClientSession(this.#context, id)),
     });
-    this.#stopSweeping = timers.after(SWEEP_MS, () => this.#sweep());
   }
 
   /** Saves a window again if it would expire within two sweeps, unless another process has taken over the session. */

@@ -142,7 +142,11 @@ export class Rooms {
   /** Disconnects all editors because the node stops. Their providers reconnect elsewhere, or here later. */
   stop(): void {
     this.#isStopping = true;
-    for (const room of this.#rooms.values()) room.close(RESTARTING, 'SHUTTING_DOWN');
+    this.disconnectEditors('SHUTTING_DOWN');
+  }
+
+  disconnectEditors(reason: 'SHUTTING_DOWN' | 'NOT_READY'): void {
+    for (const room of this.#rooms.values()) room.close(RESTARTING, reason);
   }
 
   /** Resolves once every editor has disconnected. The remaining ones are terminated after the timeout. */

@@ -2,19 +2,23 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
+import { MerganserError } from '../../../src/base/error.js';
 import { Gateway } from '../../../src/node/clients/gateway.js';
+import { Outlet } from '../../../src/node/clients/outlet.js';
 import { InternalErrors } from '../../../src/node/internal-errors.js';
 import { silentLog } from '../../../src/node/log.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
+import { type NodeMessageHandler, readNodeMessage } from '../../../src/protocol/answer.js';
+import { Op } from '../../../src/protocol/methods.js';
 import { Engine } from '../../../src/store/engine.js';
 import { openAccess } from '../open-access.js';
 import { ManualTimers } from '../manual-timers.js';
 import { atTheEnd } from '../nodes.js';
-import { RawClient } from '../raw-client.js';
+import { operation, RawClient } from '../raw-client.js';
 
 const SWEEP_MS = 15_000;
 
-it('disconnects a client that answers pings but never introduces itself', async () => {
+async function aGateway(): Promise<{ gateway: Gateway; timers: ManualTimers; url: string }> {
   const timers = new ManualTimers();
   const gateway = new Gateway({
     store: new Engine({ node: 'us-1', incarnation: 1, clock: Date.now }),
@@ -39,7 +43,55 @@ it('disconnects a client that answers pings but never introduces itself', async 
   atTheEnd(() => server.close());
   await once(server, 'listening');
   server.on('connection', (socket) => gateway.accept(socket));
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { gateway, timers, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+it('serves clients again after a time in which it was suspended and the store refused writes', async () => {
+  const { gateway, timers, url } = await aGateway();
+  const client = await RawClient.to(url);
+  client.send(1, (batch) => {
+    batch.define(0, 'counter', 'calls', {});
+    batch.write(operation(Op.counter.increment, 0, { n: 1 }));
+  });
+  await client.hears('writesDone');
+  gateway.store.fence(new MerganserError('STALE_INCARNATION', 'all other nodes refuse this process'));
+  gateway.suspend();
+  await (await RawClient.returns(url)).hears('closingError');
+  await expect.poll(() => gateway.counts.connections).toBe(0);
+  for (let hour = 0; hour < 3; hour++) timers.pass(3_600_000);
+  gateway.store.fence(undefined);
+  gateway.resume();
+  expect((await RawClient.to(url)).welcome.done).toBe(1);
+});
+
+it('confirms no write when it closes a connection and drops the message with the error of that write', () => {
+  const sent: Uint8Array[] = [];
+  const ignore = (): void => undefined;
+  const send = (message: Uint8Array): void => void sent.push(message);
+  const fullSocket = {
+    readyState: 1,
+    OPEN: 1,
+    bufferedAmount: 1 << 30,
+    send,
+    pause: ignore,
+    resume: ignore,
+    close: ignore,
+  };
+  const outlet = new Outlet(fullSocket as never, { add: ignore }, { progressed: ignore, ready: ignore });
+  outlet.answers.writeFailed(1, 'VERSION_CHANGED', '');
+  outlet.answers.readDone(1, 'x'.repeat(500_000));
+  outlet.send();
+  outlet.answers.writesDone(1, 1);
+  outlet.fail(new MerganserError('SHUTTING_DOWN', 'the node is stopping'));
+  const received: unknown[] = [];
+  const handler = new Proxy({} as NodeMessageHandler, { get: (_, kind) => () => received.push(kind) });
+  const parts: Uint8Array[] = [];
+  for (const message of sent) readNodeMessage(message, handler, parts);
+  expect(received).toEqual(['closingError']);
+});
+
+it('disconnects a client that answers pings but never introduces itself', async () => {
+  const { timers, url } = await aGateway();
   const client = await RawClient.to(url);
   const stranger = new WebSocket(url);
   await once(stranger, 'message');

@@ -56,9 +56,13 @@ export class EventStreams {
     });
   }
 
-  /** Ends all streams, because the node stops or serves no clients. */
+  /** Ends all streams and their heartbeat, because the node stops. */
   stop(): void {
     this.#stopHeartbeats?.();
+    this.endAll();
+  }
+
+  endAll(): void {
     for (const stream of this.#open) stream.end();
   }
 

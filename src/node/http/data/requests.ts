@@ -77,7 +77,12 @@ export class DataRequests {
     this.#streams = new EventStreams(host.gateway, host.connectionMemory);
   }
 
-  /** Ends all event streams, because the node stops or serves no clients. */
+  /** Ends all event streams, because the node serves no clients for a while. */
+  endStreams(): void {
+    this.#streams.endAll();
+  }
+
+  /** Ends all event streams, because the node stops. */
   stop(): void {
     this.#streams.stop();
   }
