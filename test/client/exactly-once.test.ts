@@ -101,6 +101,13 @@ describe('with exactlyOnce, increments', () => {
     expect(us.store.log('events', { cap: 9 }).size()).toBe(1);
   });
 
+  it('keep a session that a node has ended from being opened again by another write', async () => {
+    const { us, db } = await setUp();
+    await db.counter('calls').increment();
+    endSession(us, db);
+    await expect(db.register('state').set(1)).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+  });
+
   it('are repeated after a long time in which the client only read', async () => {
     const { us, wire, db } = await setUp();
     await db.counter('calls').increment(5);

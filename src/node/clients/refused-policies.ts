@@ -3,7 +3,8 @@
  * after the declaration of a policy, without waiting for the answer. They would otherwise create documents with another
  * expiry than the program has declared.
  *
- * A refusal applies until the client has received it. From then on, the client declares the policy again before a write.
+ * A refusal applies until the client has received it, or the connection ends. From then on, the client declares the
+ * policy again before each new write. Writes that were still queued in the client at that moment are executed.
  */
 import { checkCollectionName, readDocumentKey } from '../../base/collection-name.js';
 import type { MerganserError } from '../../base/error.js';

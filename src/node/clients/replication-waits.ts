@@ -21,7 +21,7 @@ export interface NodeWaits {
   useBacking(request: BackingRequest, signal: AbortSignal): Promise<unknown>;
 }
 
-/** The client's own timeout is shorter, so this only ends waits that it has given up. */
+/** The timeout of a call is usually shorter, so this only ends waits that it has given up. */
 const MAX_WAIT_MS = 60_000;
 /** The most waits of one connection at a time. */
 const MAX_WAITS = 100;

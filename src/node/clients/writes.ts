@@ -109,11 +109,14 @@ export class ClientWrites {
     const { internalErrors, slowLog } = this.#gateway;
     const number = this.#next;
     if (number <= session.done) return this.#answerRepeated(number);
-    const countsOnce = session.countsOnce && operation.code === Op.counter.increment;
-    if (countsOnce) session.checkOpen();
-    // Another node may have executed this write. One check per turn suffices: its changes arrive only between turns.
+    // Another node may have closed the session, or executed this write. One check per turn suffices: its changes arrive
+    // only between turns.
     const isFirstWriteOfTurn = !this.#hasUnsavedResults;
-    if (isFirstWriteOfTurn) session.checkNotMoved(session.done + 1);
+    if (isFirstWriteOfTurn) {
+      session.checkOpen();
+      session.checkNotMoved(session.done + 1);
+    }
+    const countsOnce = session.countsOnce && operation.code === Op.counter.increment;
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
     this.#gateway.countWrite(operation.code, bytes);
