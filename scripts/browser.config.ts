@@ -18,12 +18,12 @@ import { ItemCode, Op } from '../src/protocol/methods.js';
 const INTERNAL_NAMES = `
   abandon acked any areWaiting attach buffered byte calledAt calls cancel cancelTimeout catchUp check closed
   closeSnapshot closingError conditions confirm connectionProblem declareCollection defaultOperand define deliver
-  detach document done emit encoded end endTurn events expiry failed failures field finish flush flushSoon
+  detach document done emit encoded end endMove endTurn events executed expiry failed failures field finish flush flushSoon
   flushWhenRoom found handle ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty
   isInternal isKnown isNested isObject isResumed keep keyOf kind label lastProblem listener mayBeDone newBatch noteCall
   noteCalled noteExecuted noteReceived noteRefused numberOf operandNames operation pause ping pong position problem
   problems promise promised readDone readFailed readOfKey readToken ready received refuse refused release
-  removeAbortListener repeatShare repeatShares request rest restart result resume scheduleSearch sendBye sent
+  removeAbortListener repeatShare repeatShares request rest restart result resume scheduleSearch sendBye sent sequence
   setDocument settle silent sink snapshotRead start stateSum stop string subscriptionInterrupted subscriptionRefused
   subscriptionValue takes target targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom
   welcome welcomed whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone writesShares`;

@@ -76,7 +76,8 @@ export const ERRORS = {
   SESSION_EXPIRED:
     'The client had no connection for too long, and the nodes have ended its session. It begins a new one by itself. Whether the rejected writes were executed is unknown.',
   QUEUE_FULL: 'Too many operations wait for the connection. Await the earlier ones, or raise `maxQueued`.',
-  DISCONNECTED: 'This client closed the connection before the operation was answered. Its outcome is unknown.',
+  DISCONNECTED:
+    'The connection ended before the operation was answered, and the client cannot repeat it. Its outcome is unknown.',
   CONNECT_FAILED: 'No endpoint could be reached. Check the address, and that the server runs.',
   NOT_A_NODE:
     'The server at this address is no Merganser node. Check the host, the port, the path, and whether the address begins with ws:// or wss://.',

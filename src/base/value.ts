@@ -23,6 +23,7 @@ import { isWellFormed, ownText } from './text.js';
 import { LARGE_BYTES, skipEncoded } from './encoded-items.js';
 import { EncodedValue } from './encoded-value.js';
 import { MerganserError } from './error.js';
+import { IN_PAGE } from './in-page.js';
 import { MAX_VALUE_BYTES } from './limits.js';
 import { checkStorable, isStorable } from './storable.js';
 
@@ -98,7 +99,8 @@ export function toOperand(value: unknown, name?: string): Storable {
   }
   try {
     checkStorable(value, name);
-    const needsEncoding = typeof value === 'string' ? !isPlainText(value) : typeof value === 'object' && value !== null;
+    const needsEncoding =
+      typeof value === 'string' ? IN_PAGE || !isPlainText(value) : typeof value === 'object' && value !== null;
     return needsEncoding ? new EncodedValue(encode(value)) : (value as Storable);
   } catch (error) {
     if (error instanceof MerganserError) throw error;

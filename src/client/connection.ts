@@ -44,6 +44,7 @@ const FATAL_CODES: ReadonlySet<string> = new Set([
   'MESSAGE_TOO_LARGE',
   'BAD_ARGUMENT',
   'NOT_ALLOWED',
+  'UNKNOWN_TYPE',
 ]);
 
 /** If the attempts at all addresses fail with these errors, the client ends. */
@@ -85,6 +86,8 @@ export class Connection {
   #furthestState: 'none' | 'greeted' | 'accepted' = 'none';
   /** Number of attempts since a node last accepted the session. */
   #failures = 0;
+  /** Whether a connection has ended before its welcome. Its HELLO may still arrive, and displace a later connection. */
+  #hasAbandonedHello = false;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #roomTimer: ReturnType<typeof setTimeout> | undefined;
   /** The reason why there is no connection, unless `#dial` has a newer one. */
@@ -156,6 +159,7 @@ export class Connection {
   /** Records the error with which the node closes the connection. */
   refused(error: MerganserError): void {
     this.#problem = `${error.code}: ${error.message}`;
+    if (error.code === 'SESSION_TAKEN' && this.#hasAbandonedHello) return;
     // If the option `token` is a function, it may return a valid token next time.
     const isTokenRefusedForGood = error.code === 'NOT_AUTHENTICATED' && typeof this.#settings.token !== 'function';
     if (isTokenRefusedForGood || FATAL_CODES.has(error.code)) this.#fail(error);
@@ -259,6 +263,7 @@ export class Connection {
       this.#problem = reason;
       this.#events.disconnected(reason);
     } else {
+      this.#hasAbandonedHello = true;
       // This node has not accepted the session, so the next address gets the head start.
       this.#url = this.#urls[(this.#urls.indexOf(this.#url) + 1) % this.#urls.length] as string;
     }
@@ -271,7 +276,8 @@ export class Connection {
     if (this.#state !== 'accepted') this.#failures += 1;
     this.#state = 'pausing';
     const delayMs = backoffMs(this.#failures);
-    this.#events.reconnecting(this.#url, this.#failures + 1, delayMs);
     this.#retryTimer = setTimeout(() => this.#connect(), delayMs);
+    // Last, because a listener may close the client.
+    this.#events.reconnecting(this.#url, this.#failures + 1, delayMs);
   }
 }

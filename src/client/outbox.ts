@@ -83,7 +83,9 @@ export class Outbox {
 
   /** Begins a batch. @param first the number of its first write */
   newBatch(durable = 0, first: number = this.#writes.last + 1): BatchWriter {
-    return new BatchWriter(first, this.#writes.acked, durable);
+    // The node keeps only so many errors and results. A write that waits for another region must not make it keep more.
+    const { acked, executed } = this.#writes;
+    return new BatchWriter(first, Math.max(acked, executed), durable);
   }
 
   /**

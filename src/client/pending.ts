@@ -2,11 +2,11 @@
  * The calls of a client that wait for an answer. A session has one table for its writes and one for its reads. Each
  * table numbers its calls from 1.
  *
- * Answers can arrive out of order: a write that waits for another region does not delay later ones. The node may delete
- * all results up to `acked`, the number before the oldest unanswered write.
+ * Answers can arrive out of order: a write that waits for another region does not delay later ones. `acked` is the
+ * number before the oldest unanswered write. `executed` may be higher, because a node executes writes in order.
  *
- * Example: the writes 1 to 4 were sent. 2 and 3 are answered, while 1 still waits for another region, so `acked` is 0.
- * When 1 is answered as well, `acked` becomes 3.
+ * Example: the writes 1 to 4 were sent. 2 and 3 are answered, while 1 still waits for another region, so `acked` is 0
+ * and `executed` is 3. When 1 is answered as well, `acked` becomes 3.
  *
  * Cost: one object and one promise per call.
  */
@@ -38,7 +38,7 @@ export class Call {
   /** Must follow `promise`, whose creation has just set `resolveLast`. */
   settle: Settle = resolveLast;
   /** Position among all calls of this session. Reads and writes keep it after a reconnect. */
-  order = 0;
+  sequence = 0;
   /** The turn of the event loop of the call. All calls of one turn are executed together. */
   turn = 0;
   /** Time of the call, in milliseconds of `performance.now()`. */
@@ -96,6 +96,8 @@ export class PendingCalls {
   readonly #kind: Call['kind'];
   /** The number of the last call. */
   last = 0;
+  /** The present node has executed the writes up to this number, and their errors and results have arrived. */
+  executed = 0;
 
   constructor(kind: Call['kind']) {
     this.#kind = kind;

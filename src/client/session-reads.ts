@@ -27,8 +27,13 @@ export class SessionReads {
   /** Whether the session has the option `read: 'session'`. */
   readonly isAlwaysOn: boolean;
   readonly #sender: ReadSender;
-  /** Covers everything that the session had written and read when it requested the token. */
-  #token: string | undefined;
+  /**
+   * Together, these cover everything that the session had written and read when it requested the last one. There are
+   * several only if the session has written at a node that had not caught up.
+   */
+  #tokens: readonly string[] = [];
+  /** The tokens that the present node must cover before it receives reads. */
+  #awaited: readonly string[] = [];
   /** Whether something was written or read since the token was requested. */
   #isTokenOutdated = false;
   /** Reads and subscriptions that wait for the node; undefined if they are sent at once. */
@@ -51,14 +56,20 @@ export class SessionReads {
 
   /** Ends a turn of the event loop: reads a new token if the session needs one. */
   endTurn(): void {
-    if (!this.isAlwaysOn || !this.#isTokenOutdated || this.areWaiting) return;
+    if (!this.isAlwaysOn || !this.#isTokenOutdated) return;
     // After an error, the previous token stays, and the next turn tries again.
     this.readToken().catch(() => this.noteCall());
   }
 
   async readToken(): Promise<void> {
     this.#isTokenOutdated = false;
-    this.#token = await this.#sender.request<string>(Op.store.token, []);
+    const notCovered = this.areWaiting ? this.#awaited : [];
+    this.#tokens = [...notCovered, await this.#sender.request<string>(Op.store.token, [])];
+  }
+
+  /** Forgets the token of a planned move, which has ended or was given up. */
+  endMove(): void {
+    if (!this.isAlwaysOn) this.#tokens = [];
   }
 
   /** Keeps a new read or subscription while the node catches up. Returns whether it did. */
@@ -72,14 +83,17 @@ export class SessionReads {
    * node's process either is another one or had not caught up before the interruption.
    */
   resume(isOtherProcess: boolean, reads: (Call | Subscription)[]): void {
-    this.#waiting = this.#token !== undefined && (isOtherProcess || this.areWaiting) ? reads : undefined;
+    this.#awaited = this.#tokens;
+    this.#waiting = this.#tokens.length > 0 && (isOtherProcess || this.areWaiting) ? reads : undefined;
+    // The last request for a token may have been lost with the connection.
+    this.#isTokenOutdated = true;
   }
 
-  /** Releases the waiting reads once the node shows everything that the token covers. */
+  /** Releases the waiting reads once the node shows everything that the tokens cover. */
   async catchUp(): Promise<void> {
     let failure: MerganserError | undefined;
     try {
-      await this.#sender.request(Op.store.waitFor, [this.#token]);
+      for (const token of this.#awaited) await this.#sender.request(Op.store.waitFor, [token]);
     } catch (error) {
       const { code, message } = error as MerganserError;
       // Tries again without a limit, because the waiting reads have time limits of their own.
@@ -88,8 +102,9 @@ export class SessionReads {
     }
     const waiting = this.#waiting ?? [];
     this.#waiting = undefined;
-    // With `read: 'session'`, the old token stays until the next one arrives, because this node may fail before that.
-    if (!this.isAlwaysOn || failure !== undefined) this.#token = undefined;
+    // With `read: 'session'`, the old tokens stay until the next one arrives, because this node may fail before that.
+    if (failure === undefined) this.endMove();
+    else this.#tokens = [];
     this.#isTokenOutdated = true;
     this.#sender.release(waiting, failure);
   }

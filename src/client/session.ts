@@ -12,7 +12,7 @@
  *
  * After a move to another node, session-reads.ts decides when reads are sent. The new node's `done` covers only the
  * writes that replication has brought to it, so unanswered writes still in transit are executed again there
- * (docs/client.md). With `exactlyOnce`, a session that the nodes may have ended gets a new id (`#renew`). `done` then
+ * (docs/client.md), unless later writes have overtaken them (`#rejectOvertaken`). With `exactlyOnce`, a session that the nodes may have ended gets a new id (`#renew`). `done` then
  * begins at 0, so the writes that were sent under the old id are rejected instead of repeated.
  *
  *   the application makes a call   `write`, `read`, `subscribe`: queue it in the outbox (outbox.ts)
@@ -92,6 +92,8 @@ export class Session implements NodeMessageHandler {
   readonly #shares = new Shares();
   /** With `exactlyOnce`: the sum of this session's increments of each counter, sent again in the same way. */
   #sums: Shares | undefined;
+  /** Whether the shares and sums were sent again, and the connection may have lost them. A pong ends the doubt. */
+  #areSharesInDoubt = false;
   readonly #subscriptions: SubscriptionTable;
   readonly #outbox = new Outbox(this.#writes);
   #channel: Channel | undefined;
@@ -110,8 +112,8 @@ export class Session implements NodeMessageHandler {
    * defined exactly while a flush is scheduled.
    */
   #turnTime: number | undefined;
-  /** The `order` of the last call. Unlike ids, it counts reads and writes together. */
-  #lastOrder = 0;
+  /** The `sequence` of the last call. Unlike ids, it counts reads and writes together. */
+  #lastSequence = 0;
   /** The highest write number that a node has answered. */
   #highestAnswered = 0;
   /** The functions with which `#whenAnswered` checks its condition after each answer. */
@@ -280,7 +282,7 @@ export class Session implements NodeMessageHandler {
 
   /** Queues a call of the application, and applies its timeout and its signal. */
   #startCall<T>(call: Call, { timeout, signal }: CallOptions = {}): Promise<T> {
-    call.order = this.#lastOrder += 1;
+    call.sequence = this.#lastSequence += 1;
     this.#sessionReads.noteCall();
     // `#queue` schedules a flush, which sets `#turnTime`.
     this.#queue(call);
@@ -332,6 +334,8 @@ export class Session implements NodeMessageHandler {
     read.isInternal = true;
     const isConnected = true;
     this.#outbox.push(read, isConnected);
+    // A token is requested just before a flush.
+    if (code !== Op.store.token) this.#scheduleFlush();
     return read.promise as Promise<T>;
   }
 
@@ -354,6 +358,7 @@ export class Session implements NodeMessageHandler {
   /** Continues after `pause`, at the same node. */
   unpause(): void {
     if (this.#state === 'paused') this.#state = 'accepted';
+    this.#sessionReads.endMove();
     this.#scheduleFlush();
   }
 
@@ -380,15 +385,15 @@ export class Session implements NodeMessageHandler {
     return [...this.#writes.all(), ...this.#reads.all()];
   }
 
-  /** Removes a cancelled call. An unsent write is certainly not done; a sent one may be. */
+  /** Removes a cancelled call. A write that was sent stays until it is known whether the node has executed it. */
   #cancel(call: Call): void {
     call.isCancelled = true;
     if (call.kind === 'read') this.#reads.remove(call.id);
-    else if (!call.sent) this.#forget(call);
+    else if (!call.sent || call.id <= this.#writes.executed) this.#forget(call);
     this.#noteAnswer();
   }
 
-  /** Removes a write that no node has executed. */
+  /** Removes a write that needs no answer. Unless it is known to be executed, it does not count for the shares. */
   #forget({ id }: Call): void {
     this.#noteRefused(id);
     this.#writes.remove(id);
@@ -402,13 +407,30 @@ export class Session implements NodeMessageHandler {
     for (const { from, to, code, message } of welcome.failures) {
       for (let id = Math.max(from, this.#writes.acked + 1); id <= to; id += 1) this.writeFailed(id, code, message);
     }
+    this.#rejectOvertaken(welcome.done);
     // The failures come first, so that refused writes do not count as executed.
     this.#noteExecuted(welcome.done);
+    this.#writes.executed = welcome.done;
     this.#state = 'accepted';
     this.#resume(channel, welcome);
     // If another process has answered writes after `done`, this node lacks them, and they are not sent again.
     this.#events.welcomed(welcome, Math.max(0, this.#highestAnswered - welcome.done));
     this.#scheduleFlush();
+  }
+
+  /**
+   * Rejects the writes that the new node lacks, but that cannot be repeated. They have waited for durability at the
+   * previous node. A write would overwrite later ones that were answered there, except an increment of a counter. A
+   * write of a share would count twice if `#shares` contains it already.
+   */
+  #rejectOvertaken(done: number): void {
+    const isOvertaken = ({ id, operation: { code } }: Call): boolean =>
+      isShare(code) ? id <= this.#writes.executed : id < this.#highestAnswered && code !== Op.counter.increment;
+    const overtaken = this.#writes.all().filter((write) => write.id > done && isOvertaken(write));
+    this.#drop(
+      overtaken,
+      new MerganserError('DISCONNECTED', 'the connection to the node is lost; the write may be done'),
+    );
   }
 
   /**
@@ -420,14 +442,16 @@ export class Session implements NodeMessageHandler {
     const process = `${node}@${incarnation}`;
     const isOtherProcess = process !== this.#nodeProcess;
     this.#nodeProcess = process;
-    // Cancelled writes that the node has not executed are not sent again.
-    for (const write of this.#writes.all()) if (write.id > done && write.isCancelled) this.#forget(write);
+    for (const write of this.#writes.all()) if (write.isCancelled) this.#forget(write);
     const executed = this.#writes.all().filter(({ id }) => id <= done);
     const missing = this.#writes.all().filter(({ id }) => id > done);
+    // A repeated write can have another result, or none.
+    for (const write of missing) write.result = undefined;
     this.#queueAgain(missing, isOtherProcess);
     // A process that does not know the session lacks its shares. If the session returns to an earlier process, the
     // shares there may be outdated.
-    if (!isKnown || isOtherProcess)
+    this.#areSharesInDoubt ||= !isKnown || isOtherProcess;
+    if (this.#areSharesInDoubt)
       for (const shares of [this.#shares, this.#sums]) if (shares) this.#outbox.repeatShares(channel, shares.all());
     this.#confirm(channel, executed);
     if (this.#sessionReads.areWaiting) void this.#sessionReads.catchUp();
@@ -442,7 +466,7 @@ export class Session implements NodeMessageHandler {
     const reads = this.#reads.all();
     this.#sessionReads.resume(isOtherProcess, [...subscriptions, ...reads]);
     if (this.#sessionReads.areWaiting) return this.#outbox.restart(writes);
-    const calls = [...reads, ...writes].sort((a, b) => a.order - b.order);
+    const calls = [...reads, ...writes].sort((a, b) => a.sequence - b.sequence);
     return this.#outbox.restart([...subscriptions, ...calls]);
   }
 
@@ -506,6 +530,7 @@ export class Session implements NodeMessageHandler {
 
   /** Adds the writes up to `id` to the shares and sums, which are sent again after a reconnect. */
   #noteExecuted(id: number): void {
+    this.#writes.executed = Math.max(this.#writes.executed, id);
     this.#shares.noteExecuted(id);
     this.#sums?.noteExecuted(id);
   }
@@ -554,8 +579,9 @@ export class Session implements NodeMessageHandler {
     this.#events.closingError(errorOf(code, message));
   }
 
-  /** Nothing to do: the heartbeat notes every message. */
-  pong(): void {}
+  pong(): void {
+    this.#areSharesInDoubt = false;
+  }
 
   /** Nothing to do: dial.ts reads the greeting. */
   ready(): void {}

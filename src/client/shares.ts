@@ -24,32 +24,30 @@ export class Shares {
    * counter has a single share.
    */
   readonly #shares = new Map<string, Share>();
-  /** Writes of shares that may not be executed yet, oldest first. */
-  #waiting: Call[] = [];
+  /** Writes of shares that may not be executed yet, by number, oldest first. */
+  readonly #waiting = new Map<number, Call>();
 
   get isEmpty(): boolean {
-    return this.#shares.size === 0 && this.#waiting.length === 0;
+    return this.#shares.size === 0 && this.#waiting.size === 0;
   }
 
   /** Records a write of the caller that no node has executed yet. */
   noteCalled(write: Call): void {
-    this.#waiting.push(write);
+    this.#waiting.set(write.id, write);
   }
 
   /** Drops a refused write, which has no effect. */
   noteRefused(id: number): void {
-    if (this.#waiting.length > 0) this.#waiting = this.#waiting.filter((write) => write.id !== id);
+    this.#waiting.delete(id);
   }
 
   /** Applies all writes up to `id`, which have been executed. */
   noteExecuted(id: number): void {
-    let appliedCount = 0;
-    for (const write of this.#waiting) {
+    for (const write of this.#waiting.values()) {
       if (write.id > id) break;
       this.#apply(write);
-      appliedCount += 1;
+      this.#waiting.delete(write.id);
     }
-    if (appliedCount > 0) this.#waiting = this.#waiting.slice(appliedCount);
   }
 
   /** The operations for a node that does not know the session, each with its key. */

@@ -38,7 +38,9 @@ export class Socket {
         if (firstFailure.reason === '') firstFailure = ws?.explain(event.error ?? event) ?? firstFailure;
       };
     socket.onclose = ({ code, reason }) =>
-      this.events.closed(reason || firstFailure.reason || `closed with status ${code}`, firstFailure.code);
+      IN_PAGE
+        ? this.events.closed(reason || `closed with status ${code}`, 'CONNECT_FAILED')
+        : this.events.closed(reason || firstFailure.reason || `closed with status ${code}`, firstFailure.code);
   }
 
   get buffered(): number {

@@ -73,7 +73,8 @@ class WriteCollector implements CallSink {
     if (options?.durable !== undefined || options?.timeout !== undefined || options?.signal !== undefined)
       throw new MerganserError('BAD_ARGUMENT', 'pass the options to the transaction, not to one of its writes');
     this.#writer.add(target, { ...operation, expiry: expiryIn(options) });
-    return COLLECTED;
+    // Not COLLECTED, which would keep every function that awaits it in memory.
+    return new Promise(() => undefined);
   }
 
   read(): never {

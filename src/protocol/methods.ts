@@ -141,7 +141,7 @@ const WRITE = 2;
 const SHARE = 3;
 
 /** The entries and the kinds of all methods, by code. */
-const ENTRIES: (Entry | undefined)[] = Array.from({ length: CODES }, () => undefined);
+const ENTRIES: (Entry | undefined)[] = IN_PAGE ? [] : Array.from({ length: CODES }, () => undefined);
 const KINDS: Uint8Array = new Uint8Array(CODES);
 const BY_TYPE = new Map<TypeName, Methods>();
 

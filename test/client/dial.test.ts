@@ -9,6 +9,7 @@ import { connect } from '../../src/client/index.js';
 import { joinBytes } from '../../src/base/byte-array.js';
 import { AnswerWriter } from '../../src/protocol/answer.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { RawClient } from '../node/raw-client.js';
 import { aClientAt, Wire } from './wire.js';
 
 /** Accepts connections but never answers, like a suspended process. */
@@ -235,4 +236,38 @@ it('the pauses between attempts to connect grow, and differ between clients', ()
   const longest = [0, 1, 2, 3, 4, 5, 6, 20].map((attempt) => backoffMs(attempt, () => 1));
   expect(longest).toEqual([50, 100, 200, 400, 800, 1600, 2000, 2000]);
   expect(backoffMs(20, () => 0)).toBe(1000);
+});
+
+describe('a client that reconnects', () => {
+  it('stays closed if a listener closes it before the next attempt', async () => {
+    const wire = await Wire.to(urlOf(await aNode()));
+    const db = await aClient(wire.url);
+    const closed = new Promise((resolve) => db.on('reconnecting', () => resolve(db.close())));
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    const cleared = vi.spyOn(globalThis, 'clearTimeout');
+    atTheEnd(() => void vi.restoreAllMocks());
+    let delay = 0;
+    db.on('reconnecting', ({ delayMs }) => (delay = delayMs));
+    wire.cut();
+    await closed;
+    const retry = timers.mock.calls.findIndex(([, ms]) => ms === delay);
+    expect(cleared).toHaveBeenCalledWith(timers.mock.results[retry]?.value);
+  });
+
+  it('continues if the HELLO of a connection that it has abandoned arrives late', async () => {
+    const node = await aNode();
+    const wire = await Wire.to(urlOf(node));
+    let tokens = 0;
+    // The second connection ends before its welcome.
+    const token = (): string => {
+      if (++tokens === 2) wire.cut();
+      return '';
+    };
+    const db = await aClient(wire.url, { token });
+    wire.cut();
+    await expect.poll(() => tokens > 2 && db.status().state).toBe('connected');
+    await RawClient.to(urlOf(node), 0, db.status().session);
+    await expect.poll(() => tokens).toBeGreaterThan(3);
+    await expect(db.counter('calls').increment()).resolves.toBeUndefined();
+  });
 });

@@ -45,6 +45,30 @@ describe("a session with read: 'session'", () => {
     expect(reads.areWaiting).toBe(true);
   });
 
+  it('requests a token again after a reconnect, which may have lost the last request', () => {
+    const { reads, requests } = readsOf();
+    reads.noteCall();
+    reads.endTurn();
+    reads.resume(false, []);
+    reads.endTurn();
+    expect(requests.map(({ code }) => code)).toEqual([Op.store.token, Op.store.token]);
+  });
+
+  it('also waits for what it wrote at a node that had not caught up', async () => {
+    const { reads, requests } = readsOf();
+    reads.noteCall();
+    reads.endTurn();
+    await answer(requests.at(-1), 'of a');
+    reads.resume(true, []);
+    reads.noteCall();
+    reads.endTurn();
+    await answer(requests.at(-1), 'of b');
+    reads.resume(true, []);
+    void reads.catchUp();
+    await answer(requests.at(-1));
+    expect(requests.slice(-2).map(({ operands }) => operands)).toEqual([['of a'], ['of b']]);
+  });
+
   it('waits at a third node if the second one is lost before it has sent a token', async () => {
     const { reads, requests } = readsOf();
     reads.noteCall();
