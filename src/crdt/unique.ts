@@ -198,15 +198,24 @@ export function add(slots: Slots, head: number, actor: number, dot: number, elem
 
 /** The registers of the estimate, for `addRegisters`. */
 export function registersOf(slots: Slots, head: number): Uint8Array {
+  return encodeRegisters(contentOf<UniqueState>(slots, head)?.registers ?? new Registers());
+}
+
+export function encodeRegisters(registers: Registers): Uint8Array {
   const w = new Writer();
-  writeWhole(contentOf<UniqueState>(slots, head)?.registers ?? new Registers(), w);
+  writeWhole(registers, w);
   return w.finish();
+}
+
+/** The inverse of `encodeRegisters`. Errors: MALFORMED_MESSAGE. */
+export function decodeRegisters(bytes: Uint8Array): Registers {
+  const r = new Reader(bytes);
+  return readWhole(r.byte(), r);
 }
 
 /** Adds all elements of another estimate. Errors: MALFORMED_MESSAGE; then nothing has changed. */
 export function addRegisters(slots: Slots, head: number, actor: number, dot: number, bytes: Uint8Array): number {
-  const r = new Reader(bytes);
-  const registers = readWhole(r.byte(), r);
+  const registers = decodeRegisters(bytes);
   const newHead = prepareChange(slots, head, actor, dot, content);
   const state = contentOf<UniqueState>(slots, newHead) as UniqueState;
   registers.forEach((entry) => raiseRegister(state, entry, actor, dot));
@@ -219,8 +228,7 @@ export class JointEstimate {
 
   /** @param bytes the `registersOf` an estimate */
   add(bytes: Uint8Array): void {
-    const r = new Reader(bytes);
-    this.#all.join(readWhole(r.byte(), r));
+    this.#all.join(decodeRegisters(bytes));
   }
 
   count(): number {

@@ -1,7 +1,9 @@
 /** Values in the format of DUMP and RESTORE. The payloads come from Redis 7.0. */
 import { expect, it } from 'vitest';
 import { finish } from '../../../src/base/steps.js';
+import { entryWith, MAX_RANK, REGISTERS, Registers } from '../../../src/crdt/hyperloglog.js';
 import { crc64 } from '../../../src/node/redis/dump/crc64.js';
+import { registersIn, stringOf } from '../../../src/node/redis/dump/hyperloglog-string.js';
 import { contentIn, payloadOf } from '../../../src/node/redis/dump/payload.js';
 import { plainPartsOf } from '../../../src/node/redis/dump/stored-content.js';
 import type { StreamContent } from '../../../src/node/redis/dump/stream-payload.js';
@@ -31,6 +33,7 @@ const LIST = ['a', '1', '-5', '70000', '-3000000000', '300', '123456789012', 'x'
 
 it.each([
   ['a compressed text', inBase64('AMMLHgNhYmNh4A8CAWJjCgCIdL5tZ+WdKg=='), 'GET k', 'abc'.repeat(10)],
+  ['a HyperLogLog', inBase64('ABtIWUxMAQAAAAAAAAAAAACARSWAeC+EQPSEQbEKAEcoBcChbbB2'), 'PFCOUNT k', 3],
   ['an integer', inBase64('AMKQ7v7/CgAodd57E+soAA=='), 'GET k', '-70000'],
   [
     'a list',
@@ -78,6 +81,19 @@ it.each([
   await client.call('EVAL', copy, '1', 'k');
   expect(await client.call(...command.split(' '))).toEqual(content);
   expect(await client.call('TTL', 'k')).toBeGreaterThan(4000);
+});
+
+it('a large HyperLogLog has the dense form of Redis, and a string that only begins like one stays a string', () => {
+  const registers = new Registers();
+  for (let index = 0; index < REGISTERS; index++) registers.raise(entryWith(index, 1 + (index % MAX_RANK)));
+  const dense = stringOf(registers);
+  // The ranks 1, 2, 3 and 4, with six bits each and the lowest bit first.
+  expect(dense.toString('hex', 16, 19)).toBe('813010');
+  expect(stringOf(registersIn(dense) as Registers).equals(dense)).toBe(true);
+  const sparse = stringOf(new Registers());
+  const tooLong = Buffer.concat([sparse, Buffer.of(0x80)]);
+  for (const text of [dense.subarray(0, -1), Buffer.from(dense).fill(0xff, 16), sparse.subarray(0, -1), tooLong])
+    expect(registersIn(text)).toBeUndefined();
 });
 
 it('a damaged payload is refused', async () => {

@@ -2,19 +2,23 @@
  * Converts a key of the store to a `Content`, the value as Redis knows it (payload.ts), for DUMP. For RESTORE, converts
  * a `Content` to the plain data that the store imports (store/export/key-format.ts).
  */
+import { toBase64url } from '../../../base/base64url.js';
 import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';
 import { collectInSteps, listInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
-import { toJson } from '../../../store/export/json-value.js';
+import { decodeRegisters, encodeRegisters } from '../../../crdt/unique.js';
+import { bytesIn, toJson } from '../../../store/export/json-value.js';
 import type { PendingEntry, StreamGroup } from '../../../store/handles/stream-group.js';
 import type { Stream } from '../../../store/handles/stream.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
 import type { Context } from '../command.js';
+import { contentOf } from '../copy-key.js';
 import { bytesOfName, nameOf } from '../names.js';
 import { RedisError } from '../redis-error.js';
 import { storedScore, withShownScore } from '../scores.js';
 import { bytesOf, isString, textOf, storedValueOf } from '../strings.js';
 import { textsOf, valueOfFields } from '../stream-arguments.js';
+import { registersIn, stringOf } from './hyperloglog-string.js';
 import type { Content } from './payload.js';
 import type { GroupContent, StreamContent } from './stream-payload.js';
 
@@ -38,6 +42,10 @@ export function* readContent({ store, strings }: Context, key: string): Steps<Co
     return { type: 'hash', fields: yield* mapInSteps(map.fieldsInSteps(), show) };
   }
   if (type === 'stream') return yield* readStream(store.stream(key));
+  if (type === 'unique') {
+    const [estimate] = yield* contentOf(store, key);
+    return estimate && { type: 'string', value: stringOf(decodeRegisters(bytesIn(estimate.value))) };
+  }
   if (type !== 'sorted') throw new RedisError(`ERR Redis has no form for a ${type}`);
   const sorted = store.sorted(key);
   const members = yield* mapInSteps(
@@ -110,7 +118,11 @@ function* elementsOf(content: Exclude<Content, { type: 'string' }>): Generator<u
 
 /** A key with this value, for an import; in several parts if it has many elements. */
 export function* plainPartsOf(key: string, content: Content): Steps<PlainKey[]> {
-  if (content.type === 'string') return [{ key, type: 'register', value: toJson(storedValueOf(content.value)) }];
+  if (content.type === 'string') {
+    const registers = registersIn(content.value);
+    if (registers !== undefined) return [{ key, type: 'unique', value: toBase64url(encodeRegisters(registers)) }];
+    return [{ key, type: 'register', value: toJson(storedValueOf(content.value)) }];
+  }
   const type = STORED_TYPES[content.type];
   const elements = yield* collectInSteps(elementsOf(content));
   const parts: PlainKey[] = [];

@@ -1,0 +1,98 @@
+/**
+ * Converts between the registers of an estimate and the string in which Redis keeps a HyperLogLog. Both have 2^14
+ * registers and the same estimate. Redis hashes elements differently, so an element that is added on both sides of a
+ * conversion counts twice.
+ *
+ * The string begins with `HYLL`, a byte for its form, three unused bytes, and a cached count of eight bytes. The dense
+ * form continues with six bits per register, the lowest bit first. The sparse form continues with runs of registers:
+ *
+ *   00nnnnnn             n + 1 registers are 0
+ *   01nnnnnn nnnnnnnn    the same, for a longer run
+ *   1rrrrrnn             n + 1 registers have the rank r + 1
+ */
+import { entryWith, indexOf, MAX_RANK, rankOf, REGISTERS, Registers } from '../../../crdt/hyperloglog.js';
+
+const MAGIC = 'HYLL';
+const [DENSE, SPARSE] = [0, 1];
+const HEADER_BYTES = 16;
+const RANK_BITS = 6;
+const DENSE_BYTES = (REGISTERS * RANK_BITS) / 8;
+const [LONG_ZEROS, RANKS] = [0x40, 0x80];
+const MAX_SPARSE_RANK = 32;
+/** Each register takes up to three bytes in the sparse form, which Redis uses up to 3,000 bytes. */
+const MAX_SPARSE_REGISTERS = 990;
+/** In the last byte of the header: Redis must compute the count again. */
+const STALE_COUNT = 0x80;
+
+/** The registers in a string; undefined if it is no valid HyperLogLog. */
+export function registersIn(text: Buffer): Registers | undefined {
+  if (text.length <= HEADER_BYTES || text.toString('latin1', 0, MAGIC.length) !== MAGIC) return undefined;
+  const [form, body] = [text[MAGIC.length], text.subarray(HEADER_BYTES)];
+  if (form === SPARSE) return readSparse(body);
+  return form === DENSE && body.length === DENSE_BYTES ? readDense(body) : undefined;
+}
+
+function readDense(body: Buffer): Registers | undefined {
+  const registers = new Registers();
+  for (let index = 0; index < REGISTERS; index++) {
+    const bit = index * RANK_BITS;
+    const twoBytes = (body[bit >>> 3] as number) | ((body[(bit >>> 3) + 1] ?? 0) << 8);
+    const rank = (twoBytes >>> (bit & 7)) & 0x3f;
+    if (rank > MAX_RANK) return undefined;
+    if (rank > 0) registers.raise(entryWith(index, rank));
+  }
+  return registers;
+}
+
+function readSparse(body: Buffer): Registers | undefined {
+  const registers = new Registers();
+  let [index, at] = [0, 0];
+  while (at < body.length && index < REGISTERS) {
+    const byte = body[at++] as number;
+    if (byte < LONG_ZEROS) index += byte + 1;
+    else if (byte < RANKS) index += (((byte - LONG_ZEROS) << 8) | (body[at++] ?? 0)) + 1;
+    else {
+      const end = index + (byte & 3) + 1;
+      if (end > REGISTERS) return undefined;
+      for (; index < end; index++) registers.raise(entryWith(index, ((byte - RANKS) >>> 2) + 1));
+    }
+  }
+  return index === REGISTERS && at === body.length ? registers : undefined;
+}
+
+export function stringOf(registers: Registers): Buffer {
+  const entries: number[] = [];
+  registers.forEach((entry) => entries.push(entry));
+  const isSparse = entries.length <= MAX_SPARSE_REGISTERS && entries.every((entry) => rankOf(entry) <= MAX_SPARSE_RANK);
+  const header = Buffer.alloc(HEADER_BYTES);
+  header.write(MAGIC, 'latin1');
+  header[MAGIC.length] = isSparse ? SPARSE : DENSE;
+  header[HEADER_BYTES - 1] = STALE_COUNT;
+  return Buffer.concat([header, isSparse ? writeSparse(entries) : writeDense(entries)]);
+}
+
+function writeDense(entries: readonly number[]): Buffer {
+  // One more byte, so that the last register can be written as two bytes like all others.
+  const body = Buffer.alloc(DENSE_BYTES + 1);
+  for (const entry of entries) {
+    const bit = indexOf(entry) * RANK_BITS;
+    body.writeUInt16LE(body.readUInt16LE(bit >>> 3) | (rankOf(entry) << (bit & 7)), bit >>> 3);
+  }
+  return body.subarray(0, DENSE_BYTES);
+}
+
+function writeSparse(entries: readonly number[]): Buffer {
+  const bytes: number[] = [];
+  let next = 0;
+  const skipTo = (index: number): void => {
+    const n = index - next - 1;
+    if (n >= 0) bytes.push(LONG_ZEROS | (n >>> 8), n & 0xff);
+    next = index + 1;
+  };
+  for (const entry of entries) {
+    skipTo(indexOf(entry));
+    bytes.push(RANKS | ((rankOf(entry) - 1) << 2));
+  }
+  skipTo(REGISTERS);
+  return Buffer.from(bytes);
+}
