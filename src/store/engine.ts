@@ -141,6 +141,11 @@ export class Engine extends Store {
     this.#access.guard.checkMemory();
   }
 
+  /** See `WriteGuard.withLastMemory`. */
+  withLastMemory(work: () => void): void {
+    this.#access.guard.withLastMemory(work);
+  }
+
   /** Refuses every write with this error from now on; undefined accepts them again. Reads and merges continue. */
   fence(error: MerganserError | undefined): void {
     // A key that stayed half replaced would keep all other writes from the disk and from peers.

@@ -123,6 +123,25 @@ export class WriteGuard {
     if (--this.#admittedWrites < 0) this.#admittedWrites = this.#admitWrites();
   }
 
+  /** Runs writes that are refused only if there is no room even for the writes of other nodes. */
+  withLastMemory(work: () => void): void {
+    const admit = this.#admitWrites;
+    const admitAnyway = (): number => {
+      try {
+        return admit();
+      } catch {
+        this.#replica.checkMemory();
+        return 0;
+      }
+    };
+    this.#admitWrites = admitAnyway;
+    try {
+      work();
+    } finally {
+      if (this.#admitWrites === admitAnyway) this.#admitWrites = admit;
+    }
+  }
+
   /** Whether so many writes need no `beforeChange`, and `checkMemory` does nothing for them but count them. */
   admitsAtOnce(writes: number): boolean {
     return !this.isActive && this.#admittedWrites >= writes;

@@ -46,6 +46,11 @@ export class TurnShare {
     this.#turns = turns;
   }
 
+  /** Milliseconds since the last work for this client began; undefined before the first. */
+  get idleMs(): number | undefined {
+    return this.#workBegan === 0 ? undefined : performance.now() - this.#workBegan;
+  }
+
   /** Starts measuring some work for this client. */
   beginWork(): void {
     this.#workBegan = performance.now();

@@ -19,6 +19,16 @@ const SHARE_BYTES = 500;
 /** Memory for the client's position in a stream, including the key. */
 const READER_BYTES = 600;
 
+/** The state of a connection, for CLIENT LIST. */
+export interface ConnectionState {
+  readonly idleMs: number;
+  /** Whether a command such as BLPOP waits. */
+  readonly isBlocked: boolean;
+  /** Bytes of requests that are not executed yet, and of replies that are not sent yet. */
+  readonly inputBytes: number;
+  readonly outputBytes: number;
+}
+
 /** What commands can do with the connection of a client. */
 export interface ClientConnection {
   readonly address: string;
@@ -28,6 +38,7 @@ export interface ClientConnection {
   readonly isEnding: boolean;
   /** Whether the client can still receive replies. */
   readonly isReachable: boolean;
+  readonly state: ConnectionState;
   /** Sends a message that answers no request, such as one of a subscription. It arrives between two replies. */
   push(write: (reply: ReplyWriter) => void): void;
   /**

@@ -194,17 +194,15 @@ export interface Blocked extends Wait {
 export type Commands = Readonly<Record<string, Command>>;
 
 /**
- * A command that consists of subcommands, such as CLIENT LIST.
+ * A command that consists of subcommands, such as CLIENT LIST. It also gets the subcommand HELP, which lists them.
  * @param mergeNote as `Command.mergeNote`, for the subcommands that change something
  */
-export function withSubcommands(subcommands: () => Commands, mergeNote?: string): Command {
-  return { arity: atLeast(2), subcommands, run: () => undefined, ...(mergeNote !== undefined && { mergeNote }) };
-}
-
-/** The subcommand HELP, which lists the names of all subcommands. */
-export function help(subcommands: () => Commands): Command {
-  return {
+export function withSubcommands(table: () => Commands, mergeNote?: string): Command {
+  const help: Command = {
     arity: 2,
     run: ({ reply }) => reply.bulks(Object.keys(subcommands()).map((name) => name.toUpperCase())),
   };
+  let all: Commands | undefined;
+  const subcommands = (): Commands => (all ??= { help, ...table() });
+  return { arity: atLeast(2), subcommands, run: () => undefined, ...(mergeNote !== undefined && { mergeNote }) };
 }

@@ -30,7 +30,7 @@ import type { Socket } from 'node:net';
 import type { MerganserError } from '../../base/error.js';
 import { isSteps, LATER, type Steps } from '../../base/steps.js';
 import { TurnShare } from '../clients/turn-share.js';
-import { Client, type ClientConnection } from './client.js';
+import { Client, type ClientConnection, type ConnectionState } from './client.js';
 import type { Blocked, Context } from './command.js';
 import { COMMANDS } from './command-table.js';
 import { DirectSocket } from './direct-socket.js';
@@ -162,6 +162,15 @@ export class RedisConnection implements ClientConnection {
    */
   get isWriting(): boolean {
     return this.client.mustFinishCommand || this.#isChanging;
+  }
+
+  get state(): ConnectionState {
+    return {
+      idleMs: this.#turnShare.idleMs ?? Date.now() - this.client.connectedAt,
+      isBlocked: this.#unblock !== undefined,
+      inputBytes: this.#reader.usedBytes,
+      outputBytes: this.#socket.writableLength,
+    };
   }
 
   /** Memory for requests and replies, in bytes. */

@@ -47,7 +47,8 @@ export function expiryIn(request: Request, i: number, unit: TimeUnit): Expiry {
 function millisecondsIn(request: Request, i: number, unit: TimeUnit): number {
   const time = Number(request.bigint(i, NOT_INTEGER)) * unit.ms;
   const origin = unit.isAbsolute ? 0 : Date.now();
-  if (origin + Math.abs(time) >= MAX_TIME_MS) throw invalidTime(request);
+  // Each integer of 64 bits is a valid Unix time in milliseconds, though the largest ones are rounded to the limit.
+  if (unit !== AT_MILLISECOND && origin + Math.abs(time) >= MAX_TIME_MS) throw invalidTime(request);
   return time;
 }
 

@@ -33,11 +33,12 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     rdb_changes_since_last_save: 0,
     rdb_last_save_time: 0,
   }),
-  Stats: ({ connectionCount, commandCount, commandRate, gateway }) => ({
+  Stats: ({ connectionCount, commandCount, commandRate, errorCounts, gateway }) => ({
     total_connections_received: connectionCount,
     total_commands_processed: commandCount,
     instantaneous_ops_per_sec: commandRate.perSecond(commandCount, performance.now()),
     expired_keys: gateway.store.replica.expiryIndex.expired,
+    total_error_replies: errorCounts.total,
   }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),
   CPU(): Section {
@@ -45,6 +46,8 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     const seconds = (microseconds: number): string => (microseconds / 1e6).toFixed(6);
     return { used_cpu_sys: seconds(system), used_cpu_user: seconds(user) };
   },
+  Errorstats: ({ errorCounts }) =>
+    Object.fromEntries([...errorCounts.byCode].map(([code, count]) => [`errorstat_${code}`, `count=${count}`])),
   Cluster: () => ({ cluster_enabled: 0 }),
   Keyspace({ gateway: { store } }): Section {
     const { keyCounts, expiryIndex } = store.replica;
@@ -77,7 +80,7 @@ interface InfoOptions {
 }
 
 export function infoText(server: Server, redisVersion: string, { wanted, mayMonitor }: InfoOptions): string {
-  const wantsAll = wanted.every((name) => ['all', 'default', 'everything'].includes(name));
+  const wantsAll = wanted.length === 0 || wanted.some((name) => ['all', 'default', 'everything'].includes(name));
   return Object.entries(SECTIONS)
     .filter(([name]) => wantsAll || wanted.includes(name.toLowerCase()))
     .map(([name, read]) => {

@@ -21,6 +21,7 @@ export class RedisClients {
 
   constructor(gateway: Gateway, memory: ConnectionMemory) {
     this.#server = new Server(gateway);
+    this.#replies.errorCounts = this.#server.errorCounts;
     this.#strings = new Strings(gateway.store);
     this.#memory = memory;
   }

@@ -11,6 +11,7 @@
  * Cost: one allocation for many replies; a large value is not copied twice.
  */
 import { isBytes } from '../../base/byte-array.js';
+import type { ErrorCounts } from './error-counts.js';
 import { RedisError } from './redis-error.js';
 
 /** Size of the buffers. */
@@ -32,8 +33,8 @@ const [NULL, DOUBLE, BOOLEAN, MAP, SET, PUSH] = [0x5f, 0x2c, 0x23, 0x25, 0x7e, 0
 export class ReplyWriter {
   /** Version of RESP that the current client uses. */
   respVersion: 2 | 3 = 2;
-  /** Number of errors so far. */
-  errors = 0;
+  /** Counts the errors that are written; undefined while they do not reach a client. */
+  errorCounts: ErrorCounts | undefined;
   /** Bytes of the current reply that a long command has cut out before a pause. They count towards its limit. */
   keptBytes = 0;
   #block: Buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
@@ -113,7 +114,7 @@ export class ReplyWriter {
   }
 
   error(text: string): void {
-    this.errors++;
+    this.errorCounts?.add(text);
     this.#line(ERROR, text.replaceAll(/[\r\n]+/g, ' '));
   }
 

@@ -13,6 +13,12 @@ export function scoreOf(sorted: Sorted, member: string): number | undefined {
   return score === undefined ? undefined : shownScore(score);
 }
 
+/** Lets a command refuse a score before it changes anything. Errors: ERR for a finite score beyond ±2^53. */
+export function checkScore(score: number): number {
+  if (Math.abs(storedScore(score)) <= MAX_SCORE) return score;
+  throw new RedisError(`ERR a score must be within ±2^53 or infinite, not ${score}`);
+}
+
 /** Errors: BAD_ARGUMENT for a finite score beyond ±2^53. */
 export function setScore(sorted: Sorted, member: string, score: number): void {
   sorted.set(member, storedScore(score));

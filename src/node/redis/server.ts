@@ -4,6 +4,7 @@ import type { Gateway } from '../clients/gateway.js';
 import { Channels } from './channels.js';
 import type { Client } from './client.js';
 import { CommandRate } from './command-rate.js';
+import { ErrorCounts } from './error-counts.js';
 import { KeyEvents } from './key-events.js';
 import { Monitors } from './monitors.js';
 import { WaitingClients } from './waiting-clients.js';
@@ -39,6 +40,7 @@ export class Server {
   connectionCount = 0;
   commandCount = 0;
   commandRate: CommandRate = new CommandRate(performance.now());
+  readonly errorCounts: ErrorCounts = new ErrorCounts();
 
   constructor(gateway: Gateway) {
     this.gateway = gateway;
@@ -52,6 +54,7 @@ export class Server {
   resetStatistics(): void {
     this.connectionCount = 0;
     this.commandCount = 0;
+    this.errorCounts.clear();
     this.commandRate = new CommandRate(performance.now());
   }
 }

@@ -144,6 +144,15 @@ export class Strings {
     else yield* this.#store.deleteInSteps(key);
   }
 
+  /**
+   * Deletes a key that a command will fill with `size` new elements. Errors: OUT_OF_MEMORY, before the old content is
+   * lost.
+   */
+  *clearTargetInSteps(key: string, size: number): Steps<void> {
+    if (size > 0) this.#store.checkMemory();
+    yield* this.deleteInSteps(key);
+  }
+
   setKeepingExpiry(key: string, value: Uint8Array): void {
     this.set(key, value, this.expiryOf(key));
   }
@@ -178,8 +187,8 @@ interface NumberChange {
  * Adds to a number that is kept as a counter or as a text, and returns the sum. Errors: ERR.
  * @param value undefined if there is none yet
  */
-export function addTo(n: bigint, value: Text | undefined, change: NumberChange): bigint {
-  const sum = integerOf(value ?? '0') + n;
+export function addTo(n: bigint, value: Text | undefined, change: NumberChange, error: string = NOT_INTEGER): bigint {
+  const sum = integerOf(value ?? '0', error) + n;
   if (sum > MAX_INT64 || sum < MIN_INT64) throw new RedisError('ERR increment or decrement would overflow');
   if (isSafe(n) && isSafe(sum)) change.increment(Number(n));
   else change.replace(Buffer.from(`${sum}`));
@@ -190,9 +199,9 @@ export function addTo(n: bigint, value: Text | undefined, change: NumberChange):
  * Adds to a number that is stored as a text, and returns the text of the sum: up to 17 decimals, no exponent. Redis
  * adds with more precision than a double has, so the sum is rounded: 0.1 + 0.2 gives `0.3`. Errors: ERR.
  */
-export function addFloat(value: Text | undefined, n: number): string {
+export function addFloat(value: Text | undefined, n: number, error: string = NOT_FLOAT): string {
   const before = value === undefined ? 0 : floatIn(bytesOf(value).toString());
-  if (before === undefined) throw new RedisError(NOT_FLOAT);
+  if (before === undefined) throw new RedisError(error);
   const sum = before + n;
   if (!Number.isFinite(sum)) throw new RedisError('ERR increment would produce NaN or Infinity');
   // If the two numbers cancel out, what remains is only their rounding error.
@@ -220,9 +229,9 @@ function isSafe(n: bigint): boolean {
   return n <= LARGEST_SAFE && n >= -LARGEST_SAFE;
 }
 
-function integerOf(text: Text): bigint {
+function integerOf(text: Text, error: string): bigint {
   const n = typeof text === 'string' ? integerIn(text) : undefined;
-  if (n === undefined) throw new RedisError(NOT_INTEGER);
+  if (n === undefined) throw new RedisError(error);
   return n;
 }
 

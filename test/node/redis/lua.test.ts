@@ -87,7 +87,7 @@ it('the compiler is interrupted', async () => {
 });
 
 it.each([
-  ['a reply', ({ stack }: Lua): unknown => writeResult(new ReplyWriter(), stack)],
+  ['a reply', ({ stack }: Lua): unknown => writeResult(new ReplyWriter(), stack, false)],
   ['JavaScript', ({ stack }: Lua): unknown => plainAt(stack, -1)],
 ])('converting tables that share their items to %s is interrupted', async (_, convert) => {
   const lua = await aLua();

@@ -163,6 +163,60 @@ it.each<[string, readonly Exchange[]]>([
       ['MEMORY USAGE s', 142],
     ],
   ],
+  [
+    'positions before or after a value select what they do in Redis',
+    [
+      ['SET k abc', 'OK'],
+      ['GETRANGE k 0 -10', 'a'],
+      ['GETRANGE k -9 -10', ''],
+      ['BITCOUNT k -9 -10', 0],
+      ['BITCOUNT k 1', 7],
+      ['BITPOS k 0 3', -1],
+      ['BITPOS absent 0 2 5', 0],
+      ['LINDEX absent 9223372036854775807', null],
+      ['PEXPIREAT k 9223372036854775807', 1],
+      ['GET k', 'abc'],
+    ],
+  ],
+  [
+    'SORT without sorting reverses a list, and orders a set that it stores',
+    [
+      ['RPUSH list b c a', 3],
+      ['SORT list BY nosort DESC', ['a', 'c', 'b']],
+      ['SADD set b c a', 3],
+      ['SORT set BY nosort STORE list', 3],
+      ['LRANGE list 0 -1', ['a', 'b', 'c']],
+    ],
+  ],
+  [
+    'an empty stream outlasts its last group',
+    [
+      ['XGROUP CREATE jobs first $ MKSTREAM', 'OK'],
+      ['XGROUP DESTROY jobs first', 1],
+      ['XGROUP CREATE jobs second $', 'OK'],
+    ],
+  ],
+  [
+    'a command that is refused keeps the old content of its key',
+    [
+      ['ZADD target 1 a', 1],
+      ['ZUNIONSTORE target 1 target WEIGHTS 1e20', /^ERR .*score/],
+      ['ZADD target 2 b 1e20 c', /^ERR .*score/],
+      ['GEOADD places 13 38 b', 1],
+      ['GEORADIUS places 13 38 1 km WITHDIST STORE target', /^ERR STORE/],
+      ['ZRANGE target 0 -1', ['a']],
+      ['HSET hash a text', 1],
+      ['HINCRBY hash a 1', 'ERR hash value is not an integer'],
+      ['HINCRBYFLOAT hash a 1', 'ERR hash value is not a float'],
+    ],
+  ],
+  [
+    'HELP lists the subcommands, and COMMAND LIST the commands that match',
+    [
+      ['MEMORY HELP', ['HELP', 'STATS', 'USAGE']],
+      ['COMMAND LIST FILTERBY PATTERN getr*', ['getrange']],
+    ],
+  ],
 ])('%s', async (_, exchanges) => {
   const client = await RawClient.open(urlOf(await aNode()));
   const replies: Exchange[] = [];

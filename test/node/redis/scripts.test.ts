@@ -40,6 +40,81 @@ it('values have the form that Redis gives them', async () => {
   expect(await run('return #"\\0\\255é"')).toBe(4);
 });
 
+it('integers of more than 32 bits are formatted and parsed, such as times in milliseconds', async () => {
+  expect(await run("return string.format('%s:%d:%%:%3d', 'a', ARGV[1], 5)", [], ['1700000000123'])).toBe(
+    'a:1700000000123:%:  5',
+  );
+  expect(await run("return ('%016d|%-15i|%+.14d|%#X|%x'):format(-2^40, 2^40, 2^40, 2^40 + 171, -1)")).toBe(
+    '-001099511627776|1099511627776  |+01099511627776|0X100000000AB|ffffffffffffffff',
+  );
+  expect(await run("return { tonumber('0x1ffffffff', 16), tonumber('zzzzzzzzz', 36), tonumber('12') }")).toEqual([
+    2 ** 33 - 1,
+    36 ** 9 - 1,
+    12,
+  ]);
+});
+
+it('the libraries encode values with the bytes that Redis has stored for them', async () => {
+  const hex = (value: string): Promise<Reply> =>
+    run(`return (${value}:gsub('.', function(c) return ('%02x'):format(c:byte()) end))`);
+  expect(await hex("struct.pack('dLc0', 1.5, 3, 'abc')")).toBe('000000000000f83f0300000000000000616263');
+  expect(await hex("struct.pack('>!4bhxi4s', -1, -2, 7, 'a')")).toBe('ff00fffe00000000000000076100');
+  expect(await hex('cmsgpack.pack(2.5, 2^60)')).toBe('ca40200000cf1000000000000000');
+  expect(await run(String.raw`return cjson.encode('a/b\127')`)).toBe(String.raw`"a\/b\u007f"`);
+});
+
+it('struct unpacks what it has packed, and refuses to read beyond its data', async () => {
+  const format = "'>!4bxi3lfsBc0T'";
+  const packed = `struct.pack(${format}, -1, -70000, -2^40, 3, 'ab', 2, 'cd', 7)`;
+  expect(await run(`return { struct.unpack(${format}, ${packed}) }`)).toEqual([
+    -1,
+    -70_000,
+    -(2 ** 40),
+    3,
+    'ab',
+    'cd',
+    7,
+    37,
+  ]);
+  expect(await run("return struct.size('!bdc5i2')")).toBe(24);
+  for (const call of ["'B', 'abc', 4", "'B', 'abc', 0", "'s', 'abc'", "'c0', 'abc'", String.raw`'bc0', '\255bc'`])
+    expect([call, await run(`return struct.unpack(${call})`)]).toEqual([call, expect.any(Error)]);
+  expect(String(await run("return struct.unpack(('b'):rep(9000), ('a'):rep(9000))"))).toContain('too many results');
+});
+
+it('a script that chooses version 3 receives its types, and any script can return them', async () => {
+  await client.call('HSET', 'hash', 'a', '1');
+  await client.call('SADD', 'set', 'b');
+  await client.call('ZADD', 'sorted', '1.5', 'c');
+  const script = `redis.setresp(3)
+    return { redis.call('HGETALL', 'hash').map.a, redis.call('SMEMBERS', 'set').set.b, false,
+      redis.call('ZSCORE', 'sorted', 'c').double * 2, type(redis.call('GET', 'absent')) }`;
+  expect(await run(script)).toEqual(['1', 1, 0, 3, 'nil']);
+  expect(await run("return type(redis.call('GET', 'absent'))")).toBe('boolean');
+  const tables = "{ map = { a = 1 } }, { set = { b = true } }, { big_number = '12' }";
+  expect(await run(`return { ${tables} }`)).toEqual([['a', 1], ['b'], '12']);
+  expect(String(await run('local t = {}; t.map = { t }; return t'))).toContain('stack limit');
+});
+
+it('a script can handle the errors of commands', async () => {
+  expect(await run("local _, text = pcall(redis.call, 'INCRBY', 'n', 'x'); return 'failed: ' .. text")).toMatch(
+    /^failed: ERR value is not an integer/,
+  );
+  expect(await run("return redis.pcall('SET', 'k', {}).err")).toMatch(/^ERR Command arguments/);
+  expect(await run("return redis.error_reply('refused')")).toEqual(new Error('ERR refused'));
+});
+
+it('the scripts of two nodes draw different random numbers', async () => {
+  const other = await RawClient.open(urlOf(await aNode()));
+  const script = 'return math.random() .. math.random()';
+  expect(await run(script)).not.toBe(await other.call('EVAL', script, '0'));
+});
+
+it('a library can name its language in capitals', async () => {
+  await client.call('FUNCTION', 'LOAD', "#!LUA name=numbers\nredis.register_function('one', function() return 1 end)");
+  expect(await client.call('FCALL', 'one', '0')).toBe(1);
+});
+
 it('a client of version 3 receives no value as null', async () => {
   client.send(requestOf(['HELLO', '3']));
   for (const script of [`return { redis.call('HGETALL', 'absent') }`, 'return nil', 'return "end"'])
@@ -55,7 +130,7 @@ it('an error of a command ends the script, unless the script catches it', async 
   expect(String(await run(failing))).toMatch(/^Error: WRONGTYPE .* script: [\da-f]{40}$/);
   expect(await client.call('EXISTS', 'before', 'after')).toBe(1);
   expect(await run(`return redis.pcall('GET', 'set').err:sub(1, 9)`)).toBe('WRONGTYPE');
-  expect(await run(`local isDone, e = pcall(redis.call, 'NONE'); return e.err:sub(1, 19)`)).toBe('ERR Unknown command');
+  expect(await run(`local isDone, e = pcall(redis.call, 'NONE'); return e:sub(1, 19)`)).toBe('ERR Unknown command');
   expect(await run('return redis.error_reply("MINE because")')).toEqual(new Error('MINE because'));
   expect(String(await run('\nerror("x")'))).toMatch(/^Error: ERR user_script:2: x script: /);
   expect(String(await run('return ('))).toMatch(/^Error: ERR Error compiling script \(new function\): user_script:1: /);
@@ -290,7 +365,7 @@ it('the settings of cjson hold until the script ends', async () => {
 
 it('cjson, cmsgpack and bit have the results of Redis', async () => {
   const cases: readonly (readonly [script: string, result: Reply])[] = [
-    ['cjson.encode({ 1, "a\\n/é", true, cjson.null, { a = 0.1 + 0.2 }, {} })', '[1,"a\\n/é",true,null,{"a":0.3},{}]'],
+    ['cjson.encode({ 1, "a\\n/é", true, cjson.null, { a = 0.1 + 0.2 }, {} })', '[1,"a\\n\\/é",true,null,{"a":0.3},{}]'],
     ['cjson.encode({ 1, nil, 3 })', '[1,null,3]'],
     ['cjson.encode({ [1000] = 1 })', '{"1000":1}'],
     [`cjson.decode('{"a":[1,"\\\\u00e9\\\\ud83d\\\\ude00é",null]}').a[2]`, 'é😀é'],

@@ -1,10 +1,10 @@
 /** Commands with which developers and tools see what clients and their commands do. */
 import { once } from 'node:events';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { CommandRate } from '../../../src/node/redis/command-rate.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { aNode, urlOf } from '../nodes.js';
-import { RawClient } from './raw-client.js';
+import { RawClient, requestOf } from './raw-client.js';
 
 it('MONITOR shows the commands of all clients, and those of scripts, without credentials', async () => {
   const url = urlOf(await aNode());
@@ -161,4 +161,38 @@ it('XTRIM and XADD with ~ can remove all entries', async () => {
   for (const id of ['1-1', '2-1']) await client.call('XADD', 's', id, 'f', 'v');
   expect(await client.call('XTRIM', 's', 'MAXLEN', '~', '1')).toBe(0);
   expect(await client.call('XTRIM', 's', 'MAXLEN', '~', '0')).toBe(2);
+});
+
+it('INFO counts the errors that clients have received, by their code', async () => {
+  const client = await RawClient.open(urlOf(await aNode()));
+  await client.call('SADD', 'tags', 'red');
+  await client.call('GET', 'tags');
+  await client.call('NOTHING');
+  for (const script of [
+    "return redis.call('GET', 'tags')",
+    "redis.pcall('GET', 'tags')",
+    "return redis.error_reply('LIMIT reached')",
+    "return { err = 'a:b,c d' }",
+  ])
+    await client.call('EVAL', script, '0');
+  expect(await client.call('INFO', 'errorstats')).toBe(
+    '# Errorstats\r\nerrorstat_WRONGTYPE:count=2\r\nerrorstat_ERR:count=2\r\nerrorstat_LIMIT:count=1\r\n',
+  );
+  await client.call('EVAL', "local t = {}; for i = 1, 200 do t[i] = { err = 'E' .. i .. ' x' } end; return t", '0');
+  const info = String(await client.call('INFO', 'all', 'stats'));
+  expect(info.match(/errorstat_/g)).toHaveLength(128);
+  expect(info).toContain('total_error_replies:205\r\n');
+  await client.call('CONFIG', 'RESETSTAT');
+  expect(await client.call('INFO', 'errorstats')).toBe('# Errorstats\r\n');
+});
+
+it('CLIENT LIST shows who waits, and has each number that redis-py reads', async () => {
+  const url = urlOf(await aNode());
+  const [waiting, client] = [await RawClient.open(url), await RawClient.open(url)];
+  waiting.send(requestOf(['BLPOP', 'jobs', '0']));
+  await vi.waitFor(async () => expect(await client.call('CLIENT', 'LIST')).toMatch(/flags=b .*cmd=blpop/));
+  const line = await client.call('CLIENT', 'INFO');
+  expect(line).toContain(' flags=N ');
+  for (const name of 'id age idle db sub psub multi qbuf qbuf-free obl argv-mem oll omem tot-mem'.split(' '))
+    expect(line).toMatch(new RegExp(`(^| )${name}=-?\\d+ `));
 });

@@ -43,9 +43,10 @@ export const BITMAPS: Commands = {
     effects: ['read'],
     *run({ strings, reply }, request) {
       const bytes = strings.bytes(request.key(1));
-      if (request.count === 3) throw syntaxError();
       const [from, to] = bitRangeIn(request, 2, bytes.length);
-      reply.integer(yield* countOnes(bytes, from, to));
+      // Both positions can precede the string, and then stand for its beginning.
+      const isReversed = request.count > 3 && request.clamped(3) < request.clamped(2) && request.clamped(2) < 0;
+      reply.integer(isReversed ? 0 : yield* countOnes(bytes, from, to));
     },
   },
   bitpos: { arity: atLeast(3), keys: ONE_KEY, effects: ['read'], run: findBit },
@@ -168,19 +169,20 @@ function bitRangeIn(request: Request, i: number, length: number): readonly [firs
 }
 
 /** BITPOS KEY BIT [start [end [BYTE | BIT]]] */
-function findBit({ strings, reply }: Context, request: Request): void {
+function findBit({ store, strings, reply }: Context, request: Request): void {
   const bit = request.integer(2);
   if (bit !== 0 && bit !== 1) throw new RedisError('ERR The bit argument must be 1 or 0.');
   const bytes = strings.bytes(request.key(1));
   const [from, to] = bitRangeIn(request, 3, bytes.length);
+  if (bytes.length === 0 && store.type(request.key(1)) === undefined) return reply.integer(bit === 1 ? -1 : 0);
   const byteWithoutBit = bit === 1 ? 0x00 : 0xff;
   for (let at = from; at <= to; at++) {
     if (startsWholeByte(at, to) && bytes[at / 8] === byteWithoutBit) at += 7;
     else if (bitAt(bytes, at) === bit) return reply.integer(at);
   }
-  // Without an end, the string counts as followed by zeros, unless the search starts beyond the first of them.
+  // Without an end, the string counts as followed by zeros, unless the search starts beyond its end.
   const hasEnd = request.count > 4;
-  const isFoundAfterString = bit === 0 && !hasEnd && from <= to + 1;
+  const isFoundAfterString = bit === 0 && !hasEnd && from <= to;
   return reply.integer(isFoundAfterString ? bytes.length * 8 : -1);
 }
 

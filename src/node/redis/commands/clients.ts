@@ -95,19 +95,31 @@ export function userOf({ credential, permissions }: Client): string {
 
 /** The line of a client in CLIENT LIST and CLIENT INFO, with the field names of Redis. */
 function describe(client: Client): string {
+  const { idleMs, isBlocked, inputBytes, outputBytes } = client.connection.state;
+  const flags = [client.isSubscribed && 'P', client.queue !== undefined && 'x', isBlocked && 'b'].filter(Boolean);
   const fields = {
     id: client.id,
     addr: client.connection.address,
     laddr: client.connection.localAddress,
     name: client.name,
     age: Math.round((Date.now() - client.connectedAt) / 1000),
+    idle: Math.floor(idleMs / 1000),
+    flags: flags.join('') || 'N',
     db: client.database,
     sub: client.subscriptions.channel.size,
     psub: client.subscriptions.pattern.size,
     ssub: client.subscriptions.shard.size,
     multi: client.queue?.length ?? -1,
     watch: client.watched.size,
-    'tot-mem': client.usedBytes(),
+    qbuf: inputBytes,
+    // A node lacks these four buffers of Redis, but redis-py fails without their fields.
+    'qbuf-free': 0,
+    'argv-mem': 0,
+    obl: 0,
+    oll: 0,
+    'multi-mem': client.queuedBytes,
+    omem: outputBytes,
+    'tot-mem': client.usedBytes() + inputBytes + outputBytes,
     cmd: client.lastCommand || 'NULL',
     user: userOf(client),
     'lib-name': client.library,

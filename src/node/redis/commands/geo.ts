@@ -262,6 +262,8 @@ function radiusSearch({ isFromMember, isReadOnly }: { isFromMember: boolean; isR
         } else if (WITH_OPTIONS.includes(word)) search.withOptions.add(word);
         else i = readOrderOrCount(search, request, i);
       }
+      if (search.storeIn !== undefined && search.withOptions.size > 0)
+        throw new RedisError('ERR STORE cannot be combined with WITHDIST, WITHHASH or WITHCOORD');
       search.centre = isFromMember ? memberPosition(sorted, request.name(2)) : positionIn(request, 2);
       return search.storeIn === undefined ? replyFound(context, search) : storeFound(context, search);
     },

@@ -9,6 +9,7 @@
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { LATER, listInSteps, type Steps } from '../../../base/steps.js';
 import { map as mapType } from '../../../crdt/map.js';
+import type { Engine } from '../../../store/engine.js';
 import type { MapHandle } from '../../../store/handles/map.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
 import { replyInParts, replyTexts } from '../long-replies.js';
@@ -37,11 +38,13 @@ const LAST_WINS = 'fields merge one by one; of each, the last write wins';
 export const HASHES: Commands = {
   // HSET key field value [field value …]
   hset: {
-    ...write(atLeast(4), (map, request, { reply }) => setFields(map, request, (created) => reply.integer(created))),
+    ...write(atLeast(4), (map, request, { store, reply }) =>
+      setFields(store, map, request, (created) => reply.integer(created)),
+    ),
     splitting: { firstItem: 2, itemLength: 2, combine: 'sum' },
   },
   hmset: {
-    ...write(atLeast(4), (map, request, { reply }) => setFields(map, request, () => reply.ok())),
+    ...write(atLeast(4), (map, request, { store, reply }) => setFields(store, map, request, () => reply.ok())),
     splitting: { firstItem: 2, itemLength: 2, combine: 'last' },
   },
   // HSETNX key field value
@@ -53,22 +56,22 @@ export const HASHES: Commands = {
   // HINCRBY key field increment
   hincrby: readAndWrite(
     4,
-    (map, request, { reply }) => {
+    (map, request, { store, reply }) => {
       const field = request.name(2);
-      const sum = addTo(request.bigint(3), fieldOf(map, field), {
-        increment: (n) => map.increment(field, n),
-        replace: (text) => setField(map, field, text),
-      });
-      reply.integer(sum);
+      const change = {
+        increment: (n: number) => map.increment(field, n),
+        replace: (text: Buffer) => setField(store, map, field, text),
+      };
+      reply.integer(addTo(request.bigint(3), fieldOf(map, field), change, 'ERR hash value is not an integer'));
     },
     BOTH_COUNT,
   ),
-  hincrbyfloat: readAndWrite(4, (map, request, { reply }) => {
+  hincrbyfloat: readAndWrite(4, (map, request, { store, reply }) => {
     const field = request.name(2);
     const n = request.float(3);
     if (!Number.isFinite(n)) throw new RedisError('ERR value is NaN or Infinity');
-    const sum = addFloat(fieldOf(map, field), n);
-    setField(map, field, Buffer.from(sum));
+    const sum = addFloat(fieldOf(map, field), n, 'ERR hash value is not a float');
+    setField(store, map, field, Buffer.from(sum));
     reply.bulk(sum);
   }),
   hdel: {
@@ -185,21 +188,27 @@ function* fieldsOf(map: MapHandle, reply: ReplyWriter): Steps<(readonly [name: T
  * Sets the pairs FIELD VALUE … after the key. Then passes the number of new fields to `done`. The usual HSET needs no
  * generator, so this function changes to steps only at the first field that is a set.
  */
-function setFields(map: MapHandle, request: Request, done: (created: number) => void): Steps<void> | void {
+function setFields(
+  store: Engine,
+  map: MapHandle,
+  request: Request,
+  done: (created: number) => void,
+): Steps<void> | void {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
     const field = request.name(i);
     const type = map.type(field);
-    if (type === 'set') return setFieldsInSteps(map, request, i, (more) => done(created + more));
+    if (type === 'set') return setFieldsInSteps(store, map, request, i, (more) => done(created + more));
     if (type === undefined) created++;
-    setField(map, field, request.bytesAt(i + 1), type);
+    setField(store, map, field, request.bytesAt(i + 1), type);
   }
   return done(created);
 }
 
 /** Continues `setFields` at an argument. Pauses while it removes the elements of large sets. */
 function* setFieldsInSteps(
+  store: Engine,
   map: MapHandle,
   request: Request,
   from: number,
@@ -210,14 +219,21 @@ function* setFieldsInSteps(
     const field = request.name(i);
     const type = map.type(field);
     if (type === undefined) created++;
-    if (type === 'set') yield* map.deleteInSteps(field);
-    setField(map, field, request.bytesAt(i + 1));
+    if (type === 'set') {
+      store.checkMemory();
+      yield* map.deleteInSteps(field);
+    }
+    setField(store, map, field, request.bytesAt(i + 1));
   }
   done(created);
 }
 
 /** Replaces a field of any type. */
-function setField(map: MapHandle, field: string, value: Uint8Array, type = map.type(field)): void {
-  if (type !== undefined && type !== 'register') map.delete(field);
-  map.set(field, storedValueOf(value));
+function setField(store: Engine, map: MapHandle, field: string, value: Uint8Array, type = map.type(field)): void {
+  if (type === undefined || type === 'register') return map.set(field, storedValueOf(value));
+  // If the new value is refused, the old one stays.
+  return store.transaction(() => {
+    map.delete(field);
+    map.set(field, storedValueOf(value));
+  });
 }

@@ -158,7 +158,7 @@ function* withTexts(batches: Iterable<readonly Omit<Item, 'text'>[] | typeof LAT
 /** An element by its index. Negative indexes count from the end. */
 function itemAt(list: List, index: number): Item | undefined {
   const i = index < 0 ? list.size() + index : index;
-  const [element] = i < 0 ? [] : listAll(list.rangeInSteps(i, i + 1));
+  const [element] = i < 0 || i >= list.size() ? [] : listAll(list.rangeInSteps(i, i + 1));
   return element && { ...element, text: textOf(element.value) as Text };
 }
 

@@ -9,6 +9,7 @@ import {
   countedKeys,
   withSubcommands,
 } from '../command.js';
+import { ScriptWrites } from '../full-memory.js';
 import { checkArgumentCount } from '../long-requests.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
@@ -155,24 +156,30 @@ export function whenReady(execute: (context: Context, request: Request) => void)
 }
 
 /** Returns the function with which a script executes commands for a client. */
-function commandCallerFor({ reply, client, commands, call }: Context, isReadOnly: boolean): ScriptCall['execute'] {
-  return (request, checkTime) => {
-    const { respVersion, size } = reply;
-    // Scripts receive replies in RESP 2, whatever the client uses.
-    reply.respVersion = 2;
+function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['execute'] {
+  const { store, reply, client, commands, call } = context;
+  const writes = new ScriptWrites(store);
+  return (request, scriptVersion, checkTime) => {
+    const { respVersion, size, errorCounts } = reply;
+    reply.respVersion = scriptVersion;
+    // An error counts only if the script passes it on to its client.
+    reply.errorCounts = undefined;
     client.isInScript = true;
     try {
       checkCommand(commands, request, isReadOnly);
-      const rest = call(request);
-      // A script cannot wait: steps run without pauses, and a blocked command times out at once.
-      if (isSteps(rest)) for (const _ of rest) checkTime();
-      else rest?.replyTimeout();
+      writes.run(request.word(0), () => {
+        const rest = call(request);
+        // A script cannot wait: steps run without pauses, and a blocked command times out at once.
+        if (isSteps(rest)) for (const _ of rest) checkTime();
+        else rest?.replyTimeout();
+      });
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
       reply.error(error.message);
     } finally {
       client.isInScript = false;
       reply.respVersion = respVersion;
+      reply.errorCounts = errorCounts;
     }
     return reply.cut(size);
   };

@@ -9,6 +9,7 @@ import {
   KEY_OF_SUBCOMMAND,
   withSubcommands,
 } from '../command.js';
+import { Glob } from '../glob.js';
 import { infoText } from '../info.js';
 import { bytesOfName } from '../names.js';
 import { RedisError } from '../redis-error.js';
@@ -125,7 +126,15 @@ const CONFIG: Commands = {
 
 const COMMAND: Commands = {
   count: { arity: 2, run: ({ commands, reply }) => reply.integer(commands.size) },
-  list: { arity: atLeast(2), run: ({ commands, reply }) => reply.bulks([...commands.keys()]) },
+  list: {
+    arity: atLeast(2),
+    run({ commands, reply }, request) {
+      const hasPattern = request.count === 5 && request.word(2) === 'filterby' && request.word(3) === 'pattern';
+      if (request.count > 2 && !hasPattern) throw new RedisError('ERR COMMAND LIST can only FILTERBY PATTERN');
+      const glob = new Glob(hasPattern ? request.word(4) : '*');
+      reply.bulks([...commands.keys()].filter((name) => glob.matches(name)));
+    },
+  },
   info: {
     arity: atLeast(2),
     run({ commands, reply }, request) {

@@ -73,8 +73,9 @@ export const SETS: Commands = {
       // Refuses a target of another type before anything changes.
       to.has(element);
       if (isThere) {
-        from.delete(element);
+        // The removal comes last, because the addition can fail.
         to.add(element);
+        if (to.key !== from.key) from.delete(element);
       }
       reply.oneOrZero(isThere);
     },
@@ -230,7 +231,7 @@ function storeCombined(combine: Combine): Command {
       const { store, strings, reply } = context;
       const found = yield* combine(yield* setsOf(context, request.keys(2)));
       const key = request.key(1);
-      yield* strings.deleteInSteps(key);
+      yield* strings.clearTargetInSteps(key, found.size);
       const set = store.set(key);
       yield* forEachInSteps(found, (element) => set.add(element));
       reply.integer(found.size);

@@ -66,13 +66,14 @@ function sort({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
       const { store, strings, reply } = context;
       const options = optionsIn(context, request, isReadOnly);
       const read = limitedReader(context);
-      const elements = yield* sorted(read, yield* elementsOf(context, request.key(1), options), options);
+      const order = orderFor(context, request.key(1), options);
+      const elements = yield* sorted(read, yield* elementsOf(context, request.key(1), order), order);
       const [offset, count] = options.limit;
       const chosen = elements.slice(Math.max(0, offset), count < 0 ? undefined : Math.max(0, offset) + count);
       const { getPatterns, target } = options;
       const texts = getPatterns.length === 0 ? chosen : yield* valuesFor(read, chosen, getPatterns);
       if (target === undefined) return yield* replyTexts(reply, texts, (text) => text);
-      yield* strings.deleteInSteps(target);
+      yield* strings.clearTargetInSteps(target, texts.length);
       const list = store.list(target);
       for (const [i, text] of texts.entries()) {
         list.append(storedValueOf(text ?? Buffer.alloc(0)));
@@ -128,6 +129,13 @@ function optionsIn({ client: { permissions, keyPrefix } }: Context, request: Req
   return { by, getPatterns, limit, isReversed, isAlphabetic, target };
 }
 
+/** A set has no order to keep. So that scripts and STORE have the same result everywhere, they sort it as texts. */
+function orderFor({ store, client }: Context, key: string, options: Options): Options {
+  const needsOrder = client.isInScript || options.target !== undefined;
+  if (!needsOrder || !keepsOrder(options.by) || store.type(key) !== 'set') return options;
+  return { ...options, by: undefined, isAlphabetic: true };
+}
+
 /** Errors: WRONGTYPE. */
 function* elementsOf({ store }: Context, key: string, { by, isReversed }: Options): Steps<Buffer[]> {
   const type = store.type(key);
@@ -137,18 +145,17 @@ function* elementsOf({ store }: Context, key: string, { by, isReversed }: Option
     const elements: Buffer[] = [];
     const texts = yield* textsInSteps(yield* listInSteps(list.valuesInSteps()));
     for (const text of texts) if (endsStep(elements.push(bytesOf(text)), text)) yield;
-    return elements;
+    return isReversed && keepsOrder(by) ? elements.reverse() : elements;
   }
   if (type === 'set') return yield* mapInSteps(store.set(key).valuesInSteps(), (name) => bytesOf(bytesOfName(name)));
   if (type !== 'sorted') throw wrongType();
   const sortedSet = store.sorted(key);
   const members = sortedSet.rangeInSteps(0, sortedSet.size());
   const elements = yield* mapInSteps(members, ({ member }) => bytesOf(bytesOfName(member)));
-  // Without sorting, DESC still reverses a sorted set.
   return isReversed && keepsOrder(by) ? elements.reverse() : elements;
 }
 
-/** A pattern without `*`, as in `BY nosort`, turns sorting off. */
+/** A pattern without `*`, as in `BY nosort`, turns sorting off. DESC still reverses a list or a sorted set. */
 function keepsOrder(by: Buffer | undefined): boolean {
   return by !== undefined && !by.includes(ELEMENT);
 }

@@ -10,7 +10,7 @@ import { randomItems } from '../random-items.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import { type ReplyWriter, textOfFloat } from '../reply-writer.js';
 import type { Request } from '../request.js';
-import { addToScore, scoreOf, setScore } from '../scores.js';
+import { addToScore, checkScore, scoreOf, setScore } from '../scores.js';
 import { replyPage, scanElements, scanOptions } from '../scan.js';
 import { membersIn, type RangeOptions, rangeOptions, ranksIn, type Selection } from '../sorted-ranges.js';
 import { checkType } from '../types.js';
@@ -181,7 +181,7 @@ function zadd({ store, reply, client }: Context, request: Request): void {
 
 /** The scores of the pairs from argument `from` on. Errors: ERR. */
 function scoresIn(request: Request, from: number): number[] {
-  return Array.from({ length: (request.count - from) / 2 }, (_, i) => request.float(from + 2 * i));
+  return Array.from({ length: (request.count - from) / 2 }, (_, i) => checkScore(request.float(from + 2 * i)));
 }
 
 /** Whether the options permit a write. XX: only existing members; NX: only new ones; GT, LT: only up, only down. */
@@ -216,7 +216,8 @@ function replyMember(reply: ReplyWriter, { member, score }: Scored, layout: Layo
 
 /** Replaces a sorted set. Without members, it does not exist afterwards. */
 export function* replaceMembers({ store, strings }: Context, key: string, members: readonly Scored[]): Steps<void> {
-  yield* strings.deleteInSteps(key);
+  yield* forEachInSteps(members, ({ score }) => checkScore(score));
+  yield* strings.clearTargetInSteps(key, members.length);
   const sorted = store.sorted(key);
   yield* forEachInSteps(members, ({ member, score }) => setScore(sorted, member, score));
 }

@@ -15,7 +15,6 @@ import {
   type Command,
   type Commands,
   type Context,
-  help,
   KEY_OF_SUBCOMMAND,
   keysAfterStreams,
   ONE_KEY,
@@ -98,7 +97,6 @@ function existingGroup({ store }: Context, key: string, name: string): StreamGro
 // XGROUP
 
 const XGROUP: Commands = {
-  help: help(() => XGROUP),
   // XGROUP CREATE KEY GROUP ID [MKSTREAM] [ENTRIESREAD n]
   create: ofStream(atLeast(5), (context, stream, request) => {
     const createsStream = request.word(5) === 'mkstream';
@@ -115,11 +113,14 @@ const XGROUP: Commands = {
     groupOf(context, stream, request).startAfter(startIn(stream, request.text(4)), read);
     context.reply.ok();
   }),
-  destroy: ofStream(4, function* (context, stream, request) {
+  destroy: ofStream(4, function* (context, stream, request): Steps<void> {
     checkExists(context, stream);
     const group = stream.group(request.name(3));
     const exists = group.exists();
+    const { last, deleted } = stream.history();
     yield* group.clearInSteps();
+    // An empty stream exists only through its groups or its history, but in Redis it outlasts its last group.
+    if (context.store.type(request.key(2)) === undefined && exists) stream.setHistory(last, deleted, 0);
     context.reply.oneOrZero(exists);
   }),
   createconsumer: ofStream(5, (context, stream, request) => {

@@ -3,15 +3,7 @@ import { forEachInSteps, listInSteps, type Steps } from '../../../base/steps.js'
 import { FIRST_ID } from '../../../crdt/stream-id.js';
 import type { Consumer, PendingEntry, Progress, StreamGroup } from '../../../store/handles/stream-group.js';
 import type { Stream } from '../../../store/handles/stream.js';
-import {
-  atLeast,
-  type Command,
-  type Commands,
-  type Context,
-  help,
-  KEY_OF_SUBCOMMAND,
-  withSubcommands,
-} from '../command.js';
+import { atLeast, type Command, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../command.js';
 import { writeInParts, writeItems } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
@@ -31,7 +23,6 @@ export const STREAM_INFO: Commands = {
 };
 
 const XINFO: Commands = {
-  help: help(() => XINFO),
   stream: ofExisting(atLeast(3), (stream, request, context) =>
     writeInParts(context.reply, streamInfo(stream, request, context)),
   ),

@@ -333,8 +333,10 @@ function getRange({ strings, reply }: Context, request: Request): void {
   const value = strings.bytes(request.key(1));
   const [start, end] = [request.clamped(2), request.clamped(3)];
   const from = start < 0 ? Math.max(0, value.length + start) : start;
-  const to = end < 0 ? value.length + end : end;
-  reply.bulk(to < from ? '' : value.subarray(from, to + 1));
+  const to = end < 0 ? Math.max(0, value.length + end) : end;
+  // Both positions can precede the string, and then stand for its first byte.
+  const isReversed = end < start && start < 0;
+  reply.bulk(to < from || isReversed ? '' : value.subarray(from, to + 1));
 }
 
 /** SETRANGE KEY OFFSET VALUE. Pads the string with zeros up to the offset. */

@@ -9,6 +9,7 @@ import { checkKey } from '../../../base/key.js';
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
 import { VersionReader } from '../../../store/key-version.js';
 import { atLeast, type Commands, type Context } from '../command.js';
+import { checkMemoryFor } from '../full-memory.js';
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
@@ -84,6 +85,7 @@ function* exec(context: Context): Steps<void> {
   yield* waitUntilReady(context, queue);
   // The node may have begun to stop meanwhile.
   if (server.refusal !== undefined) throw server.refusal;
+  checkMemoryFor(context, queue);
   const hasWatchedKeyChanged = versions.some(([key, version]) => store.version(key) !== version);
   if (hasWatchedKeyChanged) return reply.nullArray();
   client.mustFinishCommand = true;

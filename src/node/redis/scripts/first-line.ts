@@ -22,7 +22,7 @@ export function promisesNoWrites(source: Buffer): boolean {
   if (end > MAX_LINE_BYTES) throw new RedisError(`ERR the shebang can have at most ${MAX_LINE_BYTES} bytes`);
   const line = source.toString('utf8', '#!'.length, end);
   const [language, ...options] = line.trim().split(/\s+/);
-  if (language !== 'lua') throw new RedisError(`ERR Unexpected engine in script shebang: ${language}`);
+  if (language?.toLowerCase() !== 'lua') throw new RedisError(`ERR Unexpected engine in script shebang: ${language}`);
   const flags = options.flatMap((option) => {
     const [name, value = ''] = option.split('=');
     if (name === 'flags') return value.split(',');

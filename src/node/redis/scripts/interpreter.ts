@@ -8,16 +8,18 @@
 import { createHash } from 'node:crypto';
 import type { NodeLog } from '../../log.js';
 import { RedisError } from '../redis-error.js';
-import { textOfFloat } from '../reply-writer.js';
+import { type ReplyWriter, textOfFloat } from '../reply-writer.js';
 import { Request } from '../request.js';
 import { BIT_OPERATIONS } from './bits.js';
 import { CopyBudget } from './copy-budget.js';
 import { decodeJson, encodeJson, JSON_DEFAULTS, type JsonSettings } from './json.js';
+import { formatInteger } from './long-integers.js';
 import { BOOLEAN, Lua, type LuaFunction, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
 import type { CompiledLua } from './lua-module.js';
 import { decodeMessagePack, encodeMessagePack, MAX_ENCODED_DEPTH } from './message-pack.js';
 import { plainAt, pushPlain } from './plain-values.js';
 import { lineAtTop, pushReply, textField } from './replies.js';
+import { STRUCT_FUNCTIONS } from './struct.js';
 
 /** When the texts of the compiled scripts exceed this size, all are forgotten, and compiled again on their next use. */
 const MAX_COMPILED_BYTES = 4 << 20;
@@ -28,8 +30,8 @@ export const SCRIPT_BYTES = 1024;
  * compiled scripts by hash.
  */
 const [EXECUTE, COMPILED] = [1, 2];
-/** The first line of a script can name the language. */
-const LANGUAGE = Buffer.from('#!lua');
+/** The first line of a script can name the language. Others have checked that line before. */
+const LANGUAGE = Buffer.from('#!');
 /** The first byte of Lua bytecode. It is refused, because forged bytecode could damage the interpreter. */
 const BYTECODE = 0x1b;
 /** The levels of the node's log for the levels 0 to 3 of `redis.log`: debug, verbose, notice and warning. */
@@ -48,11 +50,16 @@ export interface ScriptCall {
   /** If the script is a library: the function to call, in lower case, or the empty name to list its functions. */
   readonly functionName?: string;
   /**
-   * Executes a command for the script, and returns its reply in version 2 of the protocol.
+   * Executes a command for the script, and returns its reply in this version of the protocol.
    * @param checkTime throws an error when the script has used its time
    */
-  execute(this: void, request: Request, checkTime: () => void): Buffer;
+  execute(this: void, request: Request, respVersion: RespVersion, checkTime: () => void): Buffer;
 }
+
+type RespVersion = ReplyWriter['respVersion'];
+
+/** Reads the result at the top of the stack. `respVersion` is the version that the script has chosen. */
+export type ResultReader<T> = (stack: LuaStack, respVersion: RespVersion) => T;
 
 export class Interpreter {
   readonly #log: NodeLog;
@@ -62,6 +69,8 @@ export class Interpreter {
   #current: ScriptCall | undefined;
   /** Each script begins with the defaults, so that none depends on the scripts before it. */
   readonly #json: JsonSettings = { ...JSON_DEFAULTS };
+  /** The version in which the script receives replies, whatever its client uses. `redis.setresp` changes it. */
+  #respVersion: RespVersion = 2;
 
   constructor(compiled: CompiledLua, log: NodeLog) {
     this.#log = log;
@@ -80,16 +89,14 @@ export class Interpreter {
     return this.#lua.until(endsAt, work);
   }
 
-  /**
-   * Executes a script. Errors: those of the script, and of `Lua.call`.
-   * @param readResult reads the result at the top of the stack
-   */
-  run<T>(script: ScriptCall, source: Buffer, readResult: (stack: LuaStack) => T): T {
+  /** Executes a script. Errors: those of the script, and of `Lua.call`. */
+  run<T>(script: ScriptCall, source: Buffer, readResult: ResultReader<T>): T {
     const { hash, keys, parameters, functionName } = script;
     this.compile(hash, source);
     const { stack } = this.#lua;
     this.#current = script;
     Object.assign(this.#json, JSON_DEFAULTS);
+    this.#respVersion = 2;
     // Calls execute(script, keys, parameters, functionName).
     stack.pushCopy(EXECUTE);
     stack.pushField(hash, COMPILED);
@@ -99,7 +106,7 @@ export class Interpreter {
     else stack.pushText(functionName);
     const [parameterCount, resultCount] = [4, 1];
     if (!this.#lua.call(parameterCount, resultCount)) throw scriptError(stack, hash);
-    return readResult(stack);
+    return readResult(stack, this.#respVersion);
   }
 
   /** Adds a script to the table of compiled ones. Errors: ERR if it is invalid; `ScriptTimeout`. */
@@ -141,9 +148,15 @@ export class Interpreter {
       call: (stack) => {
         const request = requestIn(stack);
         const checkTime = (): void => this.#lua.checkTime();
-        pushReply(stack, (this.#current as ScriptCall).execute(request, checkTime));
+        pushReply(stack, (this.#current as ScriptCall).execute(request, this.#respVersion, checkTime));
         checkTime();
         return 1;
+      },
+      setresp: (stack) => {
+        const version = stack.checkedNumber(1);
+        if (version !== 2 && version !== 3) throw new RedisError('RESP version must be 2 or 3.');
+        this.#respVersion = version;
+        return 0;
       },
       log: (stack) => {
         const level = LEVELS[stack.number(1)] ?? 'info';
@@ -162,6 +175,8 @@ export class Interpreter {
         stack.pushText(sha1(textIn(stack, 1)));
         return 1;
       },
+      formatInteger,
+      ...STRUCT_FUNCTIONS,
       ...jsonFunctions(this.#json),
       encodeMessagePack: (stack) => {
         const limits = { maxDepth: MAX_ENCODED_DEPTH, budget: new CopyBudget(stack) };
@@ -228,7 +243,7 @@ function invalidNumbersIn(stack: LuaStack): JsonSettings['invalidNumbers'] {
 /** Makes a function of numbers callable from Lua. */
 function onNumbers(work: (...values: number[]) => number | string): LuaFunction {
   return (stack) => {
-    const result = work(...Array.from({ length: stack.size }, (_, i) => stack.number(i + 1)));
+    const result = work(...Array.from({ length: stack.size }, (_, i) => stack.checkedNumber(i + 1)));
     if (typeof result === 'string') stack.pushText(result);
     else stack.pushNumber(result);
     return 1;
@@ -259,7 +274,7 @@ function textIn(stack: LuaStack, index: number): Buffer {
   const type = stack.type(index);
   if (type === STRING) return stack.bytes(index);
   if (type === NUMBER) return Buffer.from(textOfNumber(stack.number(index)));
-  throw new RedisError('Lua redis lib command arguments must be strings or integers');
+  throw new RedisError('Command arguments must be strings or integers');
 }
 
 /** An integer that fits into 64 bits is written with all its digits, and never with an exponent. */

@@ -36,7 +36,7 @@ const ESCAPES = /\\(?:u(?<code>[\da-f]{4})(?:\\u(?<low>d[c-f][\da-f]{2}))?|.)/gi
 
 /** The length of `\uXXXX`, as which most control characters are written. */
 const ESCAPE_BYTES = 6;
-const RARE_CONTROL = /[^\t\n\r -\xff]/;
+const COSTLY_ESCAPE = /[^\t\n\r -.0-~\x80-\xff]/;
 
 /**
  * V8 hashes a longer text by its length alone, and compares it with all other names of that length. So each such name
@@ -103,12 +103,14 @@ export function encodeJson(value: Plain, budget: CopyBudget, settings: JsonSetti
     if (typeof item === 'number') return jsonNumber(item, settings);
     return item instanceof Map ? objectOrArray(item as Map<string | number, Plain>) : item;
   });
-  return settings.invalidNumbers === 'text' ? text.replaceAll(UNQUOTED_TEXTS, '$1') : text;
+  // Scripts find an element by its JSON, which Redis may have written. So the escapes must be those of Redis.
+  const escaped = text.replaceAll('/', String.raw`\/`).replaceAll('\x7f', String.raw`\u007f`);
+  return settings.invalidNumbers === 'text' ? escaped.replaceAll(UNQUOTED_TEXTS, '$1') : escaped;
 }
 
-/** The most bytes that a text with control characters takes in JSON; 0 for other values, which grow little. */
+/** The most bytes that a text with control characters or slashes takes in JSON; 0 for other values. */
 function escapedBytes(item: unknown): number {
-  return typeof item === 'string' && RARE_CONTROL.test(item) ? ESCAPE_BYTES * item.length : 0;
+  return typeof item === 'string' && COSTLY_ESCAPE.test(item) ? ESCAPE_BYTES * item.length : 0;
 }
 
 function jsonNumber(n: number, { digits, invalidNumbers }: JsonSettings): number | string | null {

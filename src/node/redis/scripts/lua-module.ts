@@ -29,6 +29,7 @@ export interface LuaFunctions {
   lua_insert(state: number, index: number): void;
   lua_type(state: number, index: number): number;
   lua_toboolean(state: number, index: number): number;
+  lua_isnumber(state: number, index: number): number;
   lua_tonumber(state: number, index: number): number;
   lua_tolstring(state: number, index: number, length: number): number;
   lua_pushnil(state: number): void;

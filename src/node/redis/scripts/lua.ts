@@ -8,6 +8,7 @@
  *
  * Cost: 10 ms and 1 MB. The memory grows up to `MAX_BYTES` and is freed only with the interpreter.
  */
+import { randomInt } from 'node:crypto';
 import { RedisError } from '../redis-error.js';
 import { type CompiledLua, LuaInstance } from './lua-module.js';
 import { PRELUDE } from './prelude.js';
@@ -89,6 +90,13 @@ export class LuaStack {
 
   number(index: number): number {
     return this.#instance.functions.lua_tonumber(this.#state, index);
+  }
+
+  /** A parameter that is a number, or a string with one. Errors: an error for the script. */
+  checkedNumber(index: number): number {
+    if (index > this.size || this.#instance.functions.lua_isnumber(this.#state, index) === 0)
+      throw new RedisError(`bad argument #${index} (number expected)`);
+    return this.number(index);
   }
 
   /** A copy of the string at an index. */
@@ -210,7 +218,7 @@ export class Lua {
     this.#runPrelude(functions);
   }
 
-  /** Calls the prelude with a table of the node's functions. Its result stays on the stack. */
+  /** Calls the prelude with a table of the node's functions, and a random seed. Its result stays on the stack. */
   #runPrelude(functions: Readonly<Record<string, LuaFunction>>): void {
     this.compile(Buffer.from(PRELUDE), 'prelude');
     this.stack.pushTable();
@@ -219,7 +227,8 @@ export class Lua {
       this.#pushFunction(work);
       this.stack.setField();
     }
-    this.#instance.functions.lua_pcall(this.#state, 1, 1, NO_ERROR_HANDLER);
+    this.stack.pushNumber(randomInt(2 ** 31));
+    this.#instance.functions.lua_pcall(this.#state, 2, 1, NO_ERROR_HANDLER);
   }
 
   /** The most memory that scripts have used. The interpreter keeps it. */

@@ -66,9 +66,11 @@ function lengthBytes({ short, shortLimit, long }: Lengths, length: number): Buff
 }
 
 function numberBytes(n: number): Buffer {
-  if (!Number.isSafeInteger(n)) {
-    const bytes = Buffer.alloc(9, FLOAT_64);
-    bytes.writeDoubleBE(n, 1);
+  if (!Number.isInteger(n) || n < -(2 ** 63) || n >= 2 ** 63) {
+    const isShort = Math.fround(n) === n;
+    const bytes = isShort ? Buffer.alloc(5, FLOAT_32) : Buffer.alloc(9, FLOAT_64);
+    if (isShort) bytes.writeFloatBE(n, 1);
+    else bytes.writeDoubleBE(n, 1);
     return bytes;
   }
   if (n >= MIN_SHORT_INTEGER && n <= MAX_SHORT_INTEGER) return Buffer.of(n & 0xff);

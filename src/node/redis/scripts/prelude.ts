@@ -3,15 +3,20 @@
  * the node (`host`, from interpreter.ts), and returns the function that executes a script. In this order, it
  *
  * 1. builds the libraries that scripts see, such as `redis` and `cjson`;
- * 2. replaces standard functions that are slow, or could damage the interpreter or change the libraries;
+ * 2. replaces standard functions that differ in Redis, are slow, or could damage the interpreter or the libraries;
  * 3. makes the libraries read-only, because all scripts share them;
  * 4. defines how scripts and libraries of functions are executed.
  *
  * Functions that reach files, the process or compiled code are missing. As in Redis, a script cannot create global
  * variables. The number in `error(text, n)` selects the caller whose line the error names.
  */
+import { REDIS_VERSION } from '../redis-version.js';
+
+/** The version as scripts compare it: one byte for each of its numbers. */
+const VERSION_NUMBER = REDIS_VERSION.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
+
 export const PRELUDE: string = String.raw`
-local host = ...
+local host, seed = ...
 -- The global variables of the script that is executed.
 local current
 -- Tables that scripts cannot change, with their content.
@@ -40,33 +45,55 @@ local function results(isDone, ...)
   error((...), 3)
 end
 
+-- A request with invalid arguments fails like a command.
+local call = host.call
+local function tryCommand(...)
+  local isDone, reply = call(...)
+  if isDone then return reply end
+  return { err = 'ERR ' .. reply }
+end
+
 for name, work in pairs(host) do
   host[name] = function(...) return results(work(...)) end
 end
+
+-- Otherwise the scripts of all regions would draw the same numbers.
+math.randomseed(seed)
 
 -- 1. Libraries
 
 -- The empty functions accept settings that have no effect here.
 local redis = {
-  pcall = host.call,
+  pcall = tryCommand,
   sha1hex = host.sha1hex,
   log = host.log,
-  setresp = function() end,
+  setresp = host.setresp,
   set_repl = function() end,
   replicate_commands = function() return true end,
+  REDIS_VERSION = '${REDIS_VERSION}', REDIS_VERSION_NUM = ${VERSION_NUMBER},
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
 }
 
 function redis.call(...)
-  local reply = host.call(...)
+  local reply = tryCommand(...)
   if type(reply) == 'table' and reply.err then error(reply) end
   return reply
 end
 
-function redis.status_reply(text) return { ok = text } end
+local NO_TEXT = 'ERR wrong number or type of arguments'
 
-function redis.error_reply(text) return { err = text } end
+function redis.status_reply(text)
+  if type(text) ~= 'string' then return { err = NO_TEXT } end
+  return { ok = text }
+end
+
+-- Clients take the first word of an error as its code, so a single word gets one.
+function redis.error_reply(text)
+  if type(text) ~= 'string' then return { err = NO_TEXT } end
+  if text:sub(1, 1) == '-' then text = text:sub(2) end
+  return { err = text:find(' ', 1, true) and text or 'ERR ' .. text }
+end
 
 local libraries = {
   redis = redis,
@@ -88,6 +115,7 @@ local libraries = {
     unpack_one = function(bytes, start) return host.decodeMessagePack(bytes, 1, start or 0) end,
     unpack_limit = function(bytes, count, start) return host.decodeMessagePack(bytes, count, start or 0) end,
   },
+  struct = { pack = host.packStruct, unpack = host.unpackStruct, size = host.measureStruct },
   bit = {},
   string = string, table = table, math = math, coroutine = coroutine,
   os = { clock = os.clock },
@@ -123,6 +151,48 @@ function string.rep(text, count)
   return rep(rep(text, most), math.floor(count / most)) .. rep(text, count % most)
 end
 
+-- The original format and tonumber compute with integers of 32 bits, where those of Redis have 64.
+local format = string.format
+local function isLong(value)
+  local n = tonumber(value)
+  return n and not (n > -1 and n < 2^31)
+end
+
+function string.format(pattern, ...)
+  local count, values, i = select('#', ...), { ... }, 1
+  while i <= count and not isLong(values[i]) do i = i + 1 end
+  if i > count then return format(pattern, ...) end
+  i = 0
+  pattern = string.gsub(pattern, '%%([-+ #0]*)(%d?%d?)(%.?%d?%d?)(.)', function(flags, width, precision, letter)
+    if letter == '%' then return end
+    i = i + 1
+    if not (letter:find('[diouxX]') and isLong(values[i])) then return end
+    values[i] = host.formatInteger(tonumber(values[i]), flags, width, precision, letter)
+    return '%s'
+  end)
+  return format(pattern, originalUnpack(values, 1, count))
+end
+
+function libraries.tonumber(value, base)
+  local n = tonumber(value, base)
+  -- With a base, the original returns this number for all larger ones.
+  if n ~= 2^32 - 1 or not base or tonumber(base) == 10 then return n end
+  local digits = string.match(value, '^%s*0[xX](%x+)%s*$')
+  digits = tonumber(base) == 16 and digits or string.match(value, '%w+')
+  n = 0
+  for digit in digits:gmatch('.') do n = n * base + tonumber(digit, base) end
+  return string.find(value, '-', 1, true) and 2^64 or math.min(n, 2^64)
+end
+
+-- A failed command raises a table, but scripts expect its text from pcall.
+local function withErrorText(isDone, ...)
+  local problem = ...
+  if not isDone and type(problem) == 'table' and type(problem.err) == 'string' then return false, problem.err end
+  return isDone, ...
+end
+
+function libraries.pcall(...) return withErrorText(pcall(...)) end
+
 function table.insert(list, ...)
   checkChange(list)
   return insert(list, ...)
@@ -139,8 +209,8 @@ for _, name in pairs({
   libraries.bit[name] = host[name]
 end
 for _, name in pairs({
-  'assert', 'error', 'getmetatable', 'ipairs', 'next', 'pairs', 'pcall', 'rawequal', 'rawget', 'rawset', 'select',
-  'setmetatable', 'tonumber', 'tostring', 'type', 'unpack', 'xpcall',
+  'assert', 'error', 'getmetatable', 'ipairs', 'next', 'pairs', 'rawequal', 'rawget', 'rawset', 'select',
+  'setmetatable', 'tostring', 'type', 'unpack', 'xpcall',
 }) do
   libraries[name] = _G[name]
 end

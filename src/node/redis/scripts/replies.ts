@@ -8,37 +8,59 @@
  *   null        `false`                        `nil` also becomes null, and `true` becomes 1
  *   status      table with the field `ok`
  *   error       table with the field `err`
- *   float       table with the field `double`  occurs only in results
+ *
+ * A script can also return the types of RESP 3, and receives them after `redis.setresp(3)`:
+ *
+ *   null        `nil`
+ *   boolean     boolean                        only after `redis.setresp(3)`
+ *   float       table with the field `double`
+ *   map         table with the field `map`
+ *   set         table with the field `set`, whose keys are the members
+ *
+ * No command replies with a big number or a verbatim string. In a result, both become strings.
  */
 import { RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
-import { MAX_INT64, MIN_INT64 } from '../request.js';
+import { floatIn, MAX_INT64, MIN_INT64 } from '../request.js';
 import { BOOLEAN, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
 
 const LINE_END = '\r\n';
 /** The most tables within each other. Each takes a value of the stack. */
 const MAX_DEPTH = 1000;
 const MAX_LINE_BYTES = 64 << 10;
+/** The replies that become a table with one field, by their first byte. */
+const FIELDS: Readonly<Record<string, string>> = { '+': 'ok', '-': 'err', ',': 'double', '%': 'map', '~': 'set' };
+/** Room on the stack for such a table, its field, and a pair of a map in it. */
+const WRAPPED_VALUES = 8;
 
 /**
- * Pushes the reply that begins at `at`, and returns the position after it. The reply is in RESP 2, where the first byte
- * is `+` for a status, `-` for an error, `:` for an integer, `*` for an array and `$` for a string.
+ * Pushes the reply that begins at `at`, and returns the position after it. The first byte of a reply is `+` for a
+ * status, `-` for an error, `:` for an integer, `*` for an array and `$` for a string. RESP 3 adds `_` for null, `#` for
+ * a boolean, `,` for a float, `%` for a map and `~` for a set.
  */
 export function pushReply(stack: LuaStack, reply: Buffer, at = 0): number {
   const lineEnd = reply.indexOf(LINE_END, at);
   const end = lineEnd + LINE_END.length;
   const kind = String.fromCharCode(reply[at] as number);
   const line = reply.subarray(at + 1, lineEnd);
-  if (kind === '+' || kind === '-') {
+  const text = line.toString('latin1');
+  const field = FIELDS[kind];
+  if (field !== undefined) {
+    let next = end;
+    stack.reserve(WRAPPED_VALUES);
     stack.pushTable();
-    stack.pushText(kind === '+' ? 'ok' : 'err');
-    stack.pushBytes(line);
+    stack.pushText(field);
+    if (kind === '%' || kind === '~') next = pushPairs(stack, reply, end, Number(text), kind === '%');
+    else if (kind === ',') stack.pushNumber(floatIn(text) ?? Number.NaN);
+    else stack.pushBytes(line);
     stack.setField();
-    return end;
+    return next;
   }
   // The integer itself, or the length of the array or string, which is -1 for null.
-  const n = Number(line.toString('latin1'));
+  const n = Number(text);
   if (kind === ':') stack.pushNumber(n);
+  else if (kind === '_') stack.pushNil();
+  else if (kind === '#') stack.pushBoolean(text === 't');
   else if (n < 0) stack.pushBoolean(false);
   else if (kind === '*') return pushArray(stack, reply, end, n);
   else {
@@ -59,34 +81,84 @@ function pushArray(stack: LuaStack, reply: Buffer, start: number, count: number)
   return at;
 }
 
-/** Writes the value at the top as a reply, and removes it. Errors: ERR for a table that contains itself. */
-export function writeResult(reply: ReplyWriter, stack: LuaStack): void {
+/** Pushes a table with the pairs of a map, or with the members of a set as its keys. */
+function pushPairs(stack: LuaStack, reply: Buffer, start: number, count: number, hasValues: boolean): number {
+  let at = start;
+  stack.pushTable();
+  for (let i = 0; i < count; i++) {
+    at = pushReply(stack, reply, at);
+    if (hasValues) at = pushReply(stack, reply, at);
+    else stack.pushBoolean(true);
+    stack.setField();
+  }
+  return at;
+}
+
+/**
+ * Writes the value at the top as a reply, and removes it. Errors: ERR for a table that contains itself.
+ * @param hasBooleans whether the script has chosen RESP 3
+ */
+export function writeResult(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): void {
   const type = stack.type(TOP);
   if (type === STRING) reply.bulk(stack.bytes(TOP));
   else if (type === NUMBER) reply.integer(integerOf(stack.number(TOP)));
+  else if (type === BOOLEAN && hasBooleans) reply.boolean(stack.boolean(TOP));
   else if (type === BOOLEAN && stack.boolean(TOP)) reply.oneOrZero(true);
-  else if (type === TABLE) writeTable(reply, stack);
+  else if (type === TABLE) writeTable(reply, stack, hasBooleans);
   else reply.null();
   stack.pop();
 }
 
-function writeTable(reply: ReplyWriter, stack: LuaStack): void {
-  if (stack.size > MAX_DEPTH || !stack.reserve()) throw new RedisError('ERR reached lua stack limit');
+function writeTable(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): void {
+  if (stack.size > MAX_DEPTH || !stack.reserve(WRAPPED_VALUES)) throw new RedisError('ERR reached lua stack limit');
   const error = textField(stack, 'err');
   if (error !== undefined) return reply.error(error.replace(/^-/, ''));
   const status = textField(stack, 'ok');
   if (status !== undefined) return reply.status(status.replaceAll(/[\r\n]+/g, ' '));
-  stack.pushField('double');
-  const double = stack.type(TOP) === NUMBER ? stack.number(TOP) : undefined;
-  stack.pop();
-  if (double !== undefined) return reply.double(double);
+  if (useField(stack, 'double', NUMBER, () => reply.double(stack.number(TOP)))) return undefined;
   const count = countItems(stack);
+  if (count === 0 && writeWrapped(reply, stack, hasBooleans)) return undefined;
   reply.array(count);
   for (let i = 1; i <= count; i++) {
     stack.pushItem(TOP, i);
-    writeResult(reply, stack);
+    writeResult(reply, stack, hasBooleans);
   }
   return undefined;
+}
+
+/** Writes the table at the top if it stands for a map, a set, a big number or a verbatim string. Returns whether. */
+function writeWrapped(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): boolean {
+  const writeText = (): void => reply.bulk(stack.bytes(TOP));
+  const writePairs = (kind: 'map' | 'set'): void => {
+    let count = 0;
+    for (stack.pushNil(); stack.next(); stack.pop()) count++;
+    reply[kind](count);
+    for (stack.pushNil(); stack.next();) {
+      // The key stays on the stack for the next round.
+      stack.pushCopy(TOP - 1);
+      writeResult(reply, stack, hasBooleans);
+      if (kind === 'map') writeResult(reply, stack, hasBooleans);
+      else stack.pop();
+    }
+  };
+  const writeVerbatim = (): void => {
+    if (!useField(stack, 'string', STRING, writeText)) reply.array(0);
+  };
+  return (
+    useField(stack, 'map', TABLE, () => writePairs('map')) ||
+    useField(stack, 'set', TABLE, () => writePairs('set')) ||
+    useField(stack, 'big_number', STRING, writeText) ||
+    useField(stack, 'verbatim_string', TABLE, writeVerbatim)
+  );
+}
+
+/** If the table at the top has a field of this type, calls `use` with that field at the top, and returns true. */
+function useField(stack: LuaStack, name: string, type: number, use: () => void): boolean {
+  stack.pushField(name);
+  const isThere = stack.type(TOP) === type;
+  if (isThere) use();
+  stack.pop();
+  return isThere;
 }
 
 /** A field of the table at the top; undefined if it is no text. */

@@ -11,8 +11,8 @@
 import type { NodeLog } from '../../log.js';
 import { RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
-import { Interpreter, SCRIPT_BYTES, type ScriptCall, sha1 } from './interpreter.js';
-import { type LuaStack, MAX_BYTES, ScriptTimeout, TOP } from './lua.js';
+import { Interpreter, type ResultReader, SCRIPT_BYTES, type ScriptCall, sha1 } from './interpreter.js';
+import { MAX_BYTES, ScriptTimeout, TOP } from './lua.js';
 import { type CompiledLua, compileLua } from './lua-module.js';
 import { plainAt, type Plain } from './plain-values.js';
 import { writeResult } from './replies.js';
@@ -124,7 +124,7 @@ export class Scripts {
   run(credential: string, script: ScriptCall, reply: ReplyWriter): void {
     const before = reply.size;
     try {
-      this.#execute(credential, script, (stack) => writeResult(reply, stack));
+      this.#execute(credential, script, (stack, respVersion) => writeResult(reply, stack, respVersion === 3));
     } catch (error) {
       reply.truncate(before);
       throw error;
@@ -141,7 +141,7 @@ export class Scripts {
     return this.#execute(credential, script, (stack) => plainAt(stack, TOP));
   }
 
-  #execute<T>(credential: string, script: ScriptCall, readResult: (stack: LuaStack) => T): T {
+  #execute<T>(credential: string, script: ScriptCall, readResult: ResultReader<T>): T {
     const { hash } = script;
     const source = this.textOf(hash);
     // Moves the script to the end of the map, as the most recently used one.

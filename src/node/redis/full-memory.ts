@@ -1,0 +1,57 @@
+/**
+ * Keeps transactions and scripts from losing data while the node refuses writes for lack of memory. Removals are still
+ * accepted then. Example: `DEL list` followed by `RPUSH list …` would delete the list and fail to write it again.
+ *
+ * - A transaction is refused as a whole, unless it only reads and removes.
+ * - The commands of a script are not known in advance. Once it has removed something, it may complete its writes in the
+ *   room that the node keeps for the writes of other nodes.
+ */
+import { MerganserError } from '../../base/error.js';
+import type { Engine } from '../../store/engine.js';
+import type { Context } from './command.js';
+import { RedisError, textOfError } from './redis-error.js';
+import type { Request } from './request.js';
+
+/** The commands that change keys only by removing something. */
+export const REMOVALS: ReadonlySet<string> = new Set(
+  [
+    'del unlink getdel flushdb flushall hdel srem spop xdel xtrim xack',
+    'lpop rpop lmpop blpop brpop blmpop lrem ltrim',
+    'zrem zremrangebyrank zremrangebyscore zremrangebylex zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop',
+  ].flatMap((names) => names.split(' ')),
+);
+
+/** Errors: EXECABORT if memory is full, and the transaction may need some. */
+export function checkMemoryFor({ store, commands }: Context, queue: readonly Request[]): void {
+  const mayNeedMemory = (request: Request): boolean => {
+    const name = request.word(0);
+    const { effects = [], subcommands } = commands.get(name) ?? {};
+    const writes = effects.includes('write') || subcommands?.()[request.word(1)]?.effects?.includes('write') === true;
+    return (writes && !REMOVALS.has(name)) || ['eval', 'evalsha', 'fcall'].includes(name);
+  };
+  try {
+    store.checkMemory();
+  } catch (error) {
+    if (!(error instanceof MerganserError)) throw error;
+    if (queue.some(mayNeedMemory))
+      throw new RedisError(`EXECABORT Transaction discarded because of: ${textOfError(error)}`);
+  }
+}
+
+/** Runs the commands of one script. */
+export class ScriptWrites {
+  readonly #store: Engine;
+  #hasRemoved = false;
+
+  constructor(store: Engine) {
+    this.#store = store;
+  }
+
+  /** @param name of the command that `execute` runs, in lower case */
+  run(name: string, execute: () => void): void {
+    if (this.#hasRemoved) return this.#store.withLastMemory(execute);
+    const lastWrite = this.#store.dot;
+    execute();
+    this.#hasRemoved = this.#store.dot !== lastWrite && REMOVALS.has(name);
+  }
+}

@@ -1,0 +1,34 @@
+/**
+ * Formats integers of 64 bits for `string.format`. The interpreter is compiled for 32 bits, so its own `%d` turns every
+ * larger number, such as a time in milliseconds, into -2147483648. The prelude passes such numbers here.
+ */
+import type { LuaFunction } from './lua.js';
+
+const BASES: Readonly<Record<string, number>> = { o: 8, x: 16, X: 16 };
+
+/** Its parameters: the number, and the flags, width, precision (with its dot) and letter of the conversion. */
+export const formatInteger: LuaFunction = (stack) => {
+  const [flags = '', width, precision = '', letter = ''] = [2, 3, 4, 5].map((i) => stack.bytes(i).toString());
+  const isSigned = letter === 'd' || letter === 'i';
+  const whole = Math.trunc(stack.number(1));
+  // A processor converts a number out of range to the smallest integer.
+  const n = whole >= -(2 ** 63) && whole < 2 ** (isSigned ? 63 : 64) ? BigInt(whole) : -(2n ** 63n);
+  const magnitude = isSigned && n < 0n ? -n : BigInt.asUintN(64, n);
+  const digits = magnitude.toString(BASES[letter] ?? 10).padStart(Number(precision.slice(1)), '0');
+  const prefix = isSigned ? signOf(n, flags) : basePrefixOf(letter, flags);
+  const padsWithZeros = flags.includes('0') && !flags.includes('-') && precision === '';
+  const text = prefix + digits.padStart(padsWithZeros ? Number(width) - prefix.length : 0, '0');
+  const padded = flags.includes('-') ? text.padEnd(Number(width)) : text.padStart(Number(width));
+  stack.pushText(letter === 'X' ? padded.toUpperCase() : padded);
+  return 1;
+};
+
+function signOf(n: bigint, flags: string): string {
+  if (n < 0n) return '-';
+  return ['+', ' '].find((sign) => flags.includes(sign)) ?? '';
+}
+
+function basePrefixOf(letter: string, flags: string): string {
+  if (!flags.includes('#') || letter === 'u') return '';
+  return letter === 'o' ? '0' : '0x';
+}

@@ -1,0 +1,95 @@
+/** While memory is full, no command, transaction or script removes data and then fails to write its replacement. */
+import { beforeEach, expect, it } from 'vitest';
+import { MerganserError } from '../../../src/base/error.js';
+import { REMOVALS } from '../../../src/node/redis/full-memory.js';
+import { type Engine, engineOf } from '../../../src/store/engine.js';
+import { aNode, urlOf } from '../nodes.js';
+import { RawClient, type Reply } from './raw-client.js';
+
+const DATA = [
+  'SET text a',
+  'HSET hash a 1 b 2',
+  'HINCRBY hash calls 1',
+  'INCR count',
+  'RPUSH list 1 2 3',
+  'RPUSH other 4',
+  'SADD set a b',
+  'SADD set2 c',
+  'ZADD sorted 0 a 0 b',
+  'GEOADD places 13 38 a',
+  'XADD stream 1-1 a 1',
+  'XGROUP CREATE stream group 0',
+  'XREADGROUP GROUP group worker STREAMS stream >',
+];
+
+let client: RawClient;
+let engine: Engine;
+
+const call = (command: string): Promise<Reply> => client.call(...command.split(' '));
+const content = (): string[] => DATA.map((command) => engine.version(command.split(' ')[1] as string));
+
+function refuse(): never {
+  throw new MerganserError('OUT_OF_MEMORY', 'memory is full');
+}
+
+beforeEach(async () => {
+  const node = await aNode();
+  client = await RawClient.open(urlOf(node));
+  for (const command of DATA) await call(command);
+  engine = engineOf(node.store);
+  engine.admitWrites = refuse;
+});
+
+it('a command that moves or replaces data is refused before it removes anything', async () => {
+  const before = content();
+  for (const command of [
+    'LMOVE list other LEFT LEFT',
+    'BRPOPLPUSH list other 0',
+    'SMOVE set set2 a',
+    'RENAME list other',
+    'COPY list other REPLACE',
+    'MOVE list 1',
+    'SWAPDB 0 1',
+    'SET list a',
+    'MSET list a set b',
+    'GETSET text b',
+    'SET count a',
+    'HSET hash calls a',
+    'HINCRBYFLOAT hash calls 0.5',
+    'BITOP NOT list text',
+    'SORT list STORE other',
+    'SUNIONSTORE set set set2',
+    'ZUNIONSTORE sorted 1 sorted',
+    'ZRANGESTORE list sorted 0 -1',
+    'GEOSEARCHSTORE sorted places FROMMEMBER a BYRADIUS 1 km',
+    'XADD stream MAXLEN 0 * a 2',
+  ]) {
+    expect.soft(String(await call(command)), command).toMatch(/^Error: OOM/);
+    expect.soft(content(), command).toEqual(before);
+  }
+});
+
+it('a transaction that writes is refused as a whole', async () => {
+  for (const write of ['RPUSH list 4', 'XGROUP CREATE list group 0 MKSTREAM', 'EVAL return(1) 0']) {
+    for (const command of ['MULTI', 'DEL list', write]) await call(command);
+    expect(String(await call('EXEC'))).toMatch(/^Error: EXECABORT .* OOM/);
+    expect(await call('LLEN list')).toBe(3);
+  }
+});
+
+it('a transaction that reads and removes is executed', async () => {
+  const commands = ['GET text', 'HDEL hash a', 'LPOP list', 'ZREM sorted a', 'XACK stream group 1-1', 'DEL set'];
+  for (const command of ['MULTI', ...commands]) await call(command);
+  expect(await call('EXEC')).toEqual(['a', 1, '1', 1, 1, 1]);
+  expect(await client.call('COMMAND', 'INFO', ...REMOVALS)).not.toContain(null);
+});
+
+it('a script that has removed something completes its writes, while there is any room', async () => {
+  const move = (from: string): Promise<Reply> =>
+    client.call('EVAL', `return redis.call('RPUSH', 'other', redis.call('LPOP', '${from}') or 'none')`, '0');
+  expect(await move('list')).toBe(2);
+  expect(String(await move('absent'))).toMatch(/^Error: OOM/);
+  expect(String(await call('RPUSH other 5'))).toMatch(/^Error: OOM/);
+  engine.replica.checkMemory = refuse;
+  expect(String(await move('list'))).toMatch(/^Error: OOM/);
+});
