@@ -234,6 +234,11 @@ export class JointEstimate {
   count(): number {
     return this.#all.estimate();
   }
+
+  /** The registers, for `addRegisters`. */
+  encode(): Uint8Array {
+    return encodeRegisters(this.#all);
+  }
 }
 
 /** The estimated number of distinct elements, as an integer. */

@@ -21,7 +21,7 @@ import type { Crdt } from '../crdt/crdt.js';
 import type { Slots } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import type { BeforeImages } from './snapshots/before-images.js';
-import { type Cells, isReservedName, NO_CELL, WATCHED } from './cells.js';
+import { type Cells, isReservedName, LIVE, NO_CELL, WATCHED } from './cells.js';
 import type { ClusterView } from './cluster-view.js';
 import { EvictionOrder } from './eviction-order.js';
 import { hashBytes } from './indexes/key-index.js';
@@ -127,7 +127,8 @@ export class Caches {
       // Values that cannot be evicted count as well, so that the loop ends.
       remaining -= ENTRY_BYTES + slots.valueBytes(cells.head(cell));
       if (this.#release(cell)) this.evicted++;
-      else this.#order.keep(cell);
+      // `#release` may have merged a frame that deletes the key, or that deletes it and adds it to the order again.
+      else if (cells.hasFlag(cell, LIVE) && !this.#order.has(cell)) this.#order.keep(cell);
     }
     return true;
   }

@@ -27,6 +27,7 @@ import { Log } from './handles/log.js';
 import { Presence } from './handles/presence.js';
 import { Register } from './handles/register.js';
 import { counterOfSums, SessionSums } from './handles/session-sums.js';
+import { addEstimate } from './handles/unique.js';
 import { expireIfLive, expiryTime, expiryVersion, removeExpiry, requestedExpiry } from './expiry/key-expiry.js';
 import { SnapshotView } from './snapshots/snapshot-view.js';
 import type { Rights } from './escrow/rights.js';
@@ -277,6 +278,11 @@ export class Engine extends Store {
     const type = this.type(key);
     const handle: unknown = type === undefined || type === 'register' ? undefined : this.open(type, key);
     return handle instanceof ContainerHandle ? handle.size() : 0;
+  }
+
+  /** Adds all elements of another estimate to a key of the type `unique`, for PFMERGE (handles/unique.ts). */
+  addEstimate(key: string, registers: Uint8Array): void {
+    addEstimate(this.#access, key, registers);
   }
 
   // Expiry and caches.

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/store/engine.js';
 import { Lab, type LabNode } from '../sync/lab.js';
+import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { store } from './a-store.js';
 
 function aCache(): Engine {
@@ -35,6 +36,18 @@ function cellsOf({ replica: { cells } }: Engine, prefix: string): number {
 }
 
 describe('a cache', () => {
+  it('forgets a key whose deletion is merged during its eviction', () => {
+    const [db, other] = [aCache(), store('b')];
+    other.register('cache:1').set(1);
+    db.replica.apply([new EncodedFrame(other).decodeFor(db)]);
+    other.register('cache:1').delete();
+    const isDeferred = true;
+    db.replica.apply([new EncodedFrame(other).decodeFor(db)], isDeferred);
+    db.replica.caches?.evict();
+    db.register('cache:1').set(2);
+    expect(db.replica.caches?.size).toBe(1);
+  });
+
   it('gives up first what is not read', () => {
     const db = aCache();
     for (let i = 0; i < 1000; i++) {

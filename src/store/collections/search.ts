@@ -146,7 +146,9 @@ export class Search {
         const sign = order.isDescending ? -1 : 1;
         yield* sortInSteps(items, (a, b) => sign * compareValues(a.value, b.value));
       }
-      return yield* this.#confirm(items, limit, dropped.cells);
+      const found = yield* this.#confirm(items, limit, dropped.cells);
+      // `#confirm` pauses too. The caller would take a key that got the number of a dropped document for that document.
+      return found.filter((document) => !dropped.cells.has(document));
     } finally {
       dropped.end();
     }

@@ -69,7 +69,7 @@ export class ExpiryCleanup {
    */
   #lastUnreachableAt = Number.NEGATIVE_INFINITY;
   /** The removal that is in progress. A large container takes several calls of `removeDueKeys`. */
-  #removal: { readonly expiryCell: number; readonly steps: Steps<void> } | undefined;
+  #removal: { readonly key: string; readonly steps: Steps<void> } | undefined;
 
   constructor(access: Access) {
     this.#access = access;
@@ -108,7 +108,7 @@ export class ExpiryCleanup {
     return this.#replica.cells.tag(expiryCell) !== expiry.tag;
   }
 
-  /** Hides the key of an expiry cell if its time has come. Returns whether it is hidden. */
+  /** Hides the key of an expiry cell if its time has come. Returns whether it is hidden; false for NO_CELL. */
   #hideKeyIfDue(expiryCell: number): boolean {
     const { cells } = this.#replica;
     if (!cells.exists(expiryCell) || this.#replica.type(expiryCell).expiry === undefined) return false;
@@ -134,7 +134,8 @@ export class ExpiryCleanup {
       const { self } = this.#replica;
       return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
     }
-    this.#removal = { expiryCell, steps: this.#deletionSteps(cells.name(expiryCell)) };
+    const key = cells.name(expiryCell);
+    this.#removal = { key, steps: this.#deletionSteps(key) };
     return this.#continueInBackground();
   }
 
@@ -156,10 +157,10 @@ export class ExpiryCleanup {
   }
 
   #continueInBackground(): void {
-    const { expiryCell, steps } = this.#removal as { expiryCell: number; steps: Steps<void> };
+    const { key, steps } = this.#removal as { key: string; steps: Steps<void> };
     this.#withExpiredVisible(() => {
       for (let left = KEYS_PER_CALL / ITEMS_PER_STEP; left > 0; left--) {
-        if (this.#runOneStep(expiryCell, steps)) continue;
+        if (this.#runOneStep(key, steps)) continue;
         this.#removal = undefined;
         return;
       }
@@ -168,16 +169,13 @@ export class ExpiryCleanup {
 
   /** Removes an expired key in steps, so that it can be written again; undefined if there is none with this name. */
   removeInSteps(key: string): Steps<void> | undefined {
-    const expiryCell = this.#access.expiryCell(key);
-    return expiryCell !== NO_CELL && this.#hideKeyIfDue(expiryCell)
-      ? this.#removeForWriter(key, expiryCell)
-      : undefined;
+    return this.#hideKeyIfDue(this.#access.expiryCell(key)) ? this.#removeForWriter(key) : undefined;
   }
 
-  *#removeForWriter(key: string, expiryCell: number): Steps<void> {
+  *#removeForWriter(key: string): Steps<void> {
     const steps = this.#deletionSteps(key);
     try {
-      while (this.#withExpiredVisible(() => this.#runOneStep(expiryCell, steps))) yield;
+      while (this.#withExpiredVisible(() => this.#runOneStep(key, steps))) yield;
     } finally {
       steps.return();
     }
@@ -187,7 +185,9 @@ export class ExpiryCleanup {
    * Runs one step of a removal. Returns whether more steps follow. If the store refuses a write, the key stays hidden,
    * and is tried again later.
    */
-  #runOneStep(expiryCell: number, steps: Steps<void>): boolean {
+  #runOneStep(key: string, steps: Steps<void>): boolean {
+    // Each step looks the cell up, because another key can get its number during a pause.
+    const expiryCell = this.#access.expiryCell(key);
     try {
       const isStillExpired = this.#hideKeyIfDue(expiryCell);
       if (isStillExpired) return steps.next().done !== true;

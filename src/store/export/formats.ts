@@ -44,7 +44,7 @@ import type { Stream } from '../handles/stream.js';
 import type { Trace } from '../handles/stream-cells.js';
 import type { PendingEntry, Progress } from '../handles/stream-group.js';
 import type { Top } from '../handles/top.js';
-import type { Unique } from '../handles/unique.js';
+import { addEstimate, type Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
 import { scaleName } from '../scale-conflicts.js';
 import { bytesIn, fromJson, toLazyJson } from './json-value.js';
@@ -252,13 +252,7 @@ export const uniqueFormat: KeyFormat<Unique> = {
   read({ key }, access) {
     return { value: toBase64url(uniques.registersOf(access.replica.slots, headOf(access, uniques.unique.tag, key))) };
   },
-  write({ key }, { value }, access) {
-    const { slots, self } = access.replica;
-    const registers = bytesIn(value);
-    access.guard.checkMemory();
-    const cell = access.writableCell(uniques.unique.tag, key);
-    access.mutate(cell, (head, dot) => uniques.addRegisters(slots, head, self, dot, registers));
-  },
+  write: ({ key }, { value }, access) => addEstimate(access, key, bytesIn(value)),
 };
 
 /** A list of pairs: a value, and how often it was added. */

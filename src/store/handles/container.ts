@@ -123,7 +123,7 @@ export abstract class ContainerHandle extends Handle {
 
   /**
    * Lists the results of `show` for these cells, without `undefined`. Cells that are dropped in the meantime are
-   * omitted.
+   * omitted. That holds from the first step on, so the caller must not pause before it.
    * @param show receives a cell and its position
    */
   protected *listInSteps<T>(cells: ArrayLike<number>, show: (cell: number, i: number) => T | undefined): Batches<T> {

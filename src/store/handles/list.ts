@@ -7,7 +7,7 @@ import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { listAll, type Batches } from '../../base/steps.js';
+import { listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, type Storable, toStorable } from '../../base/value.js';
 import { positionBetween } from '../../crdt/list-position.js';
 import * as type from '../../crdt/list.js';
@@ -103,6 +103,16 @@ export class List<T = unknown> extends OrderedValues {
       const value = this.valueIn(cell);
       return value === undefined ? undefined : { id: cells.name(cell), value };
     });
+  }
+
+  /** Removes the elements outside the indexes [from, to). Elements that are added meanwhile stay. */
+  *trimInSteps(from: number, to: number): Steps<void> {
+    // Both ends are chosen in the first step, because the indexes can change during a pause.
+    const [before, after] = [this.cellsIn(0, from), this.cellsIn(Math.max(from, to), this.size())];
+    const cells = new Int32Array(before.length + after.length);
+    cells.set(before);
+    cells.set(after, before.length);
+    yield* listInSteps(this.listInSteps(cells, (cell) => this.removeElement(cell)));
   }
 
   /** The cell of an element. Errors: BAD_ARGUMENT if the element does not exist. */

@@ -150,7 +150,7 @@ export class MapHandle extends ContainerHandle {
 
   getInSteps(field: string): ValueOrSteps | undefined {
     const cell = this.#liveCells(field)[0];
-    return cell === undefined ? undefined : this.#valueInSteps(cell);
+    return cell === undefined ? undefined : this.#valueInSteps(field, cell);
   }
 
   has(field: string, options?: NoOptions): boolean {
@@ -172,10 +172,11 @@ export class MapHandle extends ContainerHandle {
   }
 
   *deleteInSteps(field: string): Steps<void> {
-    for (const cell of this.#liveCells(field)) {
-      if (this.access.replica.isContainer(cell)) yield* this.removeElementsInSteps(cell);
-      else this.removeElement(cell);
-    }
+    const cells = this.#liveCells(field);
+    // The set comes last: during its pauses, other keys can get the numbers of the other cells.
+    const setCell = cells.find((cell) => this.#tagOf(cell) === SET);
+    for (const cell of cells) if (cell !== setCell) this.removeElement(cell);
+    if (setCell !== undefined) yield* this.removeElementsInSteps(setCell);
   }
 
   /** Field names, sorted. */
@@ -199,7 +200,7 @@ export class MapHandle extends ContainerHandle {
 
   /** In no particular order. Each value is read when its field is reached. */
   entriesInSteps(): Batches<[string, ValueOrSteps]> {
-    return this.#listFields((name, cell) => [name, this.#valueInSteps(cell)]);
+    return this.#listFields((name, cell) => [name, this.#valueInSteps(name, cell)]);
   }
 
   /** All fields as a plain object. JSON.stringify accepts it unless a register contains bytes. */
@@ -361,11 +362,17 @@ export class MapHandle extends ContainerHandle {
     });
   }
 
-  #valueInSteps(cell: number): ValueOrSteps {
+  #valueInSteps(field: string, cell: number): ValueOrSteps {
     const { cells, slots } = this.access.replica;
     const tag = this.#tagOf(cell);
-    if (tag === SET) return this.#sortedElements(cell);
+    if (tag === SET) return this.#sortedElementsOfField(field);
     return tag === REGISTER ? (registers.lazyValue(slots, cells.head(cell)) as LazyValue) : this.#valueOf(cell);
+  }
+
+  /** Finds the field by its name, because the caller may pause before the first step, and cell numbers are reused. */
+  *#sortedElementsOfField(field: string): Steps<readonly string[]> {
+    const setCell = this.#liveCells(field).find((cell) => this.#tagOf(cell) === SET);
+    return setCell === undefined ? [] : yield* this.#sortedElements(setCell);
   }
 
   /** The elements of a set field, sorted. */

@@ -21,15 +21,7 @@ import { checkFinite, checkWhole, describeValue } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import {
-  finish,
-  forEachInSteps,
-  ITEMS_PER_STEP,
-  listAll,
-  listInSteps,
-  type Batches,
-  type Steps,
-} from '../../base/steps.js';
+import { finish, forEachInSteps, listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable, type Value } from '../../base/value.js';
 import { hasDotsBeyond } from '../../crdt/chain.js';
 import { FIRST_ID, idOfSortKey, isAfter, LAST_ID, sortKeyOf } from '../../crdt/stream-id.js';
@@ -121,7 +113,14 @@ export class StreamGroup<T = unknown> extends StreamCells {
 
   /** Removes the group, its consumers and pending entries. The entries of the stream stay. */
   override *clearInSteps(): Steps<void> {
+    // The group exists during all pauses, so that no other caller creates a group of this name meanwhile.
+    if (this.exists()) yield* this.#removeContent();
+    // Removes what consumers have added during the pauses.
+    finish(this.#removeContent());
     this.removeCell(this.#groupCellName);
+  }
+
+  *#removeContent(): Steps<void> {
     yield* this.removeRange(this.rangeOf(this.#pendingPrefix));
     yield* this.removeRange(this.rangeOf(this.#consumerPrefix));
   }
@@ -225,8 +224,12 @@ export class StreamGroup<T = unknown> extends StreamCells {
   *deleteConsumerInSteps(name: string): Steps<number> {
     const pending = (yield* listInSteps(this.pendingInSteps())).filter(({ consumer }) => consumer === name);
     this.removeCell(this.#consumerCellName(name));
-    yield* forEachInSteps(pending, ({ id }) => this.acknowledge(id));
-    return pending.length;
+    let removed = 0;
+    yield* forEachInSteps(pending, ({ id }) => {
+      // Another consumer may have taken over the entry during a pause.
+      if (this.pendingEntry(id)?.consumer === name && this.acknowledge(id)) removed++;
+    });
+    return removed;
   }
 
   /** Which entries were delivered; undefined if the group does not exist. */
@@ -245,13 +248,13 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const { cells, slots } = this.access.replica;
     const end = this.countBefore(sortKeyOf(last), true);
     const examined = this.#bookmark(since)?.rank ?? 0;
-    const late: string[] = [];
-    for (let at = Math.max(examined, this.countBefore(sortKeyOf(start), true)); at < end; at += ITEMS_PER_STEP) {
-      for (const cell of Array.from(this.cellsIn(at, Math.min(at + ITEMS_PER_STEP, end))))
-        if (hasDotsBeyond(slots, cells.head(cell), delivered.covered)) late.push(idOfSortKey(cells.name(cell)));
-      yield;
-    }
-    return late;
+    const from = Math.max(examined, this.countBefore(sortKeyOf(start), true));
+    if (from >= end) return [];
+    const idIfLate = (cell: number): string | undefined =>
+      this.isLive(cell) && hasDotsBeyond(slots, cells.head(cell), delivered.covered)
+        ? idOfSortKey(cells.name(cell))
+        : undefined;
+    return yield* listInSteps(this.listInSteps(this.cellsIn(from, end), idIfLate));
   }
 
   /** The largest identifier up to which all entries were delivered. */

@@ -157,9 +157,14 @@ export class Stream<T = unknown> extends StreamCells {
   *removeOldestInSteps(n: number): Steps<void> {
     const count = Math.min(n, this.entryCount);
     if (count <= 0) return;
-    const { trace } = this;
-    this.writeTrace({ ...trace, last: this.largestId, removed: trace.removed + count });
-    yield* this.removeRange([0, count]);
+    // The trace counts an entry in the step that removes it, because another caller may remove it during a pause.
+    for (const batch of this.listInSteps(this.cellsIn(0, count), (cell) => (this.isLive(cell) ? cell : undefined))) {
+      const cells = batch as readonly number[];
+      const { trace } = this;
+      if (cells.length > 0) this.writeTrace({ ...trace, last: this.largestId, removed: trace.removed + cells.length });
+      for (const cell of cells) this.removeElement(cell);
+      yield;
+    }
   }
 }
 

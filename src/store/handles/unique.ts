@@ -37,3 +37,14 @@ export class Unique extends Handle {
     if (liveCell !== NO_CELL) this.access.mutate(liveCell, (head, dot) => type.clear(slots, head, self, dot));
   }
 }
+
+/**
+ * Adds all elements of another estimate to a key. Errors: MALFORMED_MESSAGE, TYPE_CONFLICT, OUT_OF_MEMORY.
+ * @param registers the encoded sketch of the other estimate (`registersOf` in crdt/unique.ts)
+ */
+export function addEstimate(access: Access, key: string, registers: Uint8Array): void {
+  const { slots, self } = access.replica;
+  access.guard.checkMemory();
+  const cell = access.writableCell(type.unique.tag, key);
+  access.mutate(cell, (head, dot) => type.addRegisters(slots, head, self, dot, registers));
+}
