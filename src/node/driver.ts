@@ -245,13 +245,16 @@ export class Driver implements TransportEvents {
   #notify(): void {
     clearImmediate(this.#nextNotification);
     this.#nextNotification = undefined;
+    // A watcher can remove elements. Their ghosts must stay until the next notification has reported that.
+    const droppable = this.#options.store.replica.vv.clone();
     try {
       this.#options.store.notifyWatchers();
     } finally {
       // Also if a watcher of the embedding application throws: the application gets the error, and the step continues.
       this.#options.finishStep();
       const { journal, isBackingUp } = this.#options;
-      this.#options.replicator.collectGhosts(this.now(), isBackingUp() ? NO_REMOVALS : journal?.encodedRemovals);
+      if (journal !== undefined) droppable.meet(journal.encodedRemovals);
+      this.#options.replicator.collectGhosts(this.now(), isBackingUp() ? NO_REMOVALS : droppable);
     }
   }
 

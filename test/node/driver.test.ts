@@ -66,6 +66,22 @@ describe('a driver', () => {
     expect([advance.mock.calls.length > 1, db.replica.keyCounts.total]).toEqual([true, KEYS]);
   });
 
+  it('reports the removal of an element that a watcher has made, before it drops the cell', () => {
+    const db = store();
+    const driver = driverOf(db);
+    const jobs = db.set('jobs');
+    for (const job of ['a', 'b']) jobs.add(job);
+    const sizes: number[] = [];
+    db.watch('set', 'jobs', () => sizes.push(jobs.size()));
+    db.watch('counter', 'done', () => jobs.delete('a'));
+    db.increment('done');
+    // Ghosts are collected once per heartbeat.
+    vi.spyOn(driver, 'now').mockReturnValue(driver.now() + 60_000);
+    driver.step();
+    driver.step();
+    expect(sizes).toEqual([1]);
+  });
+
   it('reports an error of the background work, and completes the step', () => {
     const db = store();
     const errors: unknown[] = [];
