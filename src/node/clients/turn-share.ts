@@ -14,6 +14,9 @@
  * Example: a batch has 100 increments, and the system suspends the process for 20 ms in the middle of it. Only one
  * group is slow, so the batch stays whole. In a batch of operations of 0.9 ms each, the first two groups are slow, and
  * the client pauses after 8 operations.
+ *
+ * A Redis command in steps should also stay whole if it is short, although the share ends in its middle. So after
+ * `beginCommand`, the share lasts until the command itself has taken `WHOLE_COMMAND_MS`.
  */
 import { performance } from 'node:perf_hooks';
 import { TURN_MS, type TurnQueue } from './turn-queue.js';
@@ -26,6 +29,8 @@ const SLOW_MS = 1;
 const CHECK_MS = 4;
 /** Number of operations that are timed together. */
 const GROUP_OPERATIONS = 4;
+/** A command in steps runs this long before its first pause. A slow step counts as `SLOW_MS`, like a slow group. */
+const WHOLE_COMMAND_MS = 2;
 
 export class TurnShare {
   readonly #turns: TurnQueue;
@@ -40,6 +45,9 @@ export class TurnShare {
   #wasGroupSlow = false;
   /** Time of the groups since the last check. A slow group counts as `SLOW_MS`: the process may have been suspended. */
   #groupsMs = 0;
+  /** The rest of `WHOLE_COMMAND_MS` for the present command; 0 or less if it may pause. */
+  #wholeMsLeft = 0;
+  #stepBegan = 0;
 
   /** @param turns is told all time that the client uses */
   constructor(turns: TurnQueue) {
@@ -96,12 +104,24 @@ export class TurnShare {
     this.#uncheckedLeft = 0;
   }
 
+  /** Starts a command in steps. `renewIfUsedUp` must follow each step, and returns false while the command is short. */
+  beginCommand(): void {
+    this.#wholeMsLeft = WHOLE_COMMAND_MS;
+    this.#stepBegan = performance.now();
+  }
+
+  endCommand(): void {
+    this.#wholeMsLeft = 0;
+  }
+
   /** Begins a new share if the present one is used up. Returns whether it was, so that the client must pause. */
   renewIfUsedUp(): boolean {
     this.#uncheckedLeft = UNCHECKED_OPERATIONS;
     this.#groupsMs = 0;
     const now = performance.now();
-    if (this.#usedMs + now - this.#workBegan < TURN_MS) return false;
+    if (this.#wholeMsLeft > 0) this.#wholeMsLeft -= Math.min(now - this.#stepBegan, SLOW_MS);
+    this.#stepBegan = now;
+    if (this.#wholeMsLeft > 0 || this.#usedMs + now - this.#workBegan < TURN_MS) return false;
     this.#turns.countTime(now - this.#workBegan);
     this.#usedMs = 0;
     this.#workBegan = now;

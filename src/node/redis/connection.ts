@@ -403,6 +403,7 @@ export class RedisConnection implements ClientConnection {
       if (isSteps(rest)) {
         this.#steps = isSilent ? withoutReply(rest, replies) : rest;
         this.#isChanging = changesData(commandOf(this.#reader.request).command);
+        this.#turnShare.beginCommand();
       } else this.#block(rest, isSilent);
     }
     if (this.#delayMs > 0) this.#delayReplies();
@@ -432,6 +433,7 @@ export class RedisConnection implements ClientConnection {
     }
     this.#steps = undefined;
     this.#isChanging = false;
+    this.#turnShare.endCommand();
     this.#sendOwnMessages();
     this.#serveWaiting();
   }

@@ -44,10 +44,19 @@ function* readCopy(store: Engine, copy: Access, key: string): Steps<Iterable<Pla
   }
 }
 
-/** Writes this content to a key, and replaces all previous content. */
-export function* writeContent(store: Engine, key: string, content: readonly PlainKey[]): Steps<void> {
+/**
+ * Writes this content to a key. Returns false if the key exists and must not be replaced; then nothing has changed.
+ * @param replaces whether the content replaces an existing key. A caller that has found the key free must pass false,
+ *   because another client can create the key during a pause
+ */
+export function* writeContent(
+  store: Engine,
+  key: string,
+  content: readonly PlainKey[],
+  replaces: boolean,
+): Steps<boolean> {
   yield* store.removeExpiredInSteps(key) ?? [];
-  const replaces = true;
+
   const isTrial = false;
   const keyImport = store.importKeys(replaces, isTrial);
   let isUnfinished = true;
@@ -55,6 +64,7 @@ export function* writeContent(store: Engine, key: string, content: readonly Plai
     for (const part of content) yield* keyImport.add({ ...part, key });
     keyImport.finish();
     isUnfinished = false;
+    return keyImport.summary.existing === 0;
   } catch (error) {
     yield* keyImport.abandon();
     isUnfinished = false;

@@ -35,11 +35,10 @@ export const DATABASE_COMMANDS: Commands = {
       if (from === to) throw new RedisError(SAME_KEY);
       client.permissions.check('write', to);
       const isPossible = store.type(from) !== undefined && store.type(to) === undefined;
-      if (isPossible) {
-        yield* writeContent(store, to, yield* contentOf(store, from));
-        yield* strings.deleteInSteps(from);
-      }
-      reply.oneOrZero(isPossible);
+      const replaces = false;
+      const isWritten = isPossible && (yield* writeContent(store, to, yield* contentOf(store, from), replaces));
+      if (isWritten) yield* strings.deleteInSteps(from);
+      reply.oneOrZero(isWritten);
     },
   },
   swapdb: {
@@ -117,6 +116,7 @@ export function hasOwnContent(store: Engine, key: string): boolean {
 
 /** Gives a key this content, or deletes it if there is none. */
 function* replace({ store, strings }: Context, key: string, content: readonly PlainKey[]): Steps<void> {
-  if (content.length > 0) yield* writeContent(store, key, content);
+  const replaces = true;
+  if (content.length > 0) yield* writeContent(store, key, content, replaces);
   else yield* strings.deleteInSteps(key);
 }

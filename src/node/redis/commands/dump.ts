@@ -6,6 +6,8 @@ import { plainPartsOf, readContent } from '../dump/stored-content.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
+const BUSY_KEY = 'BUSYKEY Target key name already exists.';
+
 export const DUMP: Commands = {
   dump: {
     arity: 2,
@@ -27,7 +29,7 @@ export const DUMP: Commands = {
       const key = request.key(1);
       const { replaces, expireAt } = optionsIn(request);
       const checkFree = (): void => {
-        if (!replaces && store.type(key) !== undefined) throw new RedisError('BUSYKEY Target key name already exists.');
+        if (!replaces && store.type(key) !== undefined) throw new RedisError(BUSY_KEY);
       };
       checkFree();
       const payload = Buffer.from(request.bytesAt(3));
@@ -37,7 +39,7 @@ export const DUMP: Commands = {
       const expiringParts = expireAt === undefined ? parts : parts.map((part) => ({ ...part, expireAt }));
       const hasExpired = expireAt !== undefined && expireAt <= Date.now();
       if (hasExpired) yield* strings.deleteInSteps(key);
-      else yield* writeContent(store, key, expiringParts);
+      else if (!(yield* writeContent(store, key, expiringParts, replaces))) throw new RedisError(BUSY_KEY);
       reply.ok();
     },
   },

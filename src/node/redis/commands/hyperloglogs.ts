@@ -4,7 +4,7 @@ import { JointEstimate } from '../../../crdt/unique.js';
 import { bytesIn } from '../../../store/export/json-value.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../command.js';
-import { contentOf, writeContent } from '../copy-key.js';
+import { contentOf } from '../copy-key.js';
 import { checkKeyCount } from '../long-requests.js';
 import { wrongType } from '../redis-error.js';
 import type { Request } from '../request.js';
@@ -45,11 +45,12 @@ export const HYPERLOGLOGS: Commands = {
     mergeNote: UNION,
     *run(context, request) {
       checkKeyCount('PFMERGE', request.count - 1);
-      // The estimates of all keys, including the target's own, are imported as the parts of one key, which merges them.
-      const estimates: PlainKey[] = [];
-      yield* eachEstimate(context, request, (estimate) => estimates.push(estimate));
-      const parts = estimates.map((part, i) => ({ ...part, more: i < estimates.length - 1 }));
-      yield* writeContent(context.store, request.key(1), parts);
+      const { store } = context;
+      const all = new JointEstimate();
+      yield* eachEstimate(context, request, ({ value }) => all.add(bytesIn(value)));
+      yield* store.removeExpiredInSteps(request.key(1)) ?? [];
+      // Adding to the target, instead of replacing it, keeps the elements that other clients have added meanwhile.
+      if (all.count() > 0) store.addEstimate(request.key(1), all.encode());
       context.reply.ok();
     },
   },

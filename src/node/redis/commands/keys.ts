@@ -80,7 +80,8 @@ export const KEYS: Commands = {
     effects: ['read', 'write', 'delete'],
     mergeNote: 'a copy and a removal: concurrent writes to the old key stay there',
     *run(context, request) {
-      yield* move(context, request.key(1), request.key(2));
+      const replaces = true;
+      yield* move(context, request.key(1), request.key(2), replaces);
       context.reply.ok();
     },
   },
@@ -93,9 +94,8 @@ export const KEYS: Commands = {
       const { store, reply } = context;
       const [from, to] = [request.key(1), request.key(2)];
       if (store.type(from) === undefined) throw new RedisError(NO_KEY);
-      const isFree = store.type(to) === undefined;
-      if (isFree) yield* move(context, from, to);
-      reply.oneOrZero(isFree);
+      const replaces = false;
+      reply.oneOrZero(store.type(to) === undefined && (yield* move(context, from, to, replaces)));
     },
   },
   copy: {
@@ -115,8 +115,7 @@ export const KEYS: Commands = {
       client.permissions.check('write', to);
       if (replaces) client.permissions.check('delete', to);
       const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
-      if (isPossible) yield* writeContent(store, to, yield* contentOf(store, from));
-      reply.oneOrZero(isPossible);
+      reply.oneOrZero(isPossible && (yield* writeContent(store, to, yield* contentOf(store, from), replaces)));
     },
   },
   flushdb: {
@@ -166,11 +165,13 @@ function countExisting({ store, reply }: Context, request: Request): void {
   reply.integer(count);
 }
 
-function* move({ store, strings }: Context, from: string, to: string): Steps<void> {
+/** Returns false if the target exists and must not be replaced. Errors: ERR if the source does not exist. */
+function* move({ store, strings }: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   if (store.type(from) === undefined) throw new RedisError(NO_KEY);
-  if (from === to) return;
-  yield* writeContent(store, to, yield* contentOf(store, from));
-  yield* strings.deleteInSteps(from);
+  if (from === to) return true;
+  const isWritten = yield* writeContent(store, to, yield* contentOf(store, from), replaces);
+  if (isWritten) yield* strings.deleteInSteps(from);
+  return isWritten;
 }
 
 /** Deletes the keys of databases, except those that belong to connected clients: gauges and presences. */

@@ -4,7 +4,7 @@
  */
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
-import { finish, forEachInSteps, LATER, listAll, listInSteps, type Steps } from '../../../base/steps.js';
+import { finish, forEachInSteps, LATER, listAll, type Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
 import { ITEMS_AT_ONCE, popInParts, type Popped, replyInParts } from '../long-replies.js';
@@ -48,7 +48,8 @@ export const LISTS: Commands = {
   linsert: searchAndWrite(5, INSERTIONS, function* (list, request, { reply }) {
     const where = request.word(2);
     if (where !== 'before' && where !== 'after') throw syntaxError();
-    const pivot = (yield* itemsIn(list, 0, list.size())).find(hasBytes(request.bytesAt(3)));
+    const matches = (yield* itemsIn(list, 0, list.size())).filter(hasBytes(request.bytesAt(3)));
+    const pivot = matches.find((item) => isUnchanged(list, item));
     // Redis replies 0 for an absent key, and -1 for a list without the pivot.
     if (pivot === undefined) return reply.integer(list.size() === 0 ? 0 : -1);
     const value = storedValueOf(request.bytesAt(4));
@@ -68,16 +69,18 @@ export const LISTS: Commands = {
     const count = request.clamped(2);
     const found = (yield* itemsIn(list, 0, list.size())).filter(hasBytes(request.bytesAt(3)));
     // A count of 2 removes the first two matches, -2 the last two, and 0 all.
-    const removed = count < 0 ? found.slice(count) : found.slice(0, count === 0 ? found.length : count);
-    yield* forEachInSteps(removed, ({ id }) => list.delete(id));
-    reply.integer(removed.length);
+    const limit = count === 0 ? found.length : Math.abs(count);
+    let removed = 0;
+    yield* forEachInSteps(count < 0 ? found.reverse() : found, (item) => {
+      if (removed === limit || !isUnchanged(list, item)) return;
+      list.delete(item.id);
+      removed++;
+    });
+    reply.integer(removed);
   }),
   ltrim: write(4, REMOVAL, function* (list, request, { reply }) {
     const [from, to] = rangeIn(request, list.size());
-    const keepsAny = from < to;
-    const before = yield* listInSteps(list.rangeInSteps(0, keepsAny ? from : list.size()));
-    const after = keepsAny ? yield* listInSteps(list.rangeInSteps(to, list.size())) : [];
-    yield* forEachInSteps([...before, ...after], ({ id }) => list.delete(id));
+    yield* from < to ? list.trimInSteps(from, to) : list.trimInSteps(0, 0);
     reply.ok();
   }),
   lpop: pop('left'),
@@ -278,12 +281,14 @@ function* popAll(
     begin,
     write: ({ text }) => reply.bulk(text),
     remove: ({ id }) => list.delete(id),
-    isThere: (item) => hasValue(item, list.getInSteps(item.id)),
+    isThere: (item) => isUnchanged(list, item),
     sizeOf: ({ text }) => Buffer.byteLength(text),
   });
 }
 
-function hasValue({ value, text }: Item, present: unknown): boolean {
+/** Whether the list still has an element that was read before a pause, with the same value. */
+function isUnchanged(list: List, { id, value, text }: Item): boolean {
+  const present = list.getInSteps(id);
   // Converting a long value to a text again would take long.
   if (EncodedValue.is(value) && EncodedValue.is(present)) return Buffer.compare(value.encoded, present.encoded) === 0;
   const presentText = textOf(present);

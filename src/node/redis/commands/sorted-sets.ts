@@ -282,11 +282,14 @@ function removeRange(by: Selection): Command {
     *run({ store, reply }, request): Steps<void> {
       const sorted = store.sorted(request.key(1));
       const members = yield* membersIn(sorted, ranksIn(sorted, request, by, [2, 3]));
+      let removed = 0;
       yield* forEachInSteps(members, ({ member, score }) => {
         // Another client may have changed the member's score during a pause.
-        if (scoreOf(sorted, member) === score) sorted.delete(member);
+        if (scoreOf(sorted, member) !== score) return;
+        sorted.delete(member);
+        removed++;
       });
-      reply.integer(members.length);
+      reply.integer(removed);
     },
   };
 }
@@ -313,6 +316,7 @@ function* popAll(
 ): Steps<void> {
   yield* popInParts(reply, {
     items: yield* outermost(sorted, length, end),
+    hasPaused: length > ITEMS_AT_ONCE,
     begin,
     write: (member) => replyMember(reply, member, layout),
     remove: ({ member }) => sorted.delete(member),

@@ -427,14 +427,14 @@ function* xautoclaim(context: Context, request: Request): Steps<void> {
   // One more than is examined: the next call continues with it.
   const candidates = yield* firstPending(group.pendingInSteps(start.id), isWanted, maxExamined + 1);
   let examined = 0;
-  for (const entry of candidates) {
+  for (const { id } of candidates) {
     if (examined === maxExamined || claimed.length + removed.length === limit) break;
     examined++;
-    const isRemoved = stream.getInSteps(entry.id) === undefined;
-    if (isRemoved) {
-      group.acknowledge(entry.id);
-      removed.push(entry.id);
-    } else if (claim(group, entry, now, terms)) claimed.push(entry.id);
+    // Read again, because another client may have acknowledged or claimed the entry during a pause.
+    const entry = group.pendingEntry(id);
+    const isRemoved = stream.getInSteps(id) === undefined;
+    if (isRemoved && group.acknowledge(id)) removed.push(id);
+    else if (entry !== undefined && claim(group, entry, now, terms)) claimed.push(id);
     yield;
   }
   const nextStart = candidates[examined]?.id ?? FIRST_ID;

@@ -71,11 +71,18 @@ interface GroupDescription {
 
 function* describeGroups(stream: Stream): Steps<GroupDescription[]> {
   const groups: GroupDescription[] = [];
-  for (const name of stream.groups()) groups.push(yield* describeGroup(stream, stream.group(name)));
+  for (const name of stream.groups()) {
+    const group = stream.group(name);
+    // Another client may have destroyed the group during a pause.
+    if (group.exists()) groups.push(yield* describeGroup(stream, group));
+  }
   return groups;
 }
 
+/** @param group must exist in the first step */
 function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescription> {
+  const progressAtStart = group.progress() as Progress;
+  const late = yield* group.lateInSteps();
   const pending = yield* listInSteps(group.pendingInSteps());
   const pendingOf = new Map<string, PendingEntry[]>();
   yield* forEachInSteps(pending, (entry) => {
@@ -83,8 +90,7 @@ function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescript
     if (own === undefined) pendingOf.set(entry.consumer, [entry]);
     else own.push(entry);
   });
-  const late = yield* group.lateInSteps();
-  const { start, last, read } = group.progress() as Progress;
+  const { start, last, read } = group.progress() ?? progressAtStart;
   // Undelivered are the entries after the last delivered one, and earlier ones that arrived late from other regions.
   const lag = stream.size() - countUpTo(stream, last) + late.length;
   const entriesAdded = stream.size() + stream.history().removed;

@@ -62,12 +62,19 @@ function* readStream(stream: Stream): Steps<StreamContent> {
     yield;
   }
   const groups: GroupContent[] = [];
-  for (const name of stream.groups()) groups.push(yield* readGroup(stream.group(name)));
+  for (const name of stream.groups()) {
+    const group = stream.group(name);
+    // Another client may have destroyed the group during a pause.
+    if (group.exists()) groups.push(yield* readGroup(group));
+  }
   return { type: 'stream', entries, ...stream.history(), groups };
 }
 
 /** Redis lists the pending entries under their consumers. */
 function* readGroup(group: StreamGroup): Steps<GroupContent> {
+  // Redis has a single position per group. This is the ID up to which all entries were delivered, so none is skipped.
+  // It is read first: an entry that is delivered during a pause must not count as delivered without being pending.
+  const after = yield* group.settledInSteps();
   const byName = new Map<string, { readonly seenAt: number; readonly pending: PendingEntry[] }>();
   for (const { name, seenAt } of group.consumers()) byName.set(name, { seenAt, pending: [] });
   for (const entry of yield* listInSteps(group.pendingInSteps())) {
@@ -77,8 +84,7 @@ function* readGroup(group: StreamGroup): Steps<GroupContent> {
     consumer.pending.push(entry);
   }
   const consumers = Array.from(byName, ([name, consumer]) => ({ name: redisName(name), ...consumer }));
-  // Redis has a single position per group. This is the ID up to which all entries were delivered, so none is skipped.
-  const after = yield* group.settledInSteps();
+
   return { name: redisName(group.name), after, consumers };
 }
 

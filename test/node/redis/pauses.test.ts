@@ -1,0 +1,130 @@
+/** Commands in steps, while another client changes their keys between two steps. */
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { markOf } from '../../../src/base/databases.js';
+import { TURN_MS, TurnQueue } from '../../../src/node/clients/turn-queue.js';
+import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import type { Store } from '../../../src/store/store.js';
+import { aNode, urlOf } from '../nodes.js';
+import { RawClient, type Reply } from './raw-client.js';
+
+let store: Store;
+let client: RawClient;
+
+beforeEach(async () => {
+  const node = await aNode();
+  store = node.store;
+  client = await RawClient.open(urlOf(node));
+});
+
+async function call(...commands: readonly string[]): Promise<Reply> {
+  let reply: Reply = null;
+  for (const command of commands) reply = await client.call(...command.split(' '));
+  return reply;
+}
+
+/** Executes a command, and calls `change` after its first step. */
+function interrupted(command: string, change: () => void): Promise<Reply> {
+  const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp');
+  onTestFinished(() => checks.mockRestore());
+  // The connection also checks the time before the first step.
+  checks.mockReturnValueOnce(false).mockImplementationOnce(() => {
+    change();
+    return false;
+  });
+  return call(command);
+}
+
+function popFirst(key: string): void {
+  const list = store.list(key);
+  for (const { id } of list.range(0, 1)) list.delete(id);
+}
+
+it('LTRIM keeps an element that is pushed meanwhile', async () => {
+  await call('RPUSH log a b c');
+  await interrupted('LTRIM log -2 -1', () => store.list('log').append('d'));
+  expect(await call('LRANGE log 0 -1')).toEqual(['b', 'c', 'd']);
+});
+
+it('LREM does not count an element that another client has removed, and removes the next match', async () => {
+  await call('RPUSH one job', 'RPUSH two job job job');
+  expect(await interrupted('LREM one 1 job', () => popFirst('one'))).toBe(0);
+  expect(await interrupted('LREM two 1 job', () => popFirst('two'))).toBe(1);
+  expect(await call('LLEN two')).toBe(1);
+});
+
+it('LINSERT finds no pivot that another client has removed', async () => {
+  await call('RPUSH list a b');
+  expect(await interrupted('LINSERT list AFTER a x', () => popFirst('list'))).toBe(-1);
+});
+
+it('ZPOPMIN with a large count returns no member that another client has popped', async () => {
+  await call('ZADD jobs 1 a 2 b');
+  expect(await interrupted('ZPOPMIN jobs 1000', () => store.sorted('jobs').delete('a'))).toEqual(['b', '2']);
+});
+
+it('ZREMRANGEBYSCORE does not count a member that another client has removed', async () => {
+  await call('ZADD jobs 1 a 2 b');
+  expect(await interrupted('ZREMRANGEBYSCORE jobs 0 5', () => store.sorted('jobs').delete('a'))).toBe(1);
+});
+
+it('XAUTOCLAIM claims no entry that was acknowledged or claimed meanwhile', async () => {
+  await call('XADD jobs 1-0 f v', 'XADD jobs 2-0 f v', 'XADD jobs 3-0 f v', 'XGROUP CREATE jobs g 0');
+  const group = store.stream('jobs').group('g');
+  for (const id of ['1-0', '2-0', '3-0']) group.assign(id, 'ann', 0);
+  const reply = await interrupted('XAUTOCLAIM jobs g bob 60000 0 JUSTID', () => {
+    group.acknowledge('1-0');
+    group.assign('2-0', 'eve');
+  });
+  expect(reply).toEqual(['0-0', ['3-0'], []]);
+});
+
+it.each(['XINFO GROUPS jobs', 'DUMP jobs'])('%s succeeds although a group is destroyed meanwhile', async (command) => {
+  await call('XGROUP CREATE jobs a 0 MKSTREAM', 'XGROUP CREATE jobs b 0');
+  const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp');
+  onTestFinished(() => checks.mockRestore());
+  await call(command);
+  const pauses = checks.mock.calls.length;
+  for (let pause = 0; pause < pauses; pause++) {
+    const group = store.stream('jobs').group('b');
+    group.startAfter();
+    let passed = 0;
+    checks.mockImplementation(() => {
+      if (passed++ === pause) group.clear();
+      return false;
+    });
+    expect(await call(command)).not.toBeInstanceOf(Error);
+  }
+});
+
+it.each([
+  ['RENAMENX from to', 'to'],
+  ['COPY from to', 'to'],
+  ['MOVE from 1', `${markOf(1)}from`],
+])('%s leaves a target that another client creates meanwhile', async (command, target) => {
+  await call('RPUSH from a');
+  expect(await interrupted(command, () => store.register(target).set('other'))).toBe(0);
+  expect([store.register(target).get(), store.list('from').values()]).toEqual(['other', ['a']]);
+});
+
+it('PFMERGE keeps an element that is added to the target meanwhile, and its expiry', async () => {
+  await call('PFADD all a', 'PFADD today b', 'EXPIRE all 1000');
+  await interrupted('PFMERGE all today', () => store.unique('all').add('c'));
+  expect(await call('PFCOUNT all')).toBe(3);
+  expect(await call('TTL all')).toBeGreaterThan(0);
+});
+
+it('a short command is not interrupted, although its client has used up its time', async () => {
+  await call('RPUSH queue a');
+  // The clock stands still, except that the share is used up when RENAME begins.
+  let now = performance.now();
+  vi.spyOn(performance, 'now').mockImplementation(() => now);
+  vi.spyOn(TurnShare.prototype, 'beginBatch').mockImplementationOnce(() => void (now += TURN_MS + 1));
+  const seenInPauses: unknown[] = [];
+  vi.spyOn(TurnQueue.prototype, 'add').mockImplementation((work) => {
+    seenInPauses.push(store.type('queue'));
+    setImmediate(work);
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  await call('RENAME queue taken');
+  expect(seenInPauses).toEqual([undefined]);
+});
