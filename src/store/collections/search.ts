@@ -237,7 +237,9 @@ export class Search {
         const isEarlier = start !== null && compare(item, start) <= 0;
         const isFull = isOrdered && page.length >= limit;
         if (isFull && compareValues(value, page.at(-1)?.value) !== 0) return false;
-        if (isEarlier || isFull) this.#countSkipped();
+        // Without the order of an index, all matches are read and sorted, and only `limit` of them are returned.
+        const isBeyondLimit = isOrdered ? isFull : found.length + page.length >= limit;
+        if (isEarlier || isBeyondLimit) this.#countSkipped();
         if (!isEarlier) page.push(item);
         return true;
       };

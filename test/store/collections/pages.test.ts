@@ -3,6 +3,7 @@ import type { Value } from '../../../src/base/value.js';
 import type { Collection, Entry } from '../../../src/store/collections/collection.js';
 import { listIds } from '../../../src/store/collections/ids.js';
 import type { CollectionPolicy } from '../../../src/store/collections/policy.js';
+import { MAX_SKIPPED } from '../../../src/store/collections/search.js';
 import { compareValues } from '../../../src/store/collections/value-order.js';
 import { store } from '../a-store.js';
 
@@ -101,6 +102,24 @@ it('a query with pages needs an order, and the last document of a page', () => {
   expect(() => items.find({ order: 'rank', after: 'i1' as never })).toThrow(
     'after must be the last document of a page',
   );
+});
+
+describe('a page of a large collection', () => {
+  function large(policy: CollectionPolicy): Collection {
+    const items = store().collection('items', policy);
+    for (let rank = 0; rank < MAX_SKIPPED + 1000; rank++)
+      items.set(`${rank}`, { rank, half: rank % 2, tier: rank >> 3 });
+    items.buildIndexes();
+    return items;
+  }
+
+  it('is refused if no index has its order', () => {
+    const items = large({ indexes: ['half'] });
+    const query = { order: 'rank', limit: 2, after: null };
+    expect(() => items.find(query)).toThrow("declare the index 'rank'");
+    expect(() => items.find({ ...query, half: { in: [0, 1] } })).toThrow("declare the index ['half', 'rank']");
+    expect(items.find({ ...query, scan: true }).map(({ id }) => id)).toEqual(['0', '1']);
+  });
 });
 
 it('a listing of ids can pause after each page, although its pattern matches none', () => {
