@@ -154,16 +154,16 @@ export class Search {
     }
   }
 
-  /** The documents that the plan selects, each one once. */
+  /** The documents that the plan selects, each one once. Skips earlier pages if the index can. */
   #candidates(): ArrayLike<number> {
-    const { index, lookups, range } = this.#plan;
+    const { index, lookups } = this.#plan;
     if (index === undefined) return this.#collection.documents.toArray();
     const candidates: number[] = [];
     const add = (document: number): boolean => {
       candidates.push(document);
       return true;
     };
-    for (const lookup of lookups) index.visit(lookup, range, this.#query.order?.isDescending === true, add);
+    for (const lookup of lookups) this.#visitIndex(index, lookup, add, this.#query.after ?? undefined);
     return index.hasList ? [...new Set(candidates)] : candidates;
   }
 
@@ -178,8 +178,10 @@ export class Search {
     const previous =
       order === undefined || !hasPages || after === null ? undefined : { ...after, id: this.#keyOf(after.id) };
     const items: Item[] = [];
+    const isPageComplete = this.#pageEndTest(candidates);
     for (let i = 0; i < candidates.length && items.length < maxItems; i++) {
       if (i % ITEMS_PER_STEP === 0 || this.#hasReadMuch()) yield;
+      if (isPageComplete?.(i, items) === true) break;
       const document = candidates[i] as number;
       if (dropped.has(document) || !this.#documents.matches(document, filters)) {
         this.#countSkipped();
@@ -193,6 +195,30 @@ export class Search {
       if (items.length > limit) this.#countSkipped();
     }
     return items;
+  }
+
+  /**
+   * For a page whose candidates are in the order of the query: a test whether `items` contains the whole page, so that
+   * the candidates from a position on need not be read. That is so if `limit` items precede the value at this position.
+   *
+   * A document that changes during a pause no longer shows the value under which it was listed. So the test uses values
+   * that are read now, at a few positions with doubling distances: for a limit of 600, at 600, 601, 603, 607 and so on.
+   */
+  #pageEndTest(candidates: ArrayLike<number>): ((position: number, items: readonly Item[]) => boolean) | undefined {
+    const { order, limit, after } = this.#query;
+    const { isOrdered, lookups } = this.#plan;
+    if (order === undefined || after === undefined || !isOrdered || lookups.length !== 1) return undefined;
+    /** Each place has the empty id, so it precedes all documents with its value. */
+    const places = new Map<number, Place>();
+    for (let position = limit, gap = 1; position < candidates.length; position += gap, gap *= 2) {
+      const document = candidates[position] as number;
+      if (this.#documents.isShown(document))
+        places.set(position, { value: this.#documents.valueOf(document, order.field), id: '' });
+    }
+    return (position, items) => {
+      const place = places.get(position);
+      return place !== undefined && items.filter((item) => comparePlaces(order, item, place) < 0).length >= limit;
+    };
   }
 
   /** The first documents that still fulfil all conditions. */
@@ -301,7 +327,7 @@ export class Search {
    * @param start the end of the previous page
    */
   #visit(lookup: Lookup, accept: (document: number) => boolean, start?: Place): void {
-    const { index, range, lookups } = this.#plan;
+    const { index, lookups } = this.#plan;
     const seen = index?.hasList === true && lookups.length > 1 ? this.#seen : undefined;
     const visit = (document: number): boolean => {
       if (--this.#readsLeft < 0) return false;
@@ -315,12 +341,21 @@ export class Search {
       return mayContinue;
     };
     if (index === undefined) this.#collection.documents.every(visit);
-    else {
-      const { order } = this.#query;
-      // The index can jump to `start` only if the field after the equalities is the field of the order.
-      const isOrderedByNextField = index.fields[lookup.length]?.name === order?.field.name;
-      index.visit(lookup, range, order?.isDescending === true, visit, isOrderedByNextField ? start : undefined);
-    }
+    else this.#visitIndex(index, lookup, visit, start);
+  }
+
+  /** Visits the documents that the index lists for one look-up. @param start the end of the previous page */
+  #visitIndex(index: ValueIndex, lookup: Lookup, visit: (document: number) => boolean, start: Place | undefined): void {
+    const { order } = this.#query;
+    // The index can jump to `start` only if the field after the equalities is the field of the order.
+    const isOrderedByNextField = index.fields[lookup.length]?.name === order?.field.name;
+    index.visit(
+      lookup,
+      this.#plan.range,
+      order?.isDescending === true,
+      visit,
+      isOrderedByNextField ? start : undefined,
+    );
   }
 
   /** A test of one condition: in an index of this field alone if possible, otherwise in the document. */

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { finish, listInSteps } from '../../../src/base/steps.js';
 import type { Value } from '../../../src/base/value.js';
 import type { Collection, Entry } from '../../../src/store/collections/collection.js';
 import { listIds } from '../../../src/store/collections/ids.js';
@@ -119,6 +120,25 @@ describe('a page of a large collection', () => {
     expect(() => items.find(query)).toThrow("declare the index 'rank'");
     expect(() => items.find({ ...query, half: { in: [0, 1] } })).toThrow("declare the index ['half', 'rank']");
     expect(items.find({ ...query, scan: true }).map(({ id }) => id)).toEqual(['0', '1']);
+  });
+
+  it('is read in steps if an index has its order, however long the page is', () => {
+    const items = large({ indexes: ['tier'] });
+    for (const order of ['tier', '-tier']) {
+      const first = { order, limit: 603, after: null };
+      const second = { ...first, after: items.find(first).at(-1) ?? null };
+      for (const query of [first, second])
+        expect(finish(listInSteps(items.findInSteps(query)))).toEqual(items.find(query));
+    }
+  });
+
+  it('omits no document if others move behind the page while it is read in steps', () => {
+    const items = large({ indexes: ['tier'] });
+    const query = { order: 'tier', limit: 603, after: null };
+    const steps = listInSteps(items.findInSteps(query));
+    steps.next();
+    for (const id of ['500', '602', '604']) items.update(id, { tier: 1_000_000 });
+    expect(finish(steps)).toEqual(items.find(query));
   });
 });
 
