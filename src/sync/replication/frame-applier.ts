@@ -51,6 +51,7 @@ export type IsSendingSmallerTransfer = (link: Link, cells: number, now: number) 
 /** A parked frame that has passed stage 3. */
 interface ReadyFrame {
   readonly link: Link;
+  readonly stream: ReceiveStream;
   readonly frame: ParkedFrame;
   readonly decoded: DecodedFrame;
 }
@@ -123,9 +124,7 @@ export class FrameApplier {
     const decoded = this.#decode(link, stream, frame, slots, now);
     if (decoded === DISCARDED) return true;
     stream.unpark(1);
-    // There was memory for this frame, so the receiver can stop postponing the peer's frames (receiver.ts).
-    stream.postponed = undefined;
-    this.#merge([{ link, frame, decoded }], isLarge);
+    this.#merge([{ link, stream, frame, decoded }], isLarge);
     return true;
   }
 
@@ -152,7 +151,7 @@ export class FrameApplier {
     for (const { link, stream, frame } of frames) {
       const decoded = this.#decode(link, stream, frame, new Slots(this.#replica.actors), now);
       if (decoded === DISCARDED) return true;
-      ready.push({ link, frame, decoded });
+      ready.push({ link, stream, frame, decoded });
     }
     queues.forEach(([, stream], i) => stream.unpark(counts[i] as number));
     const isLarge = ready.some(({ frame }) => this.#isLarge(frame));
@@ -164,7 +163,9 @@ export class FrameApplier {
     const frames = ready.map(({ decoded }) => decoded);
     this.#replica.apply(frames, isLarge);
     this.#isBlocked = false;
-    for (const { link, frame, decoded } of ready) {
+    for (const { link, stream, frame, decoded } of ready) {
+      // There was memory for this frame, so the receiver can stop postponing the peer's frames (receiver.ts).
+      stream.postponed = undefined;
       this.#replica.clock.observe(frame.hlc);
       // For statistics. The cells of a large frame are in its staging area instead of `cells`.
       const cells = decoded.area?.unmerged ?? decoded.cells.length;
