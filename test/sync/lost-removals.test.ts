@@ -23,8 +23,8 @@ function diskOf({ store, replicator }: LabNode): Disk {
 }
 
 /** The node starts with this disk, reaches no other one within `joiningMs`, and serves clients. */
-function restart(lab: Lab, node: string, { messages, members }: Disk, joiningMs = 100): LabNode {
-  const started = lab.start(node, { incarnation: 2 + lab.now, joining: true });
+function restart(lab: Lab, node: string, { messages, members }: Disk, joiningMs = 100, options = {}): LabNode {
+  const started = lab.start(node, { incarnation: 2 + lab.now, joining: true, ...options });
   const reader = new JournalReader(started.store.replica);
   for (const message of messages) reader.read(message);
   reader.close();
@@ -106,4 +106,27 @@ it('a restarted node keeps the tombstones of its journal for the members that it
   lab.run(5000);
   expect([eu.store.set('s').size(), eu.closed.filter(({ code }) => code === 'MALFORMED_MESSAGE')]).toEqual([0, []]);
   expect(us.store.replica.ghosts.count).toBe(0);
+});
+
+it.each([
+  ['adds to it', false],
+  ['resets it and adds to it', true],
+])('a counter is exact if its ghost was dropped before a saved member that had never written %s', (_, resets) => {
+  const lab = new Lab();
+  const [before, eu] = [lab.start('us'), lab.start('eu')];
+  lab.link(before, eu);
+  before.store.increment('calls', 5);
+  lab.run(500);
+  lab.cut(before, eu);
+  before.store.counter('calls').reset();
+  const disk = diskOf(before);
+  lab.kill(before);
+  const us = restart(lab, 'us', disk, 5000, { maxGhosts: 0 });
+  expect(us.store.replica.ghosts.count).toBe(0);
+  us.store.increment('calls', 10);
+  if (resets) eu.store.counter('calls').reset();
+  eu.store.increment('calls', 2);
+  lab.link(eu, us);
+  lab.run(5000);
+  expect([us, eu].map(({ store }) => store.counter('calls').value())).toEqual([12, 12]);
 });

@@ -54,6 +54,7 @@ export class GhostCollection {
     // Most ghosts can be dropped once the members have seen the removal.
     const seen = areTooMany ? members.seenByLinked(journaled) : members.seenByAll(journaled);
     // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
+    // Saved members that have never written are not waited for: no ghost holds a sum that they could continue.
     const stable = members.stableVector(replica.vv, replica.node);
     stable.meet(journaled);
     replica.ghosts.collect(seen, stable, GHOSTS_PER_CALL);
