@@ -127,7 +127,7 @@ export const ERRORS = {
   NO_SECOND_COPY:
     'The node has no data folder, and no other node took the bytes of the object, so nothing was stored. Try again; if the error returns, give the other nodes more room (--objects-memory, --objects-disk) or an address that this node can reach (--advertise), or start this node with --data.',
   BACKING_STORE_FAILED:
-    'The backing store of objects, such as S3, refused a request or cannot be reached; the message has its reason. Check the address, the credentials and the permissions of --objects. Changes that were acknowledged wait, and are written when the store accepts them.',
+    'The backing store of objects, such as S3, refused a request or cannot be reached; the message has its reason. Check the address, the credentials and the permissions of --objects. Changes that were acknowledged wait, and are written when the store accepts them. merganser failed-uploads lists them, and merganser discard-upload gives one up.',
   BAD_CHECKSUM:
     'The backing store sent other bytes than those of the object, so the reader received none of the last ones, and nothing was kept. Try again; if the error returns, the object is damaged there.',
   INTERNAL_ERROR: 'An unexpected error; the node keeps running. Its log has the details: please report them.',

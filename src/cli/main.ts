@@ -25,6 +25,7 @@ import type { SlowlogFlags } from './slowlog.js';
 import type { StatusFlags } from './status.js';
 import type { TokenFlags } from './token.js';
 import type { UpgradeFlags } from './upgrade.js';
+import type { UploadsFlags } from './uploads.js';
 import type { VerifyFlags } from './verify.js';
 
 /** Exit status if a node cannot be reached. */
@@ -313,6 +314,24 @@ program
     isRedis(file, flags)
       ? (await import('./redis/copy.js')).copyFromRedis(file, flags)
       : (await import('./export.js')).importKeys(file, flags),
+  );
+
+program
+  .command('failed-uploads')
+  .description('list the changes that a node cannot write to a backing store')
+  .option(...at('the node'))
+  .option('--json', 'print JSON')
+  .action(async (flags: UploadsFlags) => (await import('./uploads.js')).listFailed(flags));
+
+program
+  .command('discard-upload')
+  .description('give up a write or deletion of an object that its backing store refuses')
+  .argument('<bucket>', 'the bucket of the object')
+  .argument('<key>', 'its key')
+  .option(...at('the node that lists the failure'))
+  .option(...YES)
+  .action(async (bucket: string, key: string, flags: UploadsFlags) =>
+    (await import('./uploads.js')).discard(bucket, key, flags),
   );
 
 program.commandsGroup('Control access:');

@@ -50,7 +50,10 @@ const LATE_UPLOAD_MS = 60_000;
 function backingProblems({ uploads }: ObjectsStatus, now: number): string[] {
   return Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, failedKey, problem }]) => {
     if (problem === undefined && now - oldest < LATE_UPLOAD_MS) return [];
-    const reason = problem === undefined ? '' : `, among them ${JSON.stringify(failedKey)}: ${problem}`;
+    const reason =
+      problem === undefined
+        ? ''
+        : `, among them ${JSON.stringify(failedKey)}: ${problem}; see merganser failed-uploads`;
     return `BACKING_STORE_FAILED: ${waiting} changes of the bucket ${bucket} since ${timeOfDay(oldest)} are not in its backing store yet${reason}`;
   });
 }

@@ -10,7 +10,7 @@
  * Other programs may write to the store, so a backed record is compared with the store again when it gets old (see
  * `find`). Backed records are only a cache, and are deleted when there are too many (known-objects.ts).
  *
- * Invariant: a change record is deleted only when the store certainly has the change.
+ * Invariant: a change record is deleted only when the store certainly has the change, or an operator discards it.
  */
 import { createHash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -27,9 +27,8 @@ import { KnownObjects } from './known-objects.js';
 import type { Condition, ListOptions, ObjectPage, Purpose, StoredHeaders } from './object-store.js';
 import type { BackedRecord, ChangeRecord, ObjectRecord, Records } from './records.js';
 import type { Blob } from './slices/slice.js';
-import type { QueueStatus } from './status.js';
 import { Turn } from './turn.js';
-import { UploadQueue } from './upload-queue.js';
+import { type QueueState, UploadQueue } from './upload-queue.js';
 
 /** How long a reader waits for the store to confirm a version that the cluster has. */
 const CONFIRMATION_MS = 1_000;
@@ -75,6 +74,8 @@ export class BackedBucket {
   readonly #options: BackedBucketOptions;
   readonly #storage: Storage;
   readonly #queue: UploadQueue;
+  /** By key: the change that the last upload has tried in vain to write. */
+  readonly #failedChanges = new Map<string, ChangeRecord>();
   readonly #known: KnownObjects;
   /** Comparisons that have not finished. Concurrent readers share them. */
   readonly #checks = new Map<string, Check>();
@@ -102,8 +103,8 @@ export class BackedBucket {
     return this.#queue.waiting;
   }
 
-  get status(): QueueStatus {
-    return this.#queue.status;
+  get queue(): QueueState {
+    return this.#queue;
   }
 
   /** Continues with the records that the node had before its start. */
@@ -158,6 +159,29 @@ export class BackedBucket {
   /** Errors: BAD_KEY if the store would never accept an object with this key. */
   checkKey(key: string): void {
     this.#options.backing.checkKey?.(key);
+  }
+
+  /** Whether only the store can tell if it accepts this object at all. */
+  mayRefuse(key: string, { blobs, headers }: ObjectRecord): boolean {
+    const partSizes = blobs.map(({ size }) => size);
+    return this.#options.backing.mayRefuse?.(key, headers, partSizes) === true;
+  }
+
+  /**
+   * Deletes the change record of an object, so that readers see the store again. Returns false, and does nothing, unless
+   * this node has failed to write this very change: a client may have replaced it since the operator saw the failure.
+   */
+  discard(key: string): boolean {
+    const change = this.#changeOf(key);
+    if (change === undefined || !isDeepStrictEqual(change, this.#failedChanges.get(key))) return false;
+    const { records, release } = this.#storage;
+    // An attempt may have reached the store although it failed.
+    records.backed(this.#options.bucket, key).delete();
+    records.object(this.#options.bucket, key).delete();
+    if (!isDeletion(change)) release(change.blobs);
+    // The next attempt finds no change, and so removes the key from the queue.
+    this.#queue.written(key).catch(() => undefined);
+    return true;
   }
 
   /**
@@ -463,10 +487,16 @@ export class BackedBucket {
   /** Writes a change that the store lacks. */
   async #upload(key: string, signal: AbortSignal): Promise<void> {
     const change = this.#changeOf(key);
-    if (change === undefined) return;
-    if (!isDeletion(change)) return this.#send(key, change, {}, signal);
-    await this.#options.backing.delete(key, signal);
-    this.#noteWritten(key, change);
+    try {
+      if (change !== undefined && isDeletion(change)) {
+        await this.#options.backing.delete(key, signal);
+        this.#noteWritten(key, change);
+      } else if (change !== undefined) await this.#send(key, change, {}, signal);
+      this.#failedChanges.delete(key);
+    } catch (error) {
+      this.#failedChanges.set(key, change as ChangeRecord);
+      throw error;
+    }
   }
 }
 

@@ -40,9 +40,8 @@ import {
   writeFrom,
 } from './document-objects.js';
 import type { Records } from './records.js';
-import type { QueueStatus } from './status.js';
 import { Turn } from './turn.js';
-import { UploadQueue } from './upload-queue.js';
+import { type QueueState, UploadQueue } from './upload-queue.js';
 
 /** The policies of collections are reserved keys. Their names begin with this, after the character that marks them. */
 const POLICIES = POLICY_PREFIX.slice(1);
@@ -93,8 +92,8 @@ export class BackedCollections {
   }
 
   /** The documents that buckets have not received yet. */
-  get status(): [bucket: string, queue: QueueStatus][] {
-    return [...this.#queues].map(([bucket, { status }]) => [bucket, status]);
+  get queues(): ReadonlyMap<string, QueueState> {
+    return this.#queues;
   }
 
   stop(): void {

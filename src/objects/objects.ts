@@ -55,12 +55,15 @@ import {
 } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
 import { endSlowUploads, type Upload } from './slow-uploads.js';
-import { joinQueues, type ObjectsStatus } from './status.js';
+import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
+import type { QueueState } from './upload-queue.js';
 
 /** The number of slices that `handOver` sends at the same time. */
 const HANDED_AT_ONCE = 8;
 /** The number of nodes to which `handOver` sends each slice. */
 const HANDED_COPIES = 1;
+/** The most failed uploads that are listed, because all uploads fail while a store is down. */
+const MAX_LISTED_FAILURES = 1000;
 
 export interface ObjectsOptions {
   readonly store: Engine;
@@ -132,7 +135,8 @@ export class Objects implements ObjectStore {
     this.uploads = new PartUploads(this.#records, {
       now: options.now,
       saved: options.saved,
-      checkBucket: (name) => this.#checkBucket(name),
+      checkTarget: (bucket, key) => this.#checkTarget(bucket, key),
+      blobsOf: (bucket, key) => this.#objectRecord(bucket, key)?.blobs ?? [],
       storeBody: (bucket, body, bodyOptions, writeRecord) => this.#storeBody(bucket, body, bodyOptions, writeRecord),
       writeObject: (bucket, key, record, writeOptions) => this.#writeObject(bucket, key, record, writeOptions),
       release: (blobs) => this.#release(blobs),
@@ -173,6 +177,7 @@ export class Objects implements ObjectStore {
   #recordChanged(kind: RecordKind, bucket: string, key: string): void {
     const backed = this.#backed.get(bucket);
     if (kind === 'saved') return this.collections.noteRecord(key);
+    if (kind === 'upload' || kind === 'part') return this.uploads.noteRecord(bucket, key);
     if (kind === 'backed') return backed?.noteStored(key);
     backed?.noteChange(key);
     const record = this.#objectRecord(bucket, key);
@@ -249,11 +254,27 @@ export class Objects implements ObjectStore {
       bytesOnDisk: this.#slices.bytesOnDisk,
       hits: this.#hits,
       misses: this.#misses,
-      uploads: joinQueues([
-        ...[...this.#backed].map(([name, { status }]) => [name, status] as const),
-        ...this.collections.status,
-      ]),
+      uploads: joinQueues(this.#queues.map(([bucket, { status }]) => [bucket, status])),
     };
+  }
+
+  get #queues(): (readonly [bucket: string, queue: QueueState])[] {
+    return [...[...this.#backed].map(([bucket, { queue }]) => [bucket, queue] as const), ...this.collections.queues];
+  }
+
+  /** The changes that this node fails to write to backing stores. In each bucket, the oldest failures come first. */
+  failedUploads(): FailedUpload[] {
+    const failed: FailedUpload[] = [];
+    for (const [bucket, { problems }] of this.#queues)
+      for (const [key, cause] of problems)
+        if (failed.push({ bucket, key, cause }) === MAX_LISTED_FAILURES) return failed;
+    return failed;
+  }
+
+  /** Gives up a change of an object that this node has failed to write to the backing store. Errors: NOT_FOUND. */
+  discardUpload(bucket: string, key: string): void {
+    if (this.#backed.get(bucket)?.discard(key) === true) return;
+    throw new MerganserError('NOT_FOUND', `no upload of the present version of ${key} in ${bucket} has failed here`);
   }
 
   /**
@@ -273,6 +294,7 @@ export class Objects implements ObjectStore {
     await this.#garbage.collect(search, now);
     for (const backed of this.#backed.values()) await backed.takeOver();
     for (const { name } of await this.#listBuckets()) await this.uploads.abortAbandoned(name);
+    await this.uploads.deleteStrayParts();
     await this.#copying;
   }
 
@@ -639,9 +661,9 @@ export class Objects implements ObjectStore {
     const backed = this.#backed.get(bucket);
     const register = this.#records.object(bucket, key);
     this.#checkTarget(bucket, key);
-    if (backed !== undefined && (isAtRisk || Object.keys(condition).length > 0)) {
-      // These writes go straight to the backing store. It alone can decide a condition between several regions, and a
-      // change record would outlive bytes that are at risk.
+    if (backed !== undefined && (isAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record))) {
+      // These writes go straight to the backing store. It alone can decide a condition between several regions, a change
+      // record would outlive bytes that are at risk, and a refusal must reach the client.
       await backed.writeIf(key, record, condition);
       this.#records.write(otherChanges);
     } else {

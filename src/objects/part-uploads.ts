@@ -2,6 +2,9 @@
  * Objects that are uploaded in parts (the multipart uploads of S3). The bytes of each part are stored as a blob, and a
  * replicated record describes the part. When the upload is complete, the record of the object refers to these blobs,
  * so no byte is copied.
+ *
+ * Each node follows the records of the parts, and allows the eviction of its copy of a part that no object will use. A
+ * node that has missed a record, for example during a restart, leaves that copy to garbage.ts.
  */
 import { randomUUID } from 'node:crypto';
 import { MerganserError } from '../base/error.js';
@@ -19,6 +22,7 @@ import type {
 import type { ObjectRecord, PartRecord, Records, UploadRecord } from './records.js';
 import type { Blob, SentBlob } from './slices/slice.js';
 import { etagOfParts } from './etag.js';
+import { Turn } from './turn.js';
 
 /** An upload that is not complete after this time is aborted, because its parts take room on the nodes. */
 const ABANDONED_MS = 7 * 86_400_000;
@@ -44,8 +48,10 @@ interface Storage {
   readonly now: () => number;
   /** Resolves once the records written so far would survive a crash of this process. */
   readonly saved: () => Promise<unknown>;
-  /** Errors: NOT_FOUND. */
-  checkBucket(name: string): void;
+  /** Errors: NOT_FOUND if there is no such bucket; BAD_KEY if its backing store refuses the key. */
+  checkTarget(bucket: string, key?: string): void;
+  /** The blobs to which the record of an object refers. */
+  blobsOf(bucket: string, key: string): readonly Blob[];
   /** Stores a body as a new blob. @param writeRecord writes a record that refers to the blob */
   storeBody<T>(
     bucket: string,
@@ -64,6 +70,8 @@ interface Storage {
 export class PartUploads implements Uploads {
   readonly #records: Records;
   readonly #storage: Storage;
+  /** By `BUCKET/ID`: the key of each unfinished upload and the blobs of its parts, which deleted records cannot tell. */
+  readonly #followed = new Map<string, { readonly key: string; readonly blobs: Map<number, Blob> }>();
 
   constructor(records: Records, storage: Storage) {
     this.#records = records;
@@ -71,8 +79,8 @@ export class PartUploads implements Uploads {
   }
 
   async create(bucket: string, key: string, headers: StoredHeaders): Promise<Upload> {
-    this.#storage.checkBucket(bucket);
     // Refuses an invalid key before its parts arrive.
+    this.#storage.checkTarget(bucket, key);
     this.#records.object(bucket, key);
     const record = { key, created: this.#storage.now(), headers };
     // Listings are ordered by id, and clients expect the oldest upload of a key first.
@@ -83,7 +91,7 @@ export class PartUploads implements Uploads {
   }
 
   async list(bucket: string): Promise<readonly Upload[]> {
-    this.#storage.checkBucket(bucket);
+    this.#storage.checkTarget(bucket);
     const ids = await this.#records.uploadIds(bucket);
     const uploads = ids.flatMap((id) => {
       const record = this.#records.upload(bucket, id).get();
@@ -165,6 +173,51 @@ export class PartUploads implements Uploads {
     this.#storage.release(all.map(([, { blob }]) => blob));
   }
 
+  /**
+   * Must be called when this node or another one has changed the record of an upload or a part.
+   * @param name the id of the upload; for a part, followed by a slash and its number
+   */
+  noteRecord(bucket: string, name: string): void {
+    const [id = '', number] = name.split('/');
+    const upload = this.#records.upload(bucket, id).get();
+    let followed = this.#followed.get(`${bucket}/${id}`);
+    if (upload === undefined) {
+      this.#followed.delete(`${bucket}/${id}`);
+      if (followed !== undefined) this.#releaseUnused(bucket, followed.key, [...followed.blobs.values()]);
+      return;
+    }
+    const blob = number === undefined ? undefined : this.#records.part(bucket, id, Number(number)).get()?.blob;
+    if (blob === undefined) return;
+    followed ??= { key: upload.key, blobs: new Map() };
+    this.#followed.set(`${bucket}/${id}`, followed);
+    const previous = followed.blobs.get(Number(number));
+    followed.blobs.set(Number(number), blob);
+    if (previous !== undefined && previous.id !== blob.id) this.#releaseUnused(bucket, upload.key, [previous]);
+  }
+
+  /** Releases the blobs of former parts, except those of the object: another node may have completed the upload. */
+  #releaseUnused(bucket: string, key: string, blobs: readonly Blob[]): void {
+    const release = (): void => {
+      const used = new Set(this.#storage.blobsOf(bucket, key).map(({ id }) => id));
+      this.#storage.release(blobs.filter(({ id }) => !used.has(id)));
+    };
+    // A crash could bring the records back until their change is saved. After an error, garbage.ts finds the blobs.
+    this.#storage
+      .saved()
+      .then(release)
+      .catch(() => undefined);
+  }
+
+  /** Deletes the records of parts that one node has received while another one ended their upload. */
+  async deleteStrayParts(): Promise<void> {
+    const turn = new Turn();
+    for (const name of await this.#records.partNames()) {
+      if (turn.isOver) await turn.next();
+      const [bucket = '', id = '', number] = name.split('/');
+      if (this.#records.upload(bucket, id).get() === undefined) this.#records.forgetPart(bucket, id, Number(number));
+    }
+  }
+
   /** Aborts the uploads of a bucket that began a week ago. */
   async abortAbandoned(bucket: string): Promise<void> {
     try {
@@ -183,7 +236,7 @@ export class PartUploads implements Uploads {
 
   /** Errors: NOT_FOUND. */
   #requireUpload(bucket: string, id: string): UploadRecord {
-    this.#storage.checkBucket(bucket);
+    this.#storage.checkTarget(bucket);
     const record = this.#records.upload(bucket, id).get();
     if (record === undefined) throw new MerganserError('NOT_FOUND', `there is no upload ${id} in ${bucket}`);
     return record;

@@ -4,8 +4,7 @@
  *
  *   obj/bucket/BUCKET              when the bucket was created
  *   obj/object/BUCKET/KEY          the present version of an object. In a bucket with a backing store: a change that
- *   the
- *                                  store lacks
+ *                                  the store lacks
  *   obj/backed/BUCKET/KEY          an object as it is in the backing store
  *   obj/upload/BUCKET/ID           an object that is being uploaded in parts
  *   obj/part/BUCKET/ID/NUMBER      one of its parts
@@ -73,7 +72,7 @@ export interface SavedRecord {
 }
 
 /** The kinds of records that can be watched. */
-export type RecordKind = 'object' | 'backed' | 'saved';
+export type RecordKind = 'object' | 'backed' | 'upload' | 'part' | 'saved';
 
 /** The fields of all records that refer to blobs. */
 type AnyRecord = Partial<Pick<ObjectRecord, 'blobs'> & Pick<PartRecord, 'blob'>>;
@@ -114,7 +113,7 @@ export class Records {
         if (signal.aborted) return;
         if (turn.isOver) return void setImmediate(report);
         const [, kind = '', bucket = '', ...keyParts] = name.split('/');
-        if (kind === 'object' || kind === 'backed' || kind === 'saved') changed(kind, bucket, keyParts.join('/'));
+        if (kind !== 'bucket') changed(kind as RecordKind, bucket, keyParts.join('/'));
         names.delete(name);
       }
     };
@@ -162,6 +161,11 @@ export class Records {
     if (!this.#store.isFenced) this.backed(bucket, key).delete();
   }
 
+  /** Like `forgetBacked`, for the record of a part. */
+  forgetPart(bucket: string, id: string, number: number): void {
+    if (!this.#store.isFenced) this.part(bucket, id, number).delete();
+  }
+
   bucketNames(): Promise<string[]> {
     return this.#names('bucket/');
   }
@@ -191,6 +195,11 @@ export class Records {
 
   async partNumbers(bucket: string, id: string): Promise<number[]> {
     return (await this.#names(`part/${bucket}/${id}/`)).map(Number);
+  }
+
+  /** The parts of all uploads, as `BUCKET/ID/NUMBER`. */
+  partNames(): Promise<string[]> {
+    return this.#names('part/');
   }
 
   /**

@@ -24,6 +24,14 @@ export interface QueueStatus {
   readonly problem: string | undefined;
 }
 
+/** A change whose last write to the backing store has failed. */
+export interface FailedUpload {
+  readonly bucket: string;
+  /** The key of an object, or of a document that could not be stored as an object. */
+  readonly key: string;
+  readonly cause: string;
+}
+
 /** Combines the queues of each bucket, one for objects and one for documents. The first problem is reported. */
 export function joinQueues(queues: readonly (readonly [string, QueueStatus])[]): Record<string, QueueStatus> {
   const joined = new Map<string, QueueStatus>();

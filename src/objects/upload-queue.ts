@@ -37,6 +37,9 @@ interface Entry {
   waiting: ((error: MerganserError | undefined) => void)[];
 }
 
+/** The parts of a queue that reports read. */
+export type QueueState = Pick<UploadQueue, 'status' | 'problems'>;
+
 export class UploadQueue {
   readonly #write: (key: string, signal: AbortSignal) => Promise<void>;
   readonly #report: (key: string, error: MerganserError) => void;
@@ -76,6 +79,11 @@ export class UploadQueue {
   /** The number of keys that are not written yet. */
   get waiting(): number {
     return this.#entries.size;
+  }
+
+  /** The keys whose last attempt has failed, with the cause, in the order of their first failures. */
+  get problems(): ReadonlyMap<string, string> {
+    return this.#problems;
   }
 
   get status(): QueueStatus {

@@ -14,6 +14,7 @@ import type { ObjectReader } from '../../src/objects/object-store.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
+import { Slices } from '../../src/objects/slices/slices.js';
 import { bytesOf, inChunks, never, plain, readAll, testFolder } from '../objects/an-object-store.js';
 import { aToken, SECRET } from './access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from './nodes.js';
@@ -309,6 +310,28 @@ describe('objects in several nodes', () => {
     await expect(uploads.putPart('box', id, 1, late(), plain)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     expect(second.status().objects.bytesInMemory).toBe(1000);
     await vi.waitFor(() => put(first, 'a', bytesOf(1000)));
+  });
+
+  it.each(['aborted', 'replaced', 'left out'])('take no room at another node after their part was %s', async (end) => {
+    const first = await aNode({ node: 'a', region: 'us' });
+    const second = await aNode({ node: 'b', region: 'us', objectsMemory: 1500, join: [urlOf(first)] });
+    await second.ready();
+    const { buckets, uploads } = first.objects;
+    await buckets.create('box');
+    const { id } = await uploads.create('box', 'a', {});
+    const putPart = (number: number, size: number) =>
+      uploads.putPart('box', id, number, inChunks(bytesOf(size)), plain);
+    await putPart(1, 1000);
+    const released = vi.spyOn(Slices.prototype, 'release');
+    atTheEnd(() => released.mockRestore());
+    const last = await putPart(end === 'replaced' ? 1 : 2, 400);
+    if (end === 'aborted') await uploads.abort('box', id);
+    if (end === 'left out') await uploads.complete('box', id, [last], {});
+    await vi.waitUntil(() => new Set(released.mock.contexts).size === 2);
+    await put(first, 'b', bytesOf(1000));
+    // The last part stays unless the upload was aborted.
+    const refusal = await put(first, 'c', bytesOf(400)).catch(({ code }: { code: string }) => code);
+    expect(refusal).toBe(end === 'aborted' ? undefined : 'NO_SECOND_COPY');
   });
 
   it('take no room at another node after the node that received them was full', async () => {

@@ -442,7 +442,9 @@ describe('a bucket in front of an S3 that misbehaves', () => {
 
   it('keeps the bytes of a key that S3 always refuses, and reports it while other keys arrive', async () => {
     const objects = await backed({ memoryBytes: 2000 });
-    await put(objects, 'a//b', bytesOf(1000));
+    // MinIO keeps the description of `a` in a file with this name.
+    await storeElsewhere('a', bytesOf(1));
+    await put(objects, 'a/xl.meta', bytesOf(1000));
     await vi.waitUntil(() => objects.status.uploads[bucket]!.problem);
     for (const key of ['c', 'd', 'e']) {
       await put(objects, key, bytesOf(1000, 2));
@@ -450,9 +452,29 @@ describe('a bucket in front of an S3 that misbehaves', () => {
       expect(await stored(key)).toEqual(bytesOf(1000, 2));
     }
     for (const hours of [0, 2]) await objects.maintain(hours * 3_600_000);
-    expect(await read(objects, 'a//b')).toEqual(bytesOf(1000));
-    const problem = expect.stringContaining('unsupported characters');
-    expect(objects.status.uploads[bucket]).toMatchObject({ failedKey: 'a//b', problem });
+    expect(await read(objects, 'a/xl.meta')).toEqual(bytesOf(1000));
+    const problem = expect.stringContaining('Access Denied');
+    expect(objects.status.uploads[bucket]).toMatchObject({ failedKey: 'a/xl.meta', problem });
+  });
+
+  it('passes on the refusal of an unusual object, and leaves no change that waits for ever', async () => {
+    const objects = await backed();
+    for (const key of ['a//b', 'a\0b', 'a/ .. /b', 'ä'.repeat(128)]) {
+      await expect(put(objects, key, bytesOf(1))).rejects.toMatchObject({ code: 'BAD_KEY' });
+      await expect(objects.open(bucket, key, 'describe')).rejects.toMatchObject({ code: 'BAD_KEY' });
+      await objects.delete(bucket, key);
+    }
+    for (const headers of [{ 'x-amz-meta-a': 'ä'.repeat(1600) }, { 'content-disposition': 'a'.repeat(9000) }])
+      await expect(put(objects, 'a', bytesOf(1), { headers })).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
+    await expect(objects.uploads.create(bucket, 'a/../b', {})).rejects.toMatchObject({ code: 'BAD_KEY' });
+    const { id } = await objects.uploads.create(bucket, 'a', {});
+    const parts = await Promise.all(
+      [1, 2].map((n) => objects.uploads.putPart(bucket, id, n, inChunks(bytesOf(1)), plain)),
+    );
+    await expect(objects.uploads.complete(bucket, id, parts, {})).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
+    await put(objects, 'a\nb', bytesOf(1));
+    expect(await stored('a\nb')).toEqual(bytesOf(1));
+    await uploaded(objects);
   });
 
   it('acknowledges no write that S3 would refuse at each attempt', async () => {

@@ -268,6 +268,19 @@ describe('an object that is uploaded in parts', () => {
     await objects.put('box', 'b', inChunks(bytesOf(1000)), plain);
   });
 
+  it('leaves no part that another node has received while this one aborted the upload', async () => {
+    const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
+    const objects = await objectStore({ store });
+    const { uploads } = objects;
+    const [aborted, open] = [await uploads.create('box', 'a', {}), await uploads.create('box', 'b', {})];
+    for (const { id } of [aborted, open]) await uploads.putPart('box', id, 1, inChunks(bytesOf(1000)), plain);
+    // An abort deletes only the parts that its node knows.
+    new Records(store).upload('box', aborted.id).delete();
+    for (const hours of [0, 1, 2]) await objects.maintain(hours * 3_600_000);
+    expect(objects.status.bytesInMemory).toBe(1000);
+    expect(await uploads.parts('box', open.id)).toHaveLength(1);
+  });
+
   it('can have ten thousand parts', async () => {
     const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
     const objects = await objectStore({ store });

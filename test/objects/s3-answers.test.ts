@@ -17,6 +17,8 @@ function answerWith(status: number, headers: OutgoingHttpHeaders, body = ''): An
 }
 
 const OBJECT = answerWith(200, { etag }, '0123456789');
+const NO_SUCH_KEY = answerWith(404, {}, '<Error><Code>NoSuchKey</Code></Error>');
+const MISSING = answerWith(404, { 'x-amz-request-id': '1' });
 const PAGE = answerWith(200, { 'content-type': 'text/html' }, '<html><p>Down for maintenance</p></html>');
 
 interface Server {
@@ -99,10 +101,26 @@ describe('a backing store in S3', () => {
       server.answers = [PAGE, afterwards];
       await expect(server.store.delete('a', never)).rejects.toBeInstanceOf(Error);
     }
-    server.answers = [answerWith(200, {}), answerWith(404, {})];
+    server.answers = [PAGE, answerWith(404, {})];
+    await expect(server.store.delete('a', never)).rejects.toBeInstanceOf(Error);
+    server.answers = [answerWith(200, {}), MISSING];
     await server.store.delete('a', never);
     server.answers = [answerWith(204, {}), PAGE];
     await server.store.delete('a', never);
+  });
+
+  it('takes a 404 for HEAD as a missing object only if it comes from S3, or a read confirms it', async () => {
+    const server = await aServer();
+    const unknown = answerWith(404, {});
+    server.answers = [MISSING];
+    expect(await server.store.info('a', never)).toBeUndefined();
+    expect(server.requests).toHaveLength(1);
+    server.answers = [unknown];
+    await expect(server.store.info('a', never)).rejects.toBeInstanceOf(Error);
+    server.answers = [unknown, NO_SUCH_KEY];
+    expect(await server.store.info('a', never)).toBeUndefined();
+    server.answers = [unknown, OBJECT];
+    expect(await server.store.info('a', never)).toMatchObject({ size: 10 });
   });
 
   it('does not decode the keys in a listing that the server has not encoded', async () => {

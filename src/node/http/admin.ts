@@ -1,6 +1,7 @@
 /**
  * The administration interface over HTTP, below /v1/admin: confirm that the cluster is new, evict a member, drain this
- * node, leave the cluster, compare data with the peers, list slow commands, and manage access tokens and invitations.
+ * node, leave the cluster, compare data with the peers, list slow commands, list and discard failed uploads of objects,
+ * and manage access tokens and invitations.
  *
  * The listener passes on requests of administrators only. At a node without a secret that is everyone, except web pages
  * of other origins in an operator's browser.
@@ -9,6 +10,7 @@ import type { HttpBindings } from '@hono/node-server';
 import { Hono, type MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import type { MerganserError } from '../../base/error.js';
+import type { Objects } from '../../objects/objects.js';
 import type { MemberStatus } from '../cluster.js';
 import { type Recipient, recipientRefusal } from '../access/recipient.js';
 import type { SlowCommands } from '../clients/slow-commands.js';
@@ -36,6 +38,7 @@ export interface AdminSource extends InvitationSource {
   /** Resolves once the node has handed over its data and clients. Errors: TIMEOUT, SHUTTING_DOWN. */
   drain(): Promise<void>;
   slowCommands(): SlowCommands;
+  readonly objects: Objects;
 }
 
 /** Requests contain only a node name and a few options. */
@@ -103,6 +106,14 @@ export function adminApp(source: AdminSource): Hono {
     });
   });
   app.get('/slowlog', withFields({}), (c) => c.json(source.slowCommands()));
+  app.get('/failed-uploads', withFields({}), (c) => c.json(source.objects.failedUploads()));
+  app.post('/discard', withFields({ bucket: 'string', key: 'string' }), async (c) => {
+    const { bucket, key } = await readJsonBody(c);
+    return answerWithProblems(() => {
+      source.objects.discardUpload(bucket as string, key as string);
+      return c.json({ bucket, key });
+    });
+  });
   app.route('/tokens', tokenApp(source));
   app.route('/invitations', invitationApp(source));
   return app;

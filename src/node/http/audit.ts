@@ -25,6 +25,7 @@ const ACTIONS: Readonly<Record<string, string>> = {
   'POST /v1/backup': 'restore',
   'GET /v1/export': 'export',
   'POST /v1/import': 'import',
+  'POST /v1/admin/discard': 'discard-upload',
   'POST /v1/admin/invitations': 'invite',
   'POST /v1/admin/tokens': 'token create',
   'POST /v1/admin/tokens/rotate': 'token rotate',
@@ -74,10 +75,12 @@ function requesterOf(access: AccessControl, request: IncomingMessage): { by: str
 }
 
 /**
- * The name of the member or token that a request concerns, and the permissions (`allow`) of a successful request. If a
- * user has sent the secret text of a token in the place of its name, the name is omitted.
+ * The name of the member or token that a request concerns, and the permissions (`allow`) or the object of a successful
+ * request. If a user has sent the secret text of a token in the place of its name, the name is omitted.
  */
-function subjectOf({ node, name = node, allow }: Readonly<Record<string, unknown>>, hasSucceeded: boolean): object {
+function subjectOf(body: Readonly<Record<string, unknown>>, hasSucceeded: boolean): object {
+  const { node, name = node, allow, bucket, key } = body;
+  if (hasSucceeded && key !== undefined) return { bucket, key };
   const isName = typeof name === 'string' && name.length <= MAX_NAME_BYTES && !isToken(name);
   return { ...(isName && { subject: name }), ...(hasSucceeded && allow !== undefined && { allow }) };
 }

@@ -7,7 +7,6 @@
  */
 import { Hono } from 'hono';
 import type { MerganserError } from '../../base/error.js';
-import type { Objects } from '../../objects/objects.js';
 import type { ExactDigest } from '../../store/exact-digest.js';
 import type { NodeLog } from '../log.js';
 import { type AdminSource, adminApp, sameOrigin } from './admin.js';
@@ -25,7 +24,6 @@ import { RELEASE } from '../package-folder.js';
 export interface HttpSource extends AdminSource, BackupSource {
   /** The name of this node. */
   readonly node: string;
-  readonly objects: Objects;
   readonly log: NodeLog;
   /** Counts and logs an unexpected exception. Returns the error for the client. */
   reportError(error: unknown): MerganserError;

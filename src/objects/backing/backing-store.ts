@@ -35,6 +35,8 @@ export interface BackedWrite extends Condition {
 export interface BackingStore {
   /** Throws BAD_KEY for a key that the store never accepts, so that the cluster does not acknowledge such a write. */
   checkKey?(key: string): void;
+  /** Whether the store may refuse this object at every attempt. The cluster then writes it before it answers. */
+  mayRefuse?(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean;
   /** Undefined if the object does not exist. */
   info(key: string, signal: AbortSignal): Promise<BackedInfo | undefined>;
   /**

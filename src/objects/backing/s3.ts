@@ -18,7 +18,7 @@ import {
 import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import { Agent as EncryptingAgent } from 'node:https';
 import { Readable } from 'node:stream';
-import { MerganserError } from '../../base/error.js';
+import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { compareNames, isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
@@ -52,6 +52,27 @@ const MAX_BUFFERED_BYTES = 4 << 20;
 const SILENCE_MS = 30_000;
 const NOT_ASCII = /[^\t -~]/g;
 const MD5 = /^[0-9a-f]{32}$/;
+/** Two slashes, a control character, or dots and spaces alone between slashes. */
+const UNUSUAL_KEY = /\/\/|\p{Cc}|(?:^|\/)[\s.]+(?:\/|$)/u;
+/** Servers that keep objects in files accept no longer text between two slashes. */
+const MAX_FILE_NAME_BYTES = 255;
+/** The limit of S3 for metadata. Servers differ in the headers that they count, and in whether they decode them first. */
+const MAX_HEADER_BYTES = 2048;
+/** The limits of S3 for a part. The last part may be shorter. */
+const MIN_PART_BYTES = 5 << 20;
+const MAX_PART_BYTES = 5 * 2 ** 30;
+/** The errors with which a server refuses a request at every attempt, by their names in S3. */
+const REFUSALS: Readonly<Partial<Record<string, ErrorCode>>> = {
+  EntityTooLarge: 'MESSAGE_TOO_LARGE',
+  EntityTooSmall: 'BAD_ARGUMENT',
+  InvalidObjectName: 'BAD_KEY',
+  InvalidURI: 'BAD_KEY',
+  KeyTooLongError: 'BAD_KEY',
+  MetadataTooLarge: 'BAD_ARGUMENT',
+  RequestHeaderSectionTooLarge: 'BAD_ARGUMENT',
+  XMinioInvalidObjectName: 'BAD_KEY',
+  XMinioInvalidResourceName: 'BAD_KEY',
+};
 
 /** The parameters that name an object. Here and below, names in upper case are those of the SDK. */
 interface Target {
@@ -121,6 +142,21 @@ export class S3Backing implements BackingStore {
       throw new MerganserError('BAD_KEY', 'a backing store in S3 accepts no key with . or .. between slashes');
   }
 
+  /** Whether some server is known to refuse such an object. Others accept it, so `checkKey` must not refuse it. */
+  mayRefuse(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean {
+    let headerBytes = 0;
+    for (const [name, value] of Object.entries(headers)) {
+      if (/[^\w.-]/.test(name)) return true;
+      headerBytes += name.length + (name.startsWith(METADATA_PREFIX) ? encodedWord : percentEncoded)(value).length;
+    }
+    return (
+      headerBytes > MAX_HEADER_BYTES ||
+      UNUSUAL_KEY.test(key) ||
+      key.split('/').some((part) => Buffer.byteLength(part) > MAX_FILE_NAME_BYTES) ||
+      partSizes.some((size, i) => size > MAX_PART_BYTES || (size < MIN_PART_BYTES && i < partSizes.length - 1))
+    );
+  }
+
   #target(key: string): Target {
     this.checkKey(key);
     return { Bucket: this.#bucket, Key: key };
@@ -128,9 +164,19 @@ export class S3Backing implements BackingStore {
 
   async info(key: string, signal: AbortSignal): Promise<BackedInfo | undefined> {
     const request = new HeadObjectCommand(this.#target(key));
-    // The answer to HEAD has no body, so it cannot say what is missing.
-    const answer = await unlessMissing('NotFound', () => this.#client.send(request, { abortSignal: signal }));
-    return answer && infoOf(key, (answer as unknown as Exchanged).headers, 0);
+    try {
+      const answer = await this.#client.send(request, { abortSignal: signal });
+      return infoOf(key, (answer as unknown as Exchanged).headers, 0);
+    } catch (error) {
+      const { statusCode, headers } = (error as S3ServiceException).$response ?? {};
+      // S3 gives each of its answers an id, and a proxy does not.
+      if (statusCode === 404 && headers?.['x-amz-request-id'] !== undefined) return undefined;
+      if (statusCode !== 404 && statusCode !== 400) throw error;
+    }
+    // The answer to HEAD has no body, so only a read can tell what is missing or wrong.
+    const content = await this.read(key, 0, undefined, signal);
+    (content?.body as IncomingMessage | undefined)?.destroy();
+    return content?.info;
   }
 
   async read(
@@ -164,7 +210,7 @@ export class S3Backing implements BackingStore {
     signal: AbortSignal,
   ): Promise<IncomingMessage | 'missing'> {
     const command = new GetObjectCommand({ ...target, Range: conditions.range, IfMatch: conditions['if-match'] });
-    const answer = await unlessMissing('NoSuchKey', () => this.#client.send(command, { abortSignal: signal }));
+    const answer = await unless('NoSuchKey', () => this.#client.send(command, { abortSignal: signal }));
     if (answer === undefined) return 'missing';
     this.#directReads.noteRead(target.Key, (answer as unknown as Exchanged).request);
     return answer.Body as IncomingMessage;
@@ -173,9 +219,8 @@ export class S3Backing implements BackingStore {
   async write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string> {
     const target = this.#target(key);
     const [first] = parts;
-    if (parts.length === 1 && first !== undefined)
-      return withConditionErrors(() => this.#writeWhole(target, first, write));
-    return withConditionErrors(() => this.#writeInParts(target, parts, write));
+    if (parts.length === 1 && first !== undefined) return withKnownErrors(() => this.#writeWhole(target, first, write));
+    return withKnownErrors(() => this.#writeInParts(target, parts, write));
   }
 
   /** Writes an object with a single request. Returns its ETag. */
@@ -242,7 +287,9 @@ export class S3Backing implements BackingStore {
 
   async delete(key: string, signal: AbortSignal): Promise<void> {
     const request = new DeleteObjectCommand(this.#target(key));
-    const { $metadata } = await withConditionErrors(() => this.#client.send(request, { abortSignal: signal }));
+    // A server has no object whose key it refuses.
+    const { $metadata } = (await unless('BAD_KEY', () => this.#client.send(request, { abortSignal: signal }))) ?? {};
+    if ($metadata === undefined) return;
     // S3 answers 204. Another status can come from a proxy, or from a server that differs from S3.
     if ($metadata.httpStatusCode !== 204 && (await this.info(key, signal)) !== undefined)
       throw new Error(`it answered the deletion of ${key} with ${$metadata.httpStatusCode}, and still has the object`);
@@ -260,7 +307,7 @@ export class S3Backing implements BackingStore {
       // XML cannot contain all characters.
       EncodingType: 'url',
     });
-    const answer = await withConditionErrors(() => this.#client.send(request, { abortSignal: signal }));
+    const answer = await withKnownErrors(() => this.#client.send(request, { abortSignal: signal }));
     if ((answer.IsTruncated ?? answer.Name) === undefined) throw new Error('its answer is no listing');
     // Some servers ignore the requested encoding.
     const decoded = answer.EncodingType === 'url' ? decodeKey : String;
@@ -396,8 +443,8 @@ function decodeKey(text: string): string {
   return decodeURIComponent(text.replaceAll('+', ' '));
 }
 
-/** Runs a request, and turns the refusal of a condition into VERSION_CHANGED. Other errors of the SDK pass. */
-async function withConditionErrors<T>(work: () => Promise<T>): Promise<T> {
+/** Runs a request. Turns the refusal of a condition into VERSION_CHANGED, and converts REFUSALS. Other errors pass. */
+async function withKnownErrors<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
@@ -405,16 +452,18 @@ async function withConditionErrors<T>(work: () => Promise<T>): Promise<T> {
     // 412: the condition does not hold. 409: another conditional write was faster.
     if (status === 412 || status === 409)
       throw new MerganserError('VERSION_CHANGED', 'the object in S3 is not the one that the request expects');
-    throw error;
+    const { name, message } = error as Error;
+    const code = status === 400 && Object.hasOwn(REFUSALS, name) ? REFUSALS[name] : undefined;
+    throw code === undefined ? error : new MerganserError(code, `the backing store refuses the object: ${message}`);
   }
 }
 
-/** Like `withConditionErrors`, but returns undefined for the error of the SDK that has the name `missing`. */
-async function unlessMissing<T>(missing: 'NoSuchKey' | 'NotFound', work: () => Promise<T>): Promise<T | undefined> {
+/** Like `withKnownErrors`, but returns undefined for the error that has this name in the SDK, or this code. */
+async function unless<T>(expected: 'NoSuchKey' | 'BAD_KEY', work: () => Promise<T>): Promise<T | undefined> {
   try {
-    return await withConditionErrors(work);
+    return await withKnownErrors(work);
   } catch (error) {
-    if ((error as Error).name === missing) return undefined;
+    if ((error instanceof MerganserError ? error.code : (error as Error).name) === expected) return undefined;
     throw error;
   }
 }
