@@ -12,7 +12,7 @@
  *
  * Invariant: a change record is deleted only when the store certainly has the change, or an operator discards it.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -34,7 +34,7 @@ import { type QueueState, UploadQueue } from './upload-queue.js';
 const CONFIRMATION_MS = 1_000;
 /** How long a client waits for another node to write a change to the store. */
 const OTHER_NODE_MS = 30_000;
-const MD5_OF_NOTHING = createHash('md5').digest('hex');
+const MD5_OF_NOTHING = hash('md5', '');
 /** The beginning of the headers with checksums, which the store does not receive. */
 const CHECKSUM_HEADER_PREFIX = 'x-amz-checksum-';
 
@@ -523,10 +523,7 @@ function toBackedRecord(bucket: string, info: BackedInfo, known: BackedRecord | 
       : { ...known, headers: present, checked: Date.now() };
   }
   // All nodes give the blob the same name, so they can read it from each other.
-  const id = createHash('sha256')
-    .update(JSON.stringify([bucket, key, etag, size]))
-    .digest('hex')
-    .slice(0, 32);
+  const id = hash('sha256', JSON.stringify([bucket, key, etag, size])).slice(0, 32);
   return {
     size,
     etag,

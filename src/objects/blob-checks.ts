@@ -12,7 +12,7 @@
  *
  * Cost: each byte is hashed once, until a slice of the blob arrives again.
  */
-import { createHash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
 import { MerganserError } from '../base/error.js';
 import { type Blob, blobIdOf, SLICE_BYTES, sliceIndexOf } from './slices/slice.js';
 
@@ -21,7 +21,8 @@ const MAX_CORRECT = 100_000;
 
 /** The hash of one blob, which its concurrent readers share. */
 interface Check {
-  readonly hash: ReturnType<typeof createHash>;
+  /** Created after the first bytes were passed on, so that they do not wait for that. */
+  hash?: Hash;
   /** The number of bytes that were hashed. */
   position: number;
   readers: number;
@@ -92,7 +93,7 @@ export class BlobChecks {
         // Hashes only the bytes that no faster reader has hashed.
         if (check !== undefined && check.position < position + chunk.length) {
           noteCopy(check, position, chunk);
-          check.hash.update(chunk.subarray(check.position - position));
+          (check.hash ??= createHash('md5')).update(chunk.subarray(check.position - position));
           check.position = position + chunk.length;
         }
         position += chunk.length;
@@ -121,8 +122,7 @@ export class BlobChecks {
     if (blob === undefined || this.isCorrect(blob)) return undefined;
     let check = this.#running.get(blob.id);
     if (check === undefined) {
-      const hash = createHash('md5');
-      check = { hash, position: 0, readers: 0, copies: new Map(), isOutdated: false, isCorrect: undefined };
+      check = { position: 0, readers: 0, copies: new Map(), isOutdated: false, isCorrect: undefined };
       this.#running.set(blob.id, check);
     }
     check.readers++;
@@ -141,7 +141,7 @@ export class BlobChecks {
   /** Called when a reader has reached the end of a blob. Returns whether the MD5 matches. */
   #finish({ id, md5 }: Blob, check: Check): boolean {
     if (check.isCorrect === undefined) {
-      check.isCorrect = check.hash.digest('hex') === md5;
+      check.isCorrect = check.hash?.digest('hex') === md5;
       if (check.isCorrect && !check.isOutdated) this.noteCorrect(id);
       this.#end(id, check);
     }

@@ -357,7 +357,7 @@ export class Objects implements ObjectStore {
   }
 
   async #createBucket(name: string): Promise<void> {
-    if (this.#findBucket(name) !== undefined) return;
+    if (this.#hasBucket(name)) return;
     this.#records.write(() => this.#records.bucket(name).set({ created: this.#options.now() }));
     await this.#options.saved();
   }
@@ -375,7 +375,11 @@ export class Objects implements ObjectStore {
 
   /** Errors: NOT_FOUND. */
   #checkBucket(name: string): void {
-    if (this.#findBucket(name) === undefined) throw new MerganserError('NOT_FOUND', `there is no bucket ${name}`);
+    if (!this.#hasBucket(name)) throw new MerganserError('NOT_FOUND', `there is no bucket ${name}`);
+  }
+
+  #hasBucket(name: string): boolean {
+    return this.#backed.has(name) || this.#findBucket(name) !== undefined;
   }
 
   /** Refuses a change that the backing store would refuse after it was acknowledged. Errors: NOT_FOUND, BAD_KEY. */
@@ -527,7 +531,7 @@ export class Objects implements ObjectStore {
   }
 
   async list(bucket: string, options: ListOptions): Promise<ObjectPage> {
-    if (this.#findBucket(bucket) === undefined) await this.#options.caughtUp();
+    if (!this.#hasBucket(bucket)) await this.#options.caughtUp();
     this.#checkBucket(bucket);
     const backed = this.#backed.get(bucket);
     if (backed === undefined) return this.#listRecords(bucket, options);
@@ -579,7 +583,7 @@ export class Objects implements ObjectStore {
     { headers, ifMatch, ifNoneMatch, ...bodyOptions }: PutOptions,
     otherChanges?: () => void,
   ): Promise<ObjectInfo> {
-    if (this.#findBucket(bucket) === undefined) await this.#options.caughtUp();
+    if (!this.#hasBucket(bucket)) await this.#options.caughtUp();
     this.#checkTarget(bucket, typeof key === 'string' ? key : undefined);
     const condition = { ...(ifMatch && { ifMatch }), ...(ifNoneMatch && { ifNoneMatch }) };
     // Refuses early, before the body arrives. `#writeObject` checks the condition again.

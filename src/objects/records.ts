@@ -118,8 +118,9 @@ export class Records {
       }
     };
     this.#store.watchReservedNames(ROOT, (name) => {
-      // The store must not be used before its change is complete.
-      if (names.size === 0) setImmediate(report);
+      // The store must not be used before its change is complete. The microtask places the report after the step that
+      // sends or acknowledges the change, for which a client may wait.
+      if (names.size === 0) queueMicrotask(() => setImmediate(report));
       names.add(name);
     });
   }

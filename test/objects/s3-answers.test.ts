@@ -95,6 +95,18 @@ describe('a backing store in S3', () => {
     await expect(listing).rejects.toThrow('no listing');
   });
 
+  it('signs the MD5 of a body, and does not hash the body again', async () => {
+    const server = await aServer();
+    const bytes = Buffer.from('a');
+    const part = { size: 1, md5: md5(bytes), read: () => inChunks(bytes) };
+    server.answers = [answerWith(200, { etag })];
+    await server.store.write('a', [part], { headers: {}, signal: never });
+    expect(server.requests[0]!.headers).toMatchObject({
+      authorization: expect.stringContaining(';content-md5;'),
+      'x-amz-content-sha256': 'UNSIGNED-PAYLOAD',
+    });
+  });
+
   it('takes the status 200 for a deletion only if the object is gone', async () => {
     const server = await aServer();
     for (const afterwards of [PAGE, OBJECT]) {

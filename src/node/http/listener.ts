@@ -157,7 +157,10 @@ export class Listener {
 
   /** Errors: ADDRESS_IN_USE, BAD_CONFIG. The listener is then closed. */
   async #openPort(address: ListenAddress, option: string): Promise<void> {
-    const server = createServer({ allowHalfOpen: true }, (socket) => this.#server.emit('connection', socket));
+    // As at the HTTP server itself. Without `noDelay`, the end of an answer can wait for the client's delayed ACK.
+    const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
+      this.#server.emit('connection', socket),
+    );
     try {
       await listen(server, address, option);
     } catch (error) {

@@ -23,6 +23,7 @@ import { compareNames, isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
 import { AS_STORED, DirectReads, type ReadConditions, type SentRequest } from './direct-reads.js';
+import { UNSIGNED_PAYLOAD } from './signing.js';
 
 export interface S3Options {
   readonly bucket: string;
@@ -131,6 +132,15 @@ export class S3Backing implements BackingStore {
         return result;
       },
       { step: 'deserialize', priority: 'high' },
+    );
+    this.#client.middlewareStack.add(
+      (next) => (args) => {
+        const { headers } = args.request as { readonly headers: Record<string, string> };
+        // The signature covers the MD5, and S3 compares the body with it. So the SDK need not hash the body again.
+        if ('content-md5' in headers) headers['x-amz-content-sha256'] = UNSIGNED_PAYLOAD;
+        return next(args);
+      },
+      { step: 'build' },
     );
     this.#directReads = new DirectReads(this.#client, connections);
   }

@@ -4,7 +4,7 @@
  *
  * Cost: one SHA-256 and one HMAC over some hundred bytes; four more HMACs for the first use of a key on each day.
  */
-import { createHash, createHmac } from 'node:crypto';
+import { createHmac, hash } from 'node:crypto';
 
 export const ALGORITHM = 'AWS4-HMAC-SHA256';
 export const UNSIGNED_PAYLOAD = 'UNSIGNED-PAYLOAD';
@@ -39,9 +39,9 @@ export function sign(secretKey: string, request: CanonicalRequest): string {
     names.join(';'),
     bodyHash,
   ];
-  const hash = createHash('sha256').update(lines.join('\n'), 'latin1').digest('hex');
+  const requestHash = hash('sha256', Buffer.from(lines.join('\n'), 'latin1'));
   return createHmac('sha256', signingKey(secretKey, scope))
-    .update([ALGORITHM, time, scope, hash].join('\n'))
+    .update([ALGORITHM, time, scope, requestHash].join('\n'))
     .digest('hex');
 }
 

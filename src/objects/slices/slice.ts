@@ -7,7 +7,7 @@
  * In files and messages, a slice is sealed: its bytes are followed by a checksum. The checksum also covers the name, so
  * a slice that is stored under the name of another one is recognised.
  */
-import { randomBytes } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 
 export const SLICE_BYTES: number = 4 << 20;
@@ -39,7 +39,8 @@ export interface SentBlob extends Blob {
 }
 
 export function newBlobId(): string {
-  return randomBytes(16).toString('hex');
+  // Unlike `randomBytes`, this takes its bytes from a pool.
+  return randomUUID().replaceAll('-', '');
 }
 
 export function sliceName(blobId: string, index: number): string {
@@ -74,9 +75,18 @@ export function sliceNamesOf(blob: Blob): string[] {
   return Array.from({ length: sliceCount(blob) }, (_, index) => sliceName(blob.id, index));
 }
 
+/** The CRC of each long slice in memory, so that a node computes it once for its disk and for all other nodes. */
+const knownCrcs = new WeakMap<Uint8Array, { readonly name: string; readonly crc: number }>();
+/** The CRC of a shorter slice takes at most 20 µs, and is not worth an entry. */
+const LONG_SLICE_BYTES = 64 << 10;
+
+/** @param bytes must not change afterwards */
 export function checksumOf(name: string, bytes: Uint8Array): Buffer {
+  const known = knownCrcs.get(bytes);
+  const crc = known?.name === name ? known.crc : crc32(bytes, crc32(name));
+  if (bytes.length >= LONG_SLICE_BYTES) knownCrcs.set(bytes, { name, crc });
   const checksum = Buffer.allocUnsafe(CHECKSUM_BYTES);
-  checksum.writeUInt32LE(crc32(bytes, crc32(name)));
+  checksum.writeUInt32LE(crc);
   return checksum;
 }
 
