@@ -34,6 +34,18 @@ export interface ObjectReader {
   readNow?(start: number, end: number): Uint8Array | undefined;
   /** Whether `open` would certainly return this version now, so that a caller can use the reader again. */
   isCurrent?(): boolean;
+  /**
+   * The parts in which the object was uploaded. Undefined if it arrived as a whole, or its bucket has a backing store:
+   * the cluster can forget the parts of such an object between two requests of a client.
+   */
+  parts?(): readonly JoinedPart[] | undefined;
+}
+
+/** A part of a complete object. */
+export interface JoinedPart {
+  readonly size: number;
+  /** In Base64, with the algorithm of the object's checksum. Objects with thousands of parts lack it. */
+  readonly checksum: string | undefined;
 }
 
 /** Which present version of an object a write may replace. Otherwise the write throws VERSION_CHANGED. */
@@ -113,6 +125,8 @@ export interface Part {
 export interface CompleteOptions extends Condition {
   /** Replace those with which the upload was created. */
   readonly headers?: StoredHeaders;
+  /** One for each part, if the object has a checksum. */
+  readonly partChecksums?: readonly string[] | undefined;
 }
 
 /** Methods with an `id` throw NOT_FOUND if no such upload exists. */

@@ -454,6 +454,10 @@ export class Objects implements ObjectStore {
     return {
       info: infoOf(key, record),
       isCurrent,
+      parts: () =>
+        backed === undefined && record.etag.includes('-')
+          ? blobs.map((blob, i) => ({ size: blob.size, checksum: record.partChecksums?.[i] }))
+          : undefined,
       read: (start, end, signal) => {
         const bytes = joinSlices(blobs, start, end, signal, readSlice, this.#isInMemory);
         // Only bytes that may come from a backing store are compared with their MD5, which needs the whole object.

@@ -27,10 +27,11 @@ import { Turn } from './turn.js';
 /** An upload that is not complete after this time is aborted, because its parts take room on the nodes. */
 const ABANDONED_MS = 7 * 86_400_000;
 /**
- * If an object has more parts than this, its record omits which node received each part. Otherwise the record could
- * exceed the size limit of a value. The hash of a blob then chooses all nodes that keep it (copies.ts).
+ * If an object has more parts than this, its record omits the checksum of each part, and which node received it.
+ * Otherwise the record could exceed the size limit of a value. The hash of a blob then chooses all nodes that keep it
+ * (copies.ts).
  */
-const MAX_PARTS_WITH_NODE = 4000;
+const MAX_DETAILED_PARTS = 3500;
 /** The id of an upload begins with its time in milliseconds, in this many hexadecimal digits. */
 const TIME_DIGITS = 12;
 
@@ -141,7 +142,7 @@ export class PartUploads implements Uploads {
     options: CompleteOptions,
   ): Promise<ObjectInfo> {
     const { key, headers: created } = this.#requireUpload(bucket, id);
-    const { headers = created, ...condition } = options;
+    const { headers = created, partChecksums, ...condition } = options;
     const all = await this.#arrived(bucket, id);
     const parts = chosen.map(({ number, etag }) => {
       const record = this.#records.part(bucket, id, number).get();
@@ -149,12 +150,14 @@ export class PartUploads implements Uploads {
         throw new MerganserError('BAD_ARGUMENT', `part ${number} has not arrived, or was replaced`);
       return record;
     });
+    const isDetailed = parts.length <= MAX_DETAILED_PARTS;
     const object = {
       size: parts.reduce((sum, { size }) => sum + size, 0),
       etag: etagOfParts(parts.map(({ etag }) => etag)),
       modified: this.#storage.now(),
       headers,
-      blobs: parts.map(({ blob }) => (parts.length > MAX_PARTS_WITH_NODE ? withoutNode(blob) : blob)),
+      blobs: parts.map(({ blob }) => (isDetailed ? blob : withoutNode(blob))),
+      ...(isDetailed && partChecksums !== undefined && { partChecksums }),
     };
     const info = await this.#storage.writeObject(bucket, key, object, {
       condition,

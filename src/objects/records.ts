@@ -32,6 +32,8 @@ const PART_DIGITS = 5;
 export interface ObjectRecord extends Omit<ObjectInfo, 'key'> {
   /** The bytes of the object: one blob, or one for each part of an upload. */
   readonly blobs: readonly Blob[];
+  /** One for each part, if the object has a checksum. */
+  readonly partChecksums?: readonly string[];
   /** The node that writes the change to the backing store, as long as it is up. */
   readonly uploader?: string;
 }

@@ -2,6 +2,7 @@ import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { MAX_NAME_BYTES } from '../../src/base/limits.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
@@ -281,17 +282,20 @@ describe('an object that is uploaded in parts', () => {
     expect(await uploads.parts('box', open.id)).toHaveLength(1);
   });
 
-  it('can have ten thousand parts', async () => {
+  it.each([3500, 10_000])('can have %i parts, although the size of a record is limited', async (length) => {
     const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
     const objects = await objectStore({ store });
     const { id } = await objects.uploads.create('box', 'a', {});
-    const numbers = Array.from({ length: 10_000 }, (_, i) => i + 1);
-    const blob = { id: newBlobId(), size: 5 * 2 ** 30, md5: md5(bytesOf(1)), node: 'merganser-0.eu-central-1' };
+    const numbers = Array.from({ length }, (_, i) => i + 1);
+    const blob = { id: newBlobId(), size: 5 * 2 ** 30, md5: md5(bytesOf(1)), node: 'n'.repeat(MAX_NAME_BYTES) };
     const records = new Records(store);
     for (const n of numbers)
       records.part('box', id, n).set({ size: blob.size, etag: blob.md5, modified: 0, headers: {}, blob });
     const parts = numbers.map((number) => ({ number, etag: blob.md5 }));
-    expect((await objects.uploads.complete('box', id, parts, {})).etag).toMatch(/-10000$/);
+    const partChecksums = numbers.map(() => bytesOf(32).toString('base64'));
+    expect((await objects.uploads.complete('box', id, parts, { partChecksums })).etag).toMatch(
+      new RegExp(`-${length}$`),
+    );
   });
 
   it('can be aborted, and prevents nothing when its bucket is deleted', async () => {

@@ -14,6 +14,7 @@ import { MAX_BODY_BYTES } from '../http/objects/object-body.js';
 import { permissionKey } from '../http/objects/permission-key.js';
 import { checksumElements, checksumsIn, checksumType, TYPE_HEADER } from './checksums.js';
 import { type Exchange, readXml, returnedHeaders, sendXml, storedHeaders } from './exchange.js';
+import { describeParts, requestedPart } from './parts.js';
 import { decodeUri, headerValue } from './query.js';
 import { fromNodeError, S3Error } from './s3-error.js';
 import { asMerganserError } from '../../base/error.js';
@@ -45,32 +46,32 @@ async function answerWithObject(exchange: Exchange): Promise<void> {
   permissions.check('read', permissionKey(bucket, key));
   const reader = await store.open(bucket, key, request.method === 'HEAD' ? 'describe' : 'read');
   if (reader === undefined) throw noSuchKey(key);
-  // The parts of an upload are joined, so the first one is the whole object.
-  if (!['1', undefined].includes(query['partNumber'])) throw new S3Error('InvalidPart', 'the object has one part');
+  const part = query['partNumber'] === undefined ? undefined : requestedPart(exchange, reader);
   const headers = returnedHeaders(reader.info.headers);
+  if (part !== undefined) headers['x-amz-mp-parts-count'] = `${part.count}`;
   for (const [name, value] of Object.entries(query))
     if (HEADER_OVERRIDE.test(name) && value !== '') headers[name.slice('response-'.length)] = headerValue(name, value);
-  // The stored checksum covers the whole object, so it is not sent with a range.
+  // The stored checksum covers the whole object or part, so it is not sent with a range.
   if (request.headers['x-amz-checksum-mode'] !== undefined && request.headers.range === undefined) {
     const type = checksumType(reader.info.headers);
-    if (type !== undefined) Object.assign(headers, checksumsIn(reader.info.headers), { [TYPE_HEADER]: type });
+    const checksums = part?.checksums ?? checksumsIn(reader.info.headers);
+    if (type !== undefined) Object.assign(headers, checksums, { [TYPE_HEADER]: type });
   }
-  await sendObject(response, reader, safeHeaders(headers));
+  await sendObject(response, reader, safeHeaders(headers), part);
 }
 
 /** Returns the properties that the client names, without the object. */
 export async function getAttributes({ store, request, response, bucket, key, permissions }: Exchange): Promise<void> {
   permissions.check('read', permissionKey(bucket, key));
-  const info = (await store.open(bucket, key, 'describe'))?.info;
-  if (info === undefined) throw noSuchKey(key);
+  const reader = await store.open(bucket, key, 'describe');
+  if (reader === undefined) throw noSuchKey(key);
+  const { info } = reader;
   const requested = String(request.headers['x-amz-object-attributes'] ?? '').split(/, */);
-  // The ETag of an object that was uploaded in parts ends with their number, as in `…-12`.
-  const partCount = /-(\d+)$/.exec(info.etag)?.[1];
   const ChecksumType = checksumType(info.headers);
   const attributes: Xml = {
     ETag: info.etag,
     Checksum: ChecksumType && { ...checksumElements(info.headers), ChecksumType },
-    ObjectParts: partCount === undefined ? undefined : { PartsCount: partCount },
+    ObjectParts: describeParts(reader, request.headers),
     StorageClass: 'STANDARD',
     ObjectSize: info.size,
   };

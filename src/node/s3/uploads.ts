@@ -19,12 +19,11 @@ import {
 import { type Exchange, numberIn, readXml, sendXml, storedHeaders } from './exchange.js';
 import { checksumSettings, withJoinedChecksum } from './joined-checksum.js';
 import { OWNER } from './listings.js';
+import { MAX_LISTED, pageOfParts, partNumberIn } from './parts.js';
 import { copyResult, openSource, sourceRange, writeConditions } from './objects.js';
 import { S3Error } from './s3-error.js';
 import { textOf, type Xml } from './xml.js';
 
-const MAX_PARTS = 10_000;
-const MAX_LISTED = 1000;
 /** The smallest part besides the last one. */
 const MIN_PART_BYTES = 5 << 20;
 /** In a listing, marks an entry that stands for a common prefix of keys, and not for an upload. */
@@ -84,10 +83,7 @@ async function checkPartRequest(
   const { query, bucket, key, permissions } = exchange;
   permissions.check('write', permissionKey(bucket, key));
   const algorithm = (await checkUpload(exchange))[ALGORITHM_HEADER]?.toLowerCase();
-  const number = Number(query['partNumber']);
-  if (!Number.isInteger(number) || number < 1 || number > MAX_PARTS)
-    throw new S3Error('InvalidArgument', `partNumber is a number from 1 to ${MAX_PARTS}`);
-  return { id: query['uploadId'] ?? '', number, algorithm };
+  return { id: query['uploadId'] ?? '', number: partNumberIn(query), algorithm };
 }
 
 export async function completeUpload(exchange: Exchange): Promise<void> {
@@ -101,7 +97,10 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
     const parts = checkParts(named as readonly Xml[], await store.uploads.parts(bucket, uploadId));
     checkSize(exchange, parts);
     const headers = await withJoinedChecksum(created, parts, request.headers);
-    info = await store.uploads.complete(bucket, uploadId, parts, { headers, ...(await writeConditions(exchange)) });
+    const [header] = Object.keys(checksumsIn(headers));
+    const partChecksums = header === undefined ? undefined : parts.map((part) => part.headers[header] as string);
+    const options = { headers, partChecksums, ...(await writeConditions(exchange)) };
+    info = await store.uploads.complete(bucket, uploadId, parts, options);
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
     // The upload is gone. If the object consists of these parts, the client is repeating a request whose answer was
@@ -177,10 +176,7 @@ export async function listParts(exchange: Exchange): Promise<void> {
   permissions.check('read', permissionKey(bucket, key));
   await checkUpload(exchange);
   const { uploadId = '' } = query;
-  const after = numberIn(query, 'part-number-marker', { max: MAX_PARTS, absent: 0 });
-  const max = numberIn(query, 'max-parts', { max: MAX_LISTED });
-  const rest = (await store.uploads.parts(bucket, uploadId)).filter(({ number }) => number > after);
-  const page = rest.slice(0, max);
+  const { page, position } = pageOfParts(await store.uploads.parts(bucket, uploadId), query);
   await sendXml(response, 'ListPartsResult', {
     Bucket: bucket,
     Key: key,
@@ -188,10 +184,7 @@ export async function listParts(exchange: Exchange): Promise<void> {
     Initiator: OWNER,
     Owner: OWNER,
     StorageClass: 'STANDARD',
-    PartNumberMarker: after,
-    ...(page.length > 0 && { NextPartNumberMarker: page.at(-1)?.number }),
-    MaxParts: max,
-    IsTruncated: page.length < rest.length,
+    ...position,
     Part: page.map(({ number, size, etag, modified, headers }) => ({
       PartNumber: number,
       ...copyResult({ etag, modified }),

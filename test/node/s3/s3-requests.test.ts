@@ -302,6 +302,19 @@ describe('an S3 client', () => {
     await Promise.all(requests.map((request) => expect(request).rejects.toMatchObject({ name: 'NoSuchUpload' })));
     await complete(first, last);
     expect(await textOf(s3, 'joined')).toMatch(/^a+the end$/);
+    const readPart = (PartNumber: number) => s3.send(new GetObjectCommand({ Bucket, Key: 'joined', PartNumber }));
+    const { Body, ...second } = await readPart(2);
+    expect(await Body?.transformToString()).toBe('the end');
+    expect(second).toMatchObject({ PartsCount: 2, ContentRange: 'bytes 5242880-5242886/5242887' });
+    await expect(readPart(3)).rejects.toMatchObject({ name: 'InvalidPart' });
+    const page = new GetObjectAttributesCommand({
+      Bucket,
+      Key: 'joined',
+      ObjectAttributes: ['ObjectParts'],
+      MaxParts: 1,
+    });
+    const firstPage = { TotalPartsCount: 2, IsTruncated: true, Parts: [{ PartNumber: 1, Size: 5 << 20 }] };
+    expect((await s3.send(page)).ObjectParts).toMatchObject(firstPage);
     await expect(s3.send(new AbortMultipartUploadCommand(part))).rejects.toMatchObject({ name: 'NoSuchUpload' });
     expect((await s3.send(new ListMultipartUploadsCommand({ Bucket }))).Uploads ?? []).toEqual([]);
   });
@@ -328,6 +341,8 @@ describe('an S3 client', () => {
     expect(await complete(ofPart, joined.ChecksumSHA256)).toMatchObject(joined);
     const head = (Key: string) => s3.send(new HeadObjectCommand({ Bucket, Key, ChecksumMode: 'ENABLED' }));
     expect(await head('joined')).toMatchObject(joined);
+    const part = await s3.send(new HeadObjectCommand({ ...target, ChecksumMode: 'ENABLED', PartNumber: 1 }));
+    expect(part.ChecksumSHA256).toBe(ofPart.toString('base64'));
     await s3.send(new CopyObjectCommand({ Bucket, Key: 'copy', CopySource: `${Bucket}/joined` }));
     expect((await head('copy')).ChecksumSHA256).toBeUndefined();
   });

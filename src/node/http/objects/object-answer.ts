@@ -39,22 +39,25 @@ interface Range {
  * the object was sent, so that the client does not take it for the whole.
  *
  * @param headers of the answer, besides those that follow from the object and the request
+ * @param part the bytes to send, in place of the header `Range`
  */
 export async function sendObject(
   response: ServerResponse,
   reader: ObjectReader,
   headers: Readonly<HeaderList>,
+  part?: Range,
 ): Promise<void> {
   const { req: request } = response;
   const { info } = reader;
   const isChanged = checkConditions(info, conditionsIn(request.headers));
   // Without the headers of the body, such as its checksum (RFC 9110, section 15.4.5).
   if (!isChanged) return void response.writeHead(304, validatorsOf(info)).end();
-  const range = rangeIn(request.headers, info);
+  const range = part ?? rangeIn(request.headers, info);
   const { start, end } = range ?? { start: 0, end: info.size };
   const headerList = objectHeaders(info, headers, end - start);
-  if (range !== undefined) headerList.push('content-range', `bytes ${start}-${end - 1}/${info.size}`);
-  const status = range === undefined ? 200 : 206;
+  // `Content-Range` cannot describe an empty part.
+  const status = range === undefined || start === end ? 200 : 206;
+  if (status === 206) headerList.push('content-range', `bytes ${start}-${end - 1}/${info.size}`);
   if (request.method === 'HEAD' || start === end) return void response.writeHead(status, headerList).end();
   const bytes = reader.readNow?.(start, end);
   if (bytes !== undefined) return sendWhole(response, status, headerList, bytes);
