@@ -51,7 +51,10 @@ export interface NodeOptions {
    * is lost when all nodes stop.
    */
   readonly data?: string;
-  /** When the node calls `fsync`: after each group of writes, once a second (the default), or never. */
+  /**
+   * When the node calls `fsync`: after each group of writes, once a second (the default), or only for checkpoints and
+   * `durable: 'disk'`.
+   */
   readonly fsync?: FsyncPolicy;
   /**
    * Whether to start although a part of the data folder cannot be read. By default, a node starts then only if other
@@ -98,7 +101,8 @@ export interface NodeOptions {
   readonly maxBandwidth?: number;
   /**
    * Limit for the memory of the process, in bytes; at least 128,000,000. From three quarters on, the node refuses
-   * writes. By default, the limit is what the container allows and other processes leave free.
+   * writes. By default, the limit is 1.5 times that of the heap plus 64 MB. It is lower if the container allows less,
+   * or other processes leave less free.
    */
   readonly maxMemory?: number;
   /** How long the gauge shares and presences of a client are kept after its connection is lost, in milliseconds. */

@@ -32,7 +32,7 @@ import { Endpoints } from './endpoints.js';
 import { History } from './history.js';
 import { nextIncarnation } from './incarnation.js';
 import { InternalErrors } from './internal-errors.js';
-import { connectionBudget, connectionLimit, keyBudget, transferBudget } from './memory/budgets.js';
+import { connectionBudget, connectionLimit, ghostBudget, keyBudget, transferBudget } from './memory/budgets.js';
 import { ConnectionMemory } from './memory/connection-memory.js';
 import { MemoryControl } from './memory/memory-control.js';
 import type { ResolvedOptions } from './node-options.js';
@@ -241,7 +241,7 @@ export class NodeParts {
   }
 
   #makeStoredData(folder: Folder): StoredData {
-    const { cluster, fsync, join = [], acceptDamage, log } = this.#options;
+    const { cluster, fsync, join = [], acceptDamage, maxMemory, log } = this.#options;
     return new StoredData({
       folder,
       store: this.engine,
@@ -253,6 +253,7 @@ export class NodeParts {
       hasSeeds: join.length > 0,
       acceptDamage,
       checkMemory: () => this.memory.check(),
+      ghostBytes: ghostBudget(maxMemory),
     });
   }
 

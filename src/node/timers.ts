@@ -2,15 +2,17 @@
 import { MAX_TIMER_MS } from '../base/limits.js';
 
 export interface Timers {
-  /** Runs `task` once after `ms`, but after 24 days at the latest. Returns a function that cancels it. */
-  after(ms: number, task: () => void): () => void;
+  /**
+   * Runs `task` once after `ms`, but after 24 days at the latest. Returns a function that cancels it.
+   * @param keepsAlive whether the process must not end before the task has run; false by default
+   */
+  after(ms: number, task: () => void, keepsAlive?: boolean): () => void;
 }
 
-/** Real timers. They do not keep the process alive. */
 export const realTimers: Timers = {
-  after(ms: number, task: () => void): () => void {
+  after(ms: number, task: () => void, keepsAlive = false): () => void {
     const timer = setTimeout(task, Math.min(ms, MAX_TIMER_MS));
-    timer.unref();
+    if (!keepsAlive) timer.unref();
     return () => clearTimeout(timer);
   },
 };

@@ -49,6 +49,14 @@ export function snapshotBudget(maxMemory: number): number {
 }
 
 /**
+ * The memory that the removed keys of the journal may take when the node starts again (storage/journal-files.ts). The
+ * data takes up to three quarters of the limit, so both fit.
+ */
+export function ghostBudget(maxMemory: number): number {
+  return processLimit(maxMemory) / 10;
+}
+
+/**
  * The memory that one Yjs document may take through updates of clients. The document counts towards the budget for
  * connections while editors have it open. If it could exceed that budget by itself, the node would accept a document
  * that no editor can open again. Logs and `top` have the same limit, because some work handles such a key as a

@@ -11,11 +11,15 @@
  *
  * A complete checkpoint becomes the current file and replaces all files before it.
  *
+ * A starting node creates a cell for each key in the files, also for removed ones, and can drop these ghosts only when
+ * it has read everything. So a checkpoint is also due when the ghosts in the files would take too much memory.
+ *
  * Invariant: the folder always has every file that the next start of the node needs. Files are removed only after a
  * later checkpoint and its name are durable.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
+import type { NodeLog } from '../log.js';
 import type { Disk } from './disk.js';
 import { checkpointName, journalName } from './journal-file.js';
 import { ignoreErrors, OpenJournal } from './open-journal.js';
@@ -23,16 +27,15 @@ import type { Recovered, StoredFile } from './recovery.js';
 
 /** Each start adds a file; a checkpoint replaces them when there are this many. */
 const MAX_FILES = 8;
-
-/** The files that a checkpoint has replaced. */
-interface ReplacedFiles {
-  readonly current: OpenJournal | undefined;
-  readonly older: readonly StoredFile[];
-}
+/** The approximate memory of a ghost without its name. */
+const GHOST_BYTES = 100;
 
 export interface JournalFilesOptions {
   readonly disk: Disk;
   readonly cluster: string;
+  readonly log: NodeLog;
+  /** The memory that removed keys may take while the next start reads the files. */
+  readonly ghostBytes: number;
 }
 
 export class JournalFiles {
@@ -46,10 +49,17 @@ export class JournalFiles {
   #lastNumber = 0;
   /** Size of the last complete checkpoint. */
   #checkpointBytes = 0;
+  /** The memory of the ghosts that the replica has dropped since the last checkpoint began. */
+  #droppedBytes = 0;
+  /** The removal of the files that checkpoints have replaced. */
+  #removal: Promise<void> | undefined;
 
   constructor(replica: Replica, options: JournalFilesOptions) {
     this.#replica = replica;
     this.#options = options;
+    replica.onDrop.add((dropped) => {
+      for (const cell of dropped) this.#droppedBytes += GHOST_BYTES + replica.cells.keyLength(cell);
+    });
   }
 
   get current(): OpenJournal | undefined {
@@ -72,18 +82,19 @@ export class JournalFiles {
 
   /**
    * Whether the changes since the last checkpoint are larger than both that checkpoint and `leastBytes`, or the folder
-   * has too many files.
+   * has too many files or ghosts.
    */
   needsCheckpoint(leastBytes: number): boolean {
+    if (this.#droppedBytes > this.#options.ghostBytes) return true;
     const changedBytes = this.bytes - this.#checkpointBytes;
     return changedBytes > Math.max(leastBytes, this.#checkpointBytes) || this.#older.length >= MAX_FILES;
   }
 
   /** Continues a folder whose files were read into the replica. Errors: those of the disk. */
-  async continueAfter({ files, lastNumber, isAppendable }: Recovered): Promise<void> {
+  async continueAfter({ files, checkpointBytes, lastNumber, isAppendable }: Recovered): Promise<void> {
     this.#older = [...files];
     this.#lastNumber = lastNumber;
-    this.#checkpointBytes = files[0]?.bytes ?? 0;
+    this.#checkpointBytes = checkpointBytes;
     // The process that wrote the last changes may have ended before it synced them.
     for (const { number } of files) await this.#options.disk.syncFile(journalName(number));
     // Nothing can be appended after damage, or in an empty folder.
@@ -94,33 +105,41 @@ export class JournalFiles {
   /** Errors: those of the disk. */
   async beginCheckpoint(): Promise<void> {
     this.#checkpoint = await this.#create();
+    this.#droppedBytes = 0;
   }
 
   /**
-   * Makes the complete checkpoint the current file, once it is durable. Returns the files that can be removed. Errors:
-   * those of the disk.
+   * Makes the complete checkpoint the current file, once it is durable. The earlier files are removed in the
+   * background, because that can take seconds. Errors: those of the disk.
    */
-  async adopt(checkpoint: OpenJournal): Promise<ReplacedFiles> {
+  async adopt(checkpoint: OpenJournal): Promise<void> {
     const { disk } = this.#options;
     await checkpoint.sync();
     await disk.rename(checkpointName(checkpoint.number), journalName(checkpoint.number));
     await disk.sync();
-    const replaced = { current: this.#current, older: this.#older };
+    this.#removal = this.#remove(this.#current, this.#older);
     this.#current = checkpoint;
     this.#checkpoint = undefined;
     this.#older = [];
     this.#checkpointBytes = checkpoint.bytes;
-    return replaced;
   }
 
   /** Removes files that a checkpoint has replaced. Damaged ones are kept under another name. */
-  async remove({ current, older }: ReplacedFiles): Promise<void> {
-    const { disk } = this.#options;
-    await current?.close();
+  async #remove(current: OpenJournal | undefined, older: readonly StoredFile[]): Promise<void> {
+    const { disk, log } = this.#options;
     const replaced = current === undefined ? older : [...older, current.stored];
-    for (const { number, isDamaged } of replaced) {
-      if (isDamaged) await disk.rename(journalName(number), journalName(number).replace('.journal', '.damaged'));
-      else await disk.remove(journalName(number));
+    // Waits for the previous removal too, so that `close` needs only the last one.
+    await Promise.all([ignoreErrors(current?.close()), this.#removal]);
+    try {
+      for (const { number, isDamaged } of replaced) {
+        if (isDamaged) await disk.rename(journalName(number), journalName(number).replace('.journal', '.damaged'));
+        else await disk.remove(journalName(number));
+      }
+    } catch (error) {
+      log.warn(
+        { error: String(error) },
+        'cannot remove an outdated file of the data folder; the next start removes it',
+      );
     }
   }
 
@@ -144,6 +163,7 @@ export class JournalFiles {
   }
 
   async close(): Promise<void> {
+    await this.#removal;
     for (const file of this.open) await file.close();
   }
 

@@ -40,11 +40,9 @@ import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DiskPort } from '../../sync/options.js';
-import type { NodeLog } from '../log.js';
 import type { Timers } from '../timers.js';
-import type { Disk } from './disk.js';
 import { numberOf } from './journal-file.js';
-import { JournalFiles } from './journal-files.js';
+import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
 import { JournalPace, PAUSE_MS, RUN_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
 import { type Recovered, Recovery } from './recovery.js';
@@ -66,12 +64,11 @@ const SILENCE_MS = 5000;
 const CHECK_MS = 5000;
 /** Changes must exceed this size, and that of the last checkpoint, to cause a new checkpoint (`needsCheckpoint`). */
 const LEAST_CHECKPOINT_BYTES = 64 << 20;
+/** A checkpoint is synced in parts of this size, because no change is appended during a sync. */
+const CHECKPOINT_SYNC_BYTES = 8 << 20;
 
-export interface JournalOptions {
-  readonly disk: Disk;
-  readonly cluster: string;
+export interface JournalOptions extends JournalFilesOptions {
   readonly fsync: FsyncPolicy;
-  readonly log: NodeLog;
   readonly timers: Timers;
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
@@ -112,6 +109,8 @@ export class Journal implements DiskPort {
   #skipsNextPause = false;
   /** The last request to sync is complete when the disk has everything up to this version vector. */
   #requestedUpTo: VersionVector = new VersionVector();
+  /** Whether `requestSync` has scheduled a microtask. */
+  #isSyncScheduled = false;
   #cancelSyncTimer: (() => void) | undefined;
   #cancelStepTimer: (() => void) | undefined;
   /** The time of the last check whether the files still exist. */
@@ -157,6 +156,11 @@ export class Journal implements DiskPort {
     return ms < SILENCE_MS ? undefined : `the disk has not answered for ${Math.floor(ms / 1000)} s`;
   }
 
+  /** Whether the disk has stopped answering. `save` and `close` wait for it nevertheless. */
+  get isSilent(): boolean {
+    return this.#silenceProblem !== undefined;
+  }
+
   get status(): JournalStatus {
     return {
       bytes: this.#files.bytes,
@@ -196,14 +200,11 @@ export class Journal implements DiskPort {
     this.#running = this.#run().finally(() => this.#endRun());
   }
 
-  /**
-   * Schedules the next run: at once for a request to sync, and after a pause for unfinished work. Other changes wait
-   * for the next call of `step`.
-   */
+  /** Schedules the next run: at once for a request to sync, and after a pause for unfinished work or new changes. */
   #endRun(): void {
     this.#running = undefined;
     if (this.#hasUnfinishedWork) this.#pace.continueGroup();
-    const mustContinue = this.#skipsNextPause || this.#hasUnfinishedWork;
+    const mustContinue = this.#skipsNextPause || this.#hasUnfinishedWork || this.#hasUnwrittenChanges;
     if (!mustContinue) return;
     if (this.#isBlocked) this.#stepAfter(PAUSE_MS);
     else if (this.#skipsNextPause) this.step();
@@ -216,16 +217,23 @@ export class Journal implements DiskPort {
   }
 
   #stepAfter(ms: number): void {
-    this.#cancelStepTimer ??= this.#options.timers.after(ms, () => {
+    const step = (): void => {
       this.#cancelStepTimer = undefined;
       this.step();
-    });
+    };
+    // A program that ends without closing its node must not lose the changes that wait for this run.
+    const keepsAlive = true;
+    this.#cancelStepTimer ??= this.#options.timers.after(ms, step, keepsAlive);
   }
 
   /** Whether the next run has to continue a checkpoint or a large group. */
   get #hasUnfinishedWork(): boolean {
     const { current, checkpoint } = this.#files;
     return checkpoint !== undefined || current?.writer.isBusy === true;
+  }
+
+  get #hasUnwrittenChanges(): boolean {
+    return this.#files.current?.written.covers(this.#replica.vv) === false;
   }
 
   /** Whether clients keep changing the cells of the large group that is being encoded. Pauses would add to the work. */
@@ -240,6 +248,16 @@ export class Journal implements DiskPort {
 
   /** Calls `fsync` as soon as all changes up to now are written, regardless of the policy. */
   requestSync(): void {
+    if (this.#isSyncScheduled) return;
+    this.#isSyncScheduled = true;
+    // Not at once: the caller may be within a transaction, whose changes must not be encoded before it ends.
+    queueMicrotask(() => {
+      this.#isSyncScheduled = false;
+      this.#beginSync();
+    });
+  }
+
+  #beginSync(): void {
     this.#skipsNextPause = true;
     this.#requestedUpTo = this.#replica.vv.clone();
     this.step();
@@ -259,7 +277,7 @@ export class Journal implements DiskPort {
       // Both would block the journal, and both can begin again during each run.
       this.#replica.finishMerging();
       this.#replica.finishReplacements();
-      this.requestSync();
+      this.#beginSync();
       await this.#running;
     }
     return this.synced.covers(vv);
@@ -295,9 +313,8 @@ export class Journal implements DiskPort {
     // There is no current file in a new folder, or after a failure of the disk. A checkpoint then creates one.
     const hasCheckpointWork = current === undefined || checkpoint !== undefined;
     if (hasCheckpointWork) return true;
-    const hasUnwrittenChanges = !current.written.covers(this.#replica.vv);
     const mustSync = this.#isSyncRequested && !this.synced.covers(current.written);
-    return hasUnwrittenChanges || mustSync || this.#mustCheckFiles;
+    return this.#hasUnwrittenChanges || mustSync || this.#mustCheckFiles;
   }
 
   get #mustCheckFiles(): boolean {
@@ -346,10 +363,10 @@ export class Journal implements DiskPort {
   /** Writes a part of the checkpoint, and replaces the journal by it when it is complete. */
   async #writeCheckpoint(checkpoint: OpenJournal, budgetMs: number): Promise<void> {
     await this.#append(checkpoint, budgetMs);
-    if (!checkpoint.isComplete) return;
-    const replaced = await this.#files.adopt(checkpoint);
-    this.#noteSynced(checkpoint.written);
-    await this.#files.remove(replaced);
+    if (checkpoint.isComplete) {
+      await this.#files.adopt(checkpoint);
+      this.#noteSynced(checkpoint.written);
+    } else if (checkpoint.unsyncedBytes >= CHECKPOINT_SYNC_BYTES) await checkpoint.sync();
   }
 
   /** Syncs the file if the policy or a client requires it. */

@@ -113,6 +113,10 @@ export class OpenJournal {
     return this.writer.isComplete;
   }
 
+  get unsyncedBytes(): number {
+    return this.bytes - this.#syncedBytes;
+  }
+
   /** The file as the next start of the node finds it. */
   get stored(): StoredFile {
     return { number: this.number, bytes: this.bytes, isDamaged: false };

@@ -29,10 +29,10 @@ const TURN_MS = 10;
 const MERGED_TOGETHER = 100;
 /**
  * After this many new cells, the number of all cells in a file is estimated, to reserve memory for them. The estimate
- * is repeated each time that there are SAMPLE_GROWTH times as many.
+ * is repeated each time that there are SAMPLE_GROWTH times as many, and no more than that many are reserved.
  */
 const SAMPLE_CELLS = 1000;
-const SAMPLE_GROWTH = 16;
+const SAMPLE_GROWTH = 4;
 
 export interface RecoveryOptions {
   readonly disk: Disk;
@@ -57,6 +57,8 @@ export interface StoredFile {
 export interface Recovered {
   /** The files that were read, oldest first. */
   readonly files: readonly StoredFile[];
+  /** The size of the checkpoint, without the changes that follow it in its file; 0 if there is none. */
+  readonly checkpointBytes: number;
   /** The highest number in use. */
   readonly lastNumber: number;
   /** Whether further changes can be appended to the files. */
@@ -89,6 +91,7 @@ export class Recovery {
   /** The number of bytes that were read, and the size of all files that must be read. */
   #readBytes = 0;
   #allBytes = 0;
+  #checkpointBytes = 0;
 
   constructor(replica: Replica, options: RecoveryOptions) {
     this.#replica = replica;
@@ -132,6 +135,7 @@ export class Recovery {
     const torn = files.flatMap((file) => file.torn ?? []);
     return {
       files: files.map((file, i) => ({ ...file, isDamaged: damage !== undefined && i >= firstDamaged })),
+      checkpointBytes: this.#checkpointBytes,
       lastNumber: numbers.at(-1) ?? 0,
       isAppendable: damage === undefined && newestCheckpoint >= 0,
       torn,
@@ -156,11 +160,13 @@ export class Recovery {
     }
   }
 
-  /** Reads the first file, which must be a checkpoint. If its header is unreadable, `#load` finds the cause. */
+  /** Reads the first file, which must be a checkpoint. Its header was synced, so it cannot be torn. */
   async #loadFirst(file: FoundFile): Promise<Loaded> {
     const { number, size, isCheckpoint, headerChecksum } = file;
+    if (isCheckpoint) return this.#load(file);
     const hasUnreadableHeader = size > 0 && headerChecksum === undefined;
-    if (isCheckpoint || hasUnreadableHeader) return this.#load(file);
+    if (hasUnreadableHeader)
+      return { number, bytes: 0, damage: `${journalName(number)} is damaged after 0 of ${size} bytes` };
     return { number, bytes: 0, damage: `the beginning of ${journalName(number)}, or a file before it, is missing` };
   }
 
@@ -202,15 +208,17 @@ export class Recovery {
       for (let message = await records.next(); message !== undefined; message = await records.next()) {
         if (isMark(message)) continue;
         await this.#finishMerging();
+        const isInCheckpoint = isCheckpoint && reader.frames === 0;
         reader.read(message);
+        if (isInCheckpoint) this.#checkpointBytes = records.bytes;
         this.#readBytes = bytesOfEarlierFiles + records.bytes;
         const created = cells.end - firstNewCell;
         if (created < sampleAt) continue;
         // Reserves room for the cells in the unread rest of the file, assuming that it is like the part before. Growing
-        // the index step by step would take a third of the time.
+        // the index step by step would take a third of the time. The limit matters if the rest consists of long values.
         const cellsInFile = created * (size / records.bytes);
-        cells.reserve(cellsInFile - created);
         sampleAt = created * SAMPLE_GROWTH;
+        cells.reserve(Math.min(cellsInFile, sampleAt) - created);
       }
     } catch (error) {
       // Only malformed data is damage. Other coded errors mean valid data that this release cannot read.

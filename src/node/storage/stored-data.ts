@@ -21,6 +21,8 @@ export interface StoredDataOptions {
   readonly onSynced: () => void;
   /** Called between parts of the data while it is read. */
   readonly checkMemory: () => void;
+  /** The memory that removed keys may take while the data is read. */
+  readonly ghostBytes: number;
   /** Whether the node has no listener and no addresses to join, so that its cluster consists of itself. */
   readonly isAlone: () => boolean;
   /** Whether the node has addresses of other nodes, which may have the data that the disk has lost. */
@@ -35,7 +37,7 @@ export class StoredData {
   readonly #options: StoredDataOptions;
 
   constructor(options: StoredDataOptions) {
-    const { folder, store, cluster, fsync, log, onSynced, checkMemory, isAlone } = options;
+    const { folder, store, cluster, fsync, log, onSynced, checkMemory, ghostBytes, isAlone } = options;
     this.#options = options;
     // Tells the replication that the writes of this process outlive it, under its present identity as a writer (actor).
     store.replica.isActorOnDisk = true;
@@ -48,6 +50,7 @@ export class StoredData {
       now: () => performance.now(),
       onSynced,
       checkMemory,
+      ghostBytes,
     });
     this.members = new MemberFile(folder, log, isAlone);
   }
@@ -81,13 +84,11 @@ export class StoredData {
    */
   async close(isEvicted: boolean): Promise<void> {
     const { folder, log } = this.#options;
-    try {
-      await this.journal.close();
-      if (isEvicted) await this.journal.setAside();
-      await this.members.close(isEvicted);
-    } catch (error) {
-      log.error({ code: 'DISK_FAILED', error: String(error) }, 'the last writes are not on disk');
-    }
+    const report = (message: string) => (error: unknown) =>
+      log.error({ code: 'DISK_FAILED', error: String(error) }, message);
+    await this.journal.close().catch(report('the last writes are not on disk'));
+    if (isEvicted) await this.journal.setAside().catch(report('delete the data folder before the next start'));
+    await this.members.close(isEvicted).catch(report('cannot remove the members from the data folder'));
     await folder.close();
   }
 }

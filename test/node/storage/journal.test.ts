@@ -1,11 +1,17 @@
+import { execFile } from 'node:child_process';
 import { mkdtemp, open, readdir, rm, truncate } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { finish, type Steps } from '../../../src/base/steps.js';
+import { silentLog } from '../../../src/node/log.js';
 import { Folder } from '../../../src/node/storage/disk.js';
+import { StoredData } from '../../../src/node/storage/stored-data.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { Random } from '../../../src/testing/random.js';
+import { store as aStore } from '../../store/a-store.js';
+import { ManualTimers } from '../manual-timers.js';
 import { FailingDisk } from './failing-disk.js';
 import { Machine } from './machine.js';
 
@@ -75,6 +81,41 @@ describe('a journal in a real folder', () => {
     expect([later.damage, store.counter('new calls').value()]).toEqual([undefined, 1]);
   });
 
+  it('reports a damaged header of its checkpoint, although no sync mark follows', async () => {
+    await run(({ store }) => store.increment('calls'));
+    const file = await open(join(path, '000001.journal'), 'r+');
+    await file.write('damage', 20);
+    await file.truncate(100);
+    await file.close();
+    const { found } = await run(() => undefined);
+    expect(found.damage).toBe('000001.journal is damaged after 0 of 100 bytes');
+  });
+
+  it('gets all writes of a program that ends without closing its node', async () => {
+    const program = `
+      import { createNode } from 'merganser';
+      const node = await createNode({ data: process.argv[1], cluster: 'c' });
+      node.store.increment('first');
+      await node.durable('disk');
+      for (let i = 0; i < 30_000; i++) node.store.increment('calls ' + i);`;
+    await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program, path]);
+    const { store } = await run(() => undefined);
+    expect(store.counter('calls 0').value()).toBe(1);
+  });
+
+  it('is set aside after an eviction, even if the last writes fail', async () => {
+    await run(({ store }) => store.increment('calls'));
+    const [folder, store] = [await Folder.open(path), aStore()];
+    const callbacks = { onSynced: vi.fn(), checkMemory: vi.fn(), isAlone: () => true };
+    const options = { cluster: 'c', log: silentLog, hasSeeds: false, acceptDamage: false, ghostBytes: 1e9 };
+    const stored = new StoredData({ folder, store, fsync: 'off', ...options, ...callbacks });
+    vi.spyOn(folder, 'create').mockRejectedValue(new Error('no space left'));
+    await stored.read();
+    store.increment('calls');
+    await stored.close(true);
+    expect(await readdir(path)).toEqual(['000001.evicted']);
+  });
+
   it('describes an incomplete record at the end, which a loss of power leaves', async () => {
     await run(({ store }) => store.increment('calls'));
     const [name = ''] = (await readdir(path)).filter((file) => file.endsWith('.journal'));
@@ -84,6 +125,84 @@ describe('a journal in a real folder', () => {
     const { found, store } = await run(() => undefined);
     expect([found.damage, found.torn]).toEqual([undefined, [`${name} ends with 4 bytes of an incomplete record`]]);
     expect(store.counter('calls').value()).toBe(1);
+  });
+});
+
+describe('a checkpoint', () => {
+  it('is written before the removed keys of the journal would need too much memory at the next start', async () => {
+    const disk = new FailingDisk(Random.seeded(1));
+    const { store, journal } = await Machine.start(disk, { ghostBytes: 100_000 });
+    const { replica } = store;
+    for (let round = 0; round < 50; round++) {
+      for (let i = 0; i < 100; i++) {
+        store.register(`job ${round} ${i}`).set(1);
+        store.delete(`job ${round} ${i}`);
+      }
+      await journal.save();
+      replica.ghosts.collect(journal.encodedRemovals, journal.encodedRemovals);
+    }
+    await journal.close();
+    expect((await Machine.start(disk)).store.replica.cells.end).toBeLessThan(1500);
+  });
+
+  it('is due after as many changes as without a restart in between', async () => {
+    const disk = new FailingDisk(Random.seeded(1));
+    const rewrite = async (machine: Machine): Promise<void> => {
+      for (let i = 0; i < 6; i++) machine.store.register(`${i}`).set('x'.repeat(1000));
+      await machine.settle();
+    };
+    const first = await Machine.start(disk, { checkpointBytes: 0 });
+    first.store.register('constant').set('x'.repeat(3000));
+    await rewrite(first);
+    await rewrite(first);
+    await first.journal.close();
+    expect(await disk.names()).toEqual(['000001.journal']);
+    await rewrite(await Machine.start(disk, { checkpointBytes: 0 }));
+    expect(await disk.names()).toEqual(['000003.journal']);
+  });
+
+  it('is synced in parts, because the journal waits for each sync', async () => {
+    const disk = new FailingDisk(Random.seeded(1));
+    /** The bytes between two syncs. */
+    const parts = [0];
+    const create = disk.create.bind(disk);
+    disk.create = async (name) => ({
+      ...(await create(name)),
+      append: async (pieces) => void parts.push(pieces.reduce((sum, { length }) => sum + length, parts.pop() ?? 0)),
+      sync: async () => void parts.push(0),
+    });
+    const { store, journal } = await Machine.start(disk);
+    for (let i = 0; i < 60; i++) store.register(`${i}`).set(new Uint8Array(500_000));
+    await journal.close();
+    expect(Math.max(...parts)).toBeLessThan(20e6);
+  });
+
+  it('does not delay new writes while the earlier files are removed', async () => {
+    const disk = new FailingDisk(Random.seeded(1));
+    const machine = await Machine.start(disk, { checkpointBytes: 0 });
+    const remove = vi.spyOn(disk, 'remove').mockReturnValue(new Promise(() => undefined));
+    while (remove.mock.calls.length === 0) {
+      fill(machine, 100);
+      await machine.settle();
+    }
+    machine.store.increment('calls');
+    await machine.settle();
+    expect(machine.journal.synced.covers(machine.store.replica.vv)).toBe(true);
+  });
+});
+
+it('a journal writes the changes that arrive during a run, without a further step', async () => {
+  const timers = new ManualTimers();
+  const { store, journal } = await Machine.start(new FailingDisk(Random.seeded(1)), { timers });
+  store.increment('calls');
+  await journal.save();
+  for (let i = 0; i < 2; i++) {
+    store.increment('calls');
+    journal.step();
+  }
+  await vi.waitFor(() => {
+    timers.pass(1000);
+    expect(journal.synced.covers(store.replica.vv)).toBe(true);
   });
 });
 
@@ -269,6 +388,20 @@ describe('a program that writes all the time', () => {
 });
 
 describe('reading a data folder', () => {
+  it('reserves memory for the keys that it has read, not for the size of later values', async () => {
+    const disk = new FailingDisk(Random.seeded(1));
+    const first = await Machine.start(disk);
+    for (let i = 0; i < 4000; i++) {
+      first.store.increment(`${i}`);
+      if (i % 500 === 0) await first.journal.save();
+    }
+    await first.journal.save();
+    for (let i = 0; i < 8; i++) first.store.register(`value ${i}`).set(new Uint8Array(500_000));
+    await first.journal.close();
+    const { cells } = (await Machine.start(disk)).store.replica;
+    expect(cells.bytes - first.store.replica.cells.bytes).toBeLessThan(100_000);
+  });
+
   it('lets the event loop serve others meanwhile, and tells how far it is', async () => {
     const disk = new FailingDisk(Random.seeded(1));
     const first = await Machine.start(disk);

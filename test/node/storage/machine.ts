@@ -22,6 +22,7 @@ export class Machine {
       now: () => 0,
       onSynced: () => undefined,
       checkMemory: () => undefined,
+      ghostBytes: Number.POSITIVE_INFINITY,
       ...options,
     });
   }
