@@ -68,7 +68,11 @@ export class CacheEviction {
   /** Considers a new measurement. If the heap is the problem, evictions do not help: it has no values of caches. */
   #updateAllowance(use: MemoryUse): void {
     this.#lastMeasurement = use;
-    if (use.kind === 'heap') return;
+    if (use.kind === 'heap') {
+      // The heap is the closest limit, so the process has at least as much room.
+      if (shareOf(use) < this.#startShare) this.#allowedBytes = Number.POSITIVE_INFINITY;
+      return;
+    }
     const { bytes, reusableBytes } = this.#engine;
     const bytesOutsideStore = use.usedBytes - (bytes - reusableBytes);
     const allowed = (this.#startShare - MARGIN) * use.limitBytes - bytesOutsideStore;

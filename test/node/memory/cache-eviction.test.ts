@@ -1,7 +1,11 @@
 /** Fills a cache in a large and a small region, in separate processes, with far more than the small one can hold. */
 import { expect, it, vi } from 'vitest';
 import type { NodeStatus } from '../../../src/node/index.js';
+import { CacheEviction } from '../../../src/node/memory/cache-eviction.js';
+import type { MemoryLimit } from '../../../src/node/memory/memory-limit.js';
+import type { MemoryUse } from '../../../src/node/memory/process-memory.js';
 import { Cluster } from '../../../src/testing/real/cluster.js';
+import { store } from '../../store/a-store.js';
 import { aClient, atTheEnd } from '../nodes.js';
 
 const DOCUMENTS = 1500;
@@ -40,4 +44,19 @@ it('a small region evicts from its cache, while a large one keeps everything and
   expect(await us.register('cache:0').get()).toBe(`cache:0${TEXT}`);
   expect(await eu.register('cache:0').get()).toBeUndefined();
   expect(died).not.toHaveBeenCalled();
+});
+
+it('a cache fills again after a shortage of memory, although the heap is now the closest limit', () => {
+  const db = store();
+  db.cachePrefixes = ['cache:'];
+  const memory: { use: MemoryUse } = { use: { kind: 'process', usedBytes: 100e6, limitBytes: 110e6, roomBytes: 10e6 } };
+  const eviction = new CacheEviction(db, memory as MemoryLimit, false);
+  const isKept = (): boolean => {
+    db.register('cache:page').set(TEXT);
+    eviction.step();
+    return db.register('cache:page').get() !== undefined;
+  };
+  expect(isKept()).toBe(false);
+  memory.use = { kind: 'heap', usedBytes: 20e6, limitBytes: 4e9, roomBytes: 3e9 };
+  expect(isKept()).toBe(true);
 });
