@@ -26,6 +26,8 @@ import type { Waits } from './waits.js';
 
 /** How long to wait for a member to receive all data, in milliseconds since the request to stop. */
 export interface StopTimeouts {
+  /** The time of that request, by the clock of the driver. Each `close`, `drain` and `leave` has its own. */
+  readonly requestedAt: number;
   /** For linked members. */
   readonly linkedMs: number;
   /** For absent members. */
@@ -51,8 +53,6 @@ export interface DepartureOptions {
 
 export class Departure {
   readonly #options: DepartureOptions;
-  /** Time of the request to stop. */
-  #requestedAt: number | undefined;
   /** When the present wait last logged its reason. */
   #loggedAt = Number.NEGATIVE_INFINITY;
   /** The reason why the node still runs, for logs and status. */
@@ -69,14 +69,14 @@ export class Departure {
   async handOver(timeouts: StopTimeouts): Promise<boolean> {
     const { store, replicator, waits, log } = this.#options;
     const vv = store.replica.vv.clone();
-    this.#requestedAt ??= this.#now();
     this.#loggedAt = Number.NEGATIVE_INFINITY;
     // A node that does not wait for absent members need not notice their stop either.
     const minStayMs = Math.min(timeouts.absentMs, MIN_STAY_MS);
     let isSafe = false;
     await waits.waitUntil(() => {
       const handover = replicator.handover(vv);
-      isSafe = this.#hasNothingToLose || (handover.isDone && this.#waitedMs >= minStayMs);
+      const hasStayed = this.#now() - timeouts.requestedAt >= minStayMs;
+      isSafe = this.#hasNothingToLose || (handover.isDone && hasStayed);
       this.waitReason = isSafe ? undefined : this.#whyWaiting(handover, timeouts);
       if (this.waitReason === undefined) return true;
       if (!handover.isDone && this.#tryLog())
@@ -87,11 +87,11 @@ export class Departure {
   }
 
   /**
-   * Waits until the backing stores have all changes of objects, or until the timeout. Logs the changes that are left.
-   * @param timeoutMs in milliseconds since the request to stop
-   * @param minMs the time that the stores get even if the timeout has passed
+   * Waits until the backing stores have all changes of objects, or until the deadline. Logs the changes that are left.
+   * @param deadline by the clock of the driver
+   * @param minMs the time that the stores get even if the deadline has passed
    */
-  async finishUploads(objects: Objects, timeoutMs: number, minMs: number): Promise<void> {
+  async finishUploads(objects: Objects, deadline: number, minMs: number): Promise<void> {
     const { waits, log } = this.#options;
     await objects.hastenUploads();
     this.#loggedAt = Number.NEGATIVE_INFINITY;
@@ -102,7 +102,7 @@ export class Departure {
       if (this.#tryLog()) log.info({}, this.waitReason);
       return false;
     };
-    await waits.waitUntil(areUploaded, Math.max(minMs, timeoutMs - this.#waitedMs));
+    await waits.waitUntil(areUploaded, Math.max(minMs, deadline - this.#now()));
     this.waitReason = undefined;
     const left = countUploads(objects);
     if (left === 0) return;
@@ -110,18 +110,8 @@ export class Departure {
     log.error({ uploads: objects.status.uploads }, message);
   }
 
-  /** Forgets the request to stop, because the node continues after all. */
-  cancel(): void {
-    this.#requestedAt = undefined;
-  }
-
   #now(): number {
     return this.#options.driver.now();
-  }
-
-  /** Milliseconds since the request to stop. */
-  get #waitedMs(): number {
-    return this.#requestedAt === undefined ? 0 : this.#now() - this.#requestedAt;
   }
 
   /** Returns whether a log line is due, and if so, starts the next interval. */
@@ -141,21 +131,21 @@ export class Departure {
   }
 
   /** The members that may still receive the data, as a reason for the wait; undefined if there are none. */
-  #whyWaiting({ receivers, absent }: Handover, { linkedMs, absentMs }: StopTimeouts): string | undefined {
-    const waitedMs = this.#waitedMs;
+  #whyWaiting({ receivers, absent }: Handover, { requestedAt, linkedMs, absentMs }: StopTimeouts): string | undefined {
+    const waitedMs = this.#now() - requestedAt;
     if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
     if (waitedMs >= absentMs) return undefined;
-    const expected = absent.filter((member) => this.#mayReturn(member));
+    const expected = absent.filter((member) => this.#mayReturn(member, requestedAt));
     if (expected.length === 0) return undefined;
     return `no other node has all data: waiting for ${names(expected)} to return and take it over`;
   }
 
   /** Whether an absent member is still expected back. */
-  #mayReturn({ receivedAt, stoppedAt, linkId }: Member): boolean {
+  #mayReturn({ receivedAt, stoppedAt, linkId }: Member, requestedAt: number): boolean {
     const now = this.#now();
     // A member that is linked but counts as absent is about to stop as well.
-    if (linkId !== undefined) return this.#waitedMs < RETURN_MS;
-    const hasStoppedMeanwhile = stoppedAt !== undefined && now - stoppedAt < this.#waitedMs;
+    if (linkId !== undefined) return now - requestedAt < RETURN_MS;
+    const hasStoppedMeanwhile = stoppedAt !== undefined && stoppedAt > requestedAt;
     if (hasStoppedMeanwhile) return now - stoppedAt < RETURN_MS;
     return now - receivedAt < this.#options.dropAfterMs;
   }

@@ -37,7 +37,7 @@ export interface DriverOptions {
   readonly store: Engine;
   readonly replicator: Replicator;
   /**
-   * The longest delay before a write is sent, in milliseconds; cheap frames are sent earlier. 0 sends in the same turn.
+   * The longest delay before a write is sent, in milliseconds; cheap frames are sent earlier. 0 sends in the next turn.
    */
   readonly flushMs: number;
   readonly journal: Journal | undefined;
@@ -110,7 +110,10 @@ export class Driver implements TransportEvents {
     clearInterval(this.#idleSteps);
   }
 
-  /** Runs one step: the store's background tasks, sending, writing to disk, and notifications. */
+  /**
+   * Runs one step: the store's background tasks, sending, writing to disk, and notifications. Code that an application
+   * can call within a transaction must use `wake` instead. Errors: one that a watcher threw.
+   */
   step(): void {
     const { store, replicator, journal, flushMs } = this.#options;
     this.#cancelRequestedStep();
@@ -189,7 +192,7 @@ export class Driver implements TransportEvents {
   compareAll(repair: boolean): RequestedComparison[] {
     const { membership, scrub } = this.#options.replicator;
     const comparisons = [...membership.members.others()].map((member) => scrub.request(member, repair));
-    this.step();
+    this.wake();
     return comparisons;
   }
 

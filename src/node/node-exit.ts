@@ -45,6 +45,8 @@ export class NodeExit {
   #closing: Promise<void> | undefined;
   #draining: Promise<void> | undefined;
   #isDrained = false;
+  /** The number of calls of `leave` that have not failed. */
+  #leaves = 0;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
   stopObjects: () => void = () => undefined;
 
@@ -74,41 +76,50 @@ export class NodeExit {
     return this.hasBegun ? 'closing connections' : undefined;
   }
 
+  /** Errors: SHUTTING_DOWN if the node is being closed, or was. */
+  checkOpen(): void {
+    if (this.isClosing) throw new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
+  }
+
   close(): Promise<void> {
     this.#closing ??= keepAlive(this.#close());
     return this.#closing;
   }
 
   async #close(): Promise<void> {
-    const { admin, driver, engine } = this.#parts;
+    const { admin, driver, engine, waits } = this.#parts;
+    const requestedAt = driver.now();
     const closedError = new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
-    await this.#secureDataWhileServing();
+    await this.#secureDataWhileServing(requestedAt);
     await this.#endWrites(closedError);
     // Until `sayGoodbye`, a member that stops as well may hand its data to this node. So the data is saved once more.
-    // Nothing is awaited between saving and `sayGoodbye`, so that no further data can arrive.
-    const isSaved = await this.#saveData();
+    // Data that arrives during this wait is not handed over again; only a data folder receives it, when it is closed.
+    const isSaved = await this.#saveData(requestedAt);
     admin.logDataAtRisk(isSaved);
     if (this.#isTemporary) driver.changeMembership((membership, now) => membership.announceClosed(now));
     driver.sayGoodbye();
     driver.stop();
+    waits.close();
     await this.#releaseResources();
     engine.refuseReads(closedError);
   }
 
   /** Announces the stop, waits until the data is safe, and then sends the clients to other nodes. */
-  async #secureDataWhileServing(): Promise<void> {
-    const { driver, engine, history, readiness, stored } = this.#parts;
+  async #secureDataWhileServing(requestedAt: number): Promise<void> {
+    const { driver, engine, history, readiness } = this.#parts;
     readiness.stop();
     history.stop();
     driver.changeMembership((membership, now) => membership.announceStopping(now));
-    driver.step();
-    await this.#saveData();
+    // The caller may be within a transaction, whose changes must reach neither peers nor the disk before it ends.
+    await Promise.resolve();
+    this.#step();
+    await this.#saveData(requestedAt);
     await this.#redirectClients();
     // The store is fenced, and accepts no writes, if the node has left or was evicted.
     if (!engine.isFenced) {
       // A node whose disk has the pending uploads continues them after its next start.
-      const isOnDisk = (await stored?.journal.save()) === true;
-      if (!isOnDisk) await this.#finishUploads(this.#options.stopMs);
+      const isOnDisk = await this.#saveToDisk();
+      if (!isOnDisk) await this.#finishUploads(requestedAt, this.#options.stopMs);
     }
     this.stopObjects();
   }
@@ -118,13 +129,13 @@ export class NodeExit {
    * `error`.
    */
   async #endWrites(error: MerganserError): Promise<void> {
-    const { digests, driver, engine, waits } = this.#parts;
+    const { digests, engine, waits } = this.#parts;
     waits.stop();
     digests.stop();
     if (this.#isTemporary) engine.rights.handOver();
     else engine.rights.prepareForStop();
     if (!engine.isFenced) engine.fence(error);
-    driver.step();
+    this.#step();
     await waits.waitForPeers(LAST_WRITES_MS);
   }
 
@@ -142,6 +153,7 @@ export class NodeExit {
 
   /** Drains the node. After an error, it continues to serve. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
   async drain(timeoutMs: number): Promise<void> {
+    this.checkOpen();
     if (this.#draining === undefined) this.#checkOtherServes();
     this.#draining ??= this.#drain(timeoutMs);
     return this.#draining;
@@ -150,11 +162,11 @@ export class NodeExit {
   async #drain(timeoutMs: number): Promise<void> {
     const { departure, driver, waits } = this.#parts;
     driver.changeMembership((membership, now) => membership.announceStopping(now));
-    driver.step();
     // Sleeps for the full time: two nodes that are drained at the same moment must learn of each other.
     await waits.waitUntil(() => false, DRAIN_NOTICE_MS);
     try {
-      const isHandedOver = await departure.handOver({ linkedMs: timeoutMs, absentMs: timeoutMs });
+      const requestedAt = driver.now();
+      const isHandedOver = await departure.handOver({ requestedAt, linkedMs: timeoutMs, absentMs: timeoutMs });
       if (!isHandedOver) {
         const message = `no other node received all data of ${this.#name} within ${timeoutMs} ms, so it continues to serve`;
         throw new MerganserError('TIMEOUT', message);
@@ -187,10 +199,14 @@ export class NodeExit {
    */
   async leave(timeoutMs: number, force: boolean): Promise<void> {
     const { admin, departure, driver, engine, replicator, waits } = this.#parts;
+    this.checkOpen();
     admin.announceLeave();
-    const isHandedOver = await departure.handOver({ linkedMs: timeoutMs, absentMs: timeoutMs });
+    this.#leaves++;
+    const requestedAt = driver.now();
+    const isHandedOver = await departure.handOver({ requestedAt, linkedMs: timeoutMs, absentMs: timeoutMs });
     if (!isHandedOver && !force) {
       const message = this.#describeFailedLeave(timeoutMs);
+      this.#leaves--;
       this.#stay();
       admin.leaveFailed(message);
       throw new MerganserError('TIMEOUT', message);
@@ -198,10 +214,10 @@ export class NodeExit {
     // Collects the rights of earlier incarnations first, so that `handOver` below passes them on as well.
     await waits.waitUntil(() => !engine.rights.isTakingOver, TAKE_OVER_MS);
     await this.#redirectClients();
-    await this.#finishUploads(timeoutMs);
+    await this.#finishUploads(requestedAt, timeoutMs);
     engine.rights.handOver();
     engine.fence(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
-    driver.step();
+    this.#step();
     await waits.waitForPeers(timeoutMs);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
     await this.close();
@@ -218,29 +234,50 @@ export class NodeExit {
     return `${this.#name} stays in the cluster, because ${cause}`;
   }
 
-  /** Announces that the node continues to serve after all. */
+  /** After a failed drain or leave: announces that the node continues to serve, unless another request ends that. */
   #stay(): void {
-    const { departure, driver } = this.#parts;
-    departure.cancel();
-    driver.changeMembership((membership, now) => membership.announceStaying(now));
+    if (this.hasBegun || this.#leaves > 0) return;
+    this.#parts.driver.changeMembership((membership, now) => membership.announceStaying(now));
+  }
+
+  /** Runs a step of the driver. The error of an application's watcher is logged, and does not interrupt the exit. */
+  #step(): void {
+    const { driver, internalErrors } = this.#parts;
+    try {
+      driver.step();
+    } catch (error) {
+      internalErrors.reportTask(error);
+    }
   }
 
   /**
    * Writes all data to the disk, and waits until a linked member has it. Without a working disk, also waits for
    * absent members to return. Returns whether the disk or another member has all data.
    */
-  async #saveData(): Promise<boolean> {
-    const { departure, stored } = this.#parts;
+  async #saveData(requestedAt: number): Promise<boolean> {
     const { stopMs } = this.#options;
-    const isOnDisk = (await stored?.journal.save()) === true;
-    const timeouts = { linkedMs: Math.max(stopMs, LAST_WRITES_MS), absentMs: isOnDisk ? 0 : stopMs };
-    return (await departure.handOver(timeouts)) || isOnDisk;
+    const isOnDisk = await this.#saveToDisk();
+    const timeouts = { requestedAt, linkedMs: Math.max(stopMs, LAST_WRITES_MS), absentMs: isOnDisk ? 0 : stopMs };
+    return (await this.#parts.departure.handOver(timeouts)) || isOnDisk;
+  }
+
+  /** Writes all data to the disk, and returns whether the disk has it. A disk that does not answer counts as failed. */
+  async #saveToDisk(): Promise<boolean> {
+    const { stored, waits } = this.#parts;
+    if (stored === undefined) return false;
+    const { journal } = stored;
+    let isSaved: boolean | undefined;
+    const save = async (): Promise<void> => {
+      isSaved = await journal.save();
+    };
+    await Promise.race([save(), waits.waitUntil(() => isSaved !== undefined || journal.isSilent)]);
+    return isSaved === true;
   }
 
   /** Passes on the bytes of objects, to their backing stores or else to other nodes. */
-  async #finishUploads(timeoutMs: number): Promise<void> {
+  async #finishUploads(requestedAt: number, timeoutMs: number): Promise<void> {
     const { departure, objects } = this.#parts;
-    await departure.finishUploads(objects, timeoutMs, LAST_WRITES_MS);
+    await departure.finishUploads(objects, requestedAt + timeoutMs, LAST_WRITES_MS);
     const undeliveredSlices = await objects.handOver(Math.max(timeoutMs, LAST_WRITES_MS));
     if (undeliveredSlices > 0)
       this.#options.log.warn(
@@ -255,10 +292,10 @@ export class NodeExit {
    * which of these writes were executed.
    */
   async #redirectClients(): Promise<void> {
-    const { driver, endpoints, engine, replicator, waits } = this.#parts;
+    const { endpoints, engine, replicator, waits } = this.#parts;
     endpoints.stopExecuting();
     await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
-    driver.step();
+    this.#step();
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;
     const linkedMembersHaveAll = (): boolean => !members.membersLacking(vv).some(({ linked }) => linked);

@@ -363,7 +363,7 @@ export class NodeParts {
       returnMs,
       seeds: () => this.endpoints.seeds(),
       peers: () => this.peers(),
-      members: () => this.admin.members(),
+      members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
       searching: () => membership.searching,
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),

@@ -144,7 +144,7 @@ export class MerganserNode {
    */
   async join(url: string, options?: NoOptions): Promise<void> {
     refuseOptions(options);
-    if (this.#exit.isClosing) throw new MerganserError('SHUTTING_DOWN', `${this.name} was closed`);
+    this.#exit.checkOpen();
     this.#parts.isAlone = false;
     return this.#parts.endpoints.join(url);
   }
@@ -227,8 +227,8 @@ export class MerganserNode {
   /**
    * Merges a backup into the cluster, completely or not at all: `await node.restore(createReadStream('backup'))`. Data
    * that the cluster has removed since the backup stays removed. A node with a data folder then waits for its disk.
-   * Errors: BAD_ARGUMENT, BAD_BACKUP, OUT_OF_MEMORY, SHUTTING_DOWN; DISK_FAILED if the data is merged, but in memory
-   * only.
+   * Errors: BAD_ARGUMENT, BAD_BACKUP, OUT_OF_MEMORY, SHUTTING_DOWN, and the error with which the node refuses all
+   * writes, such as EVICTED; DISK_FAILED if the data is merged, but in memory only.
    */
   async restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions = NO_OPTIONS): Promise<BackupSummary> {
     const known = checkKnown(options, { unsigned: true });
@@ -408,7 +408,7 @@ export class MerganserNode {
   }
 
   async #restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary> {
-    if (this.#exit.isClosing) throw new MerganserError('SHUTTING_DOWN', `${this.name} is stopping`);
+    this.#exit.checkOpen();
     const summary = await this.#parts.backups.restore(backup, options);
     await this.#waitForDisk();
     return summary;
@@ -419,15 +419,16 @@ export class MerganserNode {
     const memory = new ImportMemory();
     try {
       const importing = importKeys(engine, lines, options, memory);
-      return await connectionMemory.countDuring('an import', () => memory.bytes, importing);
+      return await connectionMemory.countDuring('an import', () => memory.bytes, importing, memory.released);
     } finally {
       // Also after an error: the keys before a wrong line have been imported.
       if (!options.dryRun) await this.#waitForDisk();
     }
   }
 
-  /** Leaves in the background. The log and the status report the outcome. Errors: BAD_ARGUMENT. */
+  /** Leaves in the background. The log and the status report the outcome. Errors: BAD_ARGUMENT, SHUTTING_DOWN. */
   #beginLeave(force: boolean): void {
+    this.#exit.checkOpen();
     this.#parts.admin.announceLeave();
     this.#exit
       .leave(HAND_OVER_MS, force)

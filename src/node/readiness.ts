@@ -49,7 +49,7 @@ import type { Timers } from './timers.js';
 const ATTEMPTS = 3;
 /** Interval at which a changed `reason` is logged. */
 const LOG_MS = 3_000;
-/** The states of a member that has become ready. */
+/** The states in which a member that has become ready still serves. */
 const SERVING: ReadonlySet<string> = new Set(['alive', 'stopping', 'leaving']);
 /**
  * After these codes, the node dials the seed again: the seed is stopping, or its address led to this node itself and
@@ -86,7 +86,7 @@ export interface ReadinessOptions {
   readonly seeds: () => readonly SeedStatus[];
   /** All other members, linked or not. */
   readonly peers: () => readonly JoiningPeer[];
-  /** All nodes in the member table. */
+  /** The nodes in the member table that have become ready. */
   readonly members: () => readonly JoiningMember[];
   /** Other joining nodes that may still find a member with data. */
   readonly searching: () => readonly string[];
@@ -114,6 +114,7 @@ export class Readiness {
   readonly #options: ReadinessOptions;
   readonly #cancelTimers: (() => void)[] = [];
   #hasBegun = false;
+  #isStopped = false;
   /** The last value that was passed to `announceSearch`. */
   #isSearching = true;
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
@@ -147,6 +148,7 @@ export class Readiness {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject });
       if (this.isReady) this.#settle(undefined);
+      else if (this.#isStopped) this.stop();
       else this.check();
     });
   }
@@ -184,8 +186,9 @@ export class Readiness {
     }
   }
 
-  /** Ends all waits because the node stops. */
+  /** Ends all present and later waits because the node stops. */
   stop(): void {
+    this.#isStopped = true;
     this.#endTimers();
     this.#settle(new MerganserError('SHUTTING_DOWN', 'the node stopped before it was ready'));
   }

@@ -95,6 +95,7 @@ export class Waits {
   readonly #store: Engine;
   readonly #replication: Replication;
   readonly #waiting = new Set<Waiting>();
+  #isClosed = false;
 
   constructor(store: Engine, replication: Replication) {
     this.#store = store;
@@ -212,9 +213,15 @@ export class Waits {
     for (const waiting of this.#waiting) runAttempt(waiting.attempt, waiting);
   }
 
-  /** Rejects all waits because the node stops. */
+  /** Rejects the present waits because the node stops. */
   stop(): void {
-    for (const { fail } of this.#waiting) fail(new MerganserError('SHUTTING_DOWN', 'the node is stopping'));
+    for (const { fail } of this.#waiting) fail(stoppingError());
+  }
+
+  /** Also rejects all later waits, because the driver has stopped and no longer checks their conditions. */
+  close(): void {
+    this.#isClosed = true;
+    this.stop();
   }
 
   /** Resolves once `attempt` returns true. After the timeout, rejects if `onTimeout` throws, and resolves otherwise. */
@@ -223,6 +230,7 @@ export class Waits {
     checkDuration('timeoutMs', timeoutMs);
     signal?.throwIfAborted();
     if (attempt()) return;
+    if (this.#isClosed) throw stoppingError();
     await new Promise<void>((resolve, reject) => {
       const giveUp = (): boolean => {
         onTimeout(timeoutMs);
@@ -249,6 +257,10 @@ export class Waits {
       const unfollowSignal = signal && onAbort(signal, () => waiting.fail(signal.reason));
     });
   }
+}
+
+function stoppingError(): MerganserError {
+  return new MerganserError('SHUTTING_DOWN', 'the node is stopping');
 }
 
 /** For waits that resolve after their timeout as well. */

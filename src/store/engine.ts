@@ -159,6 +159,11 @@ export class Engine extends Store {
     return this.#access.isFenced;
   }
 
+  /** Errors: the one with which writes are refused. */
+  checkWritable(): void {
+    this.#access.guard.checkWritable();
+  }
+
   /** Refuses every read with this error from now on. */
   refuseReads(error: MerganserError): void {
     this.#access.guard.refuseReads(error);

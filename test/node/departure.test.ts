@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { createNode, DelayedLink, type NodeOptions } from '../../src/node/index.js';
+import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Folder } from '../../src/node/storage/disk.js';
+import { OpenJournal } from '../../src/node/storage/open-journal.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
 import { aClientAt } from '../client/wire.js';
 
@@ -17,16 +18,30 @@ async function readyz(url: string, query = ''): Promise<{ readonly status: numbe
   return { status: response.status, text: await response.text() };
 }
 
-/** A data folder on a disk that is full. */
-async function fullFolder(): Promise<string> {
+async function aFolder(): Promise<string> {
   const data = await mkdtemp(join(tmpdir(), 'merganser-'));
   atTheEnd(() => rm(data, { recursive: true }));
+  return data;
+}
+
+/** A data folder on a disk that is full. */
+async function fullFolder(): Promise<string> {
+  const data = await aFolder();
   const spy = vi.spyOn(Folder.prototype, 'create').mockRejectedValue(new Error('ENOSPC: no space left on device'));
   atTheEnd(() => spy.mockRestore());
   return data;
 }
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+/** Returns a function that advances the monotonic clock of all nodes. Call this before the nodes are created. */
+function controlClock(): (ms: number) => void {
+  const now = performance.now.bind(performance);
+  let skippedMs = 0;
+  const spy = vi.spyOn(performance, 'now').mockImplementation(() => now() + skippedMs);
+  atTheEnd(() => spy.mockRestore());
+  return (ms) => void (skippedMs += ms);
+}
 
 describe('a stopping node', () => {
   it.each<[string, () => Promise<NodeOptions>]>([
@@ -91,9 +106,7 @@ describe('a stopping node', () => {
   });
 
   it('links with no peer after its goodbye, while it closes its data folder', async () => {
-    const data = await mkdtemp(join(tmpdir(), 'merganser-'));
-    atTheEnd(() => rm(data, { recursive: true }));
-    const us = await aNode({ region: 'us', data });
+    const us = await aNode({ region: 'us', data: await aFolder() });
     const url = urlOf(us);
     const heard = vi.fn();
     const { close } = Folder.prototype as { close: (this: Folder) => Promise<void> };
@@ -121,4 +134,115 @@ describe('a stopping node', () => {
     us.store.increment('calls');
     expect(us.store.counter('calls').value()).toBe(2);
   });
+});
+
+describe('a stopping node whose only other member has stopped before', () => {
+  const STOP_MS = 120_000;
+
+  async function lastNode(before?: (us: MerganserNode) => Promise<void>): Promise<MerganserNode> {
+    const eu = await aNode({ region: 'eu', node: 'eu' });
+    const us = await aNode({ region: 'us', node: 'us', join: [urlOf(eu)], stopMs: STOP_MS });
+    us.store.increment('calls');
+    await before?.(us);
+    await eu.close();
+    await vi.waitFor(() => expect(us.members()[0]?.linked).toBe(false));
+    return us;
+  }
+
+  it('waits for that member, even if it was drained long ago', async () => {
+    const skip = controlClock();
+    const us = await lastNode((node) => node.drain());
+    skip(STOP_MS);
+    const closing = us.close();
+    await vi.waitFor(() => expect(us.stoppingReason).toContain('waiting for eu to return'));
+    skip(STOP_MS);
+    await closing;
+  });
+
+  it('keeps its timeout, and does not announce that it stays, if it fails to leave meanwhile', async () => {
+    const skip = controlClock();
+    const us = await lastNode();
+    const leaving = us.leave({ timeoutMs: STOP_MS / 2 });
+    const closing = us.close();
+    await turn();
+    skip(STOP_MS / 2);
+    await expect(leaving).rejects.toMatchObject({ code: 'TIMEOUT' });
+    expect(us.members()[1]?.state).not.toBe('alive');
+    skip(STOP_MS);
+    await closing;
+  });
+});
+
+describe('the stop of a node', () => {
+  it('does not make a joining node serve, if the stopping one was joining too', async () => {
+    const refusing = await aNode({ cluster: 'another' });
+    const eu = await aNode({ region: 'eu', node: 'eu', eager: true, join: [urlOf(refusing)] });
+    const us = await aNode({ region: 'us', node: 'us', eager: true, join: [urlOf(refusing), urlOf(eu)] });
+    eu.store.increment('calls');
+    await us.waitFor(eu.store.token(), { timeoutMs: LONG_MS });
+    await eu.close();
+    await expect(us.ready()).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
+  });
+
+  it('saves the data and releases the folder although a watcher throws', async () => {
+    const data = await aFolder();
+    const node = await createNode({ data });
+    node.store.watch('counter', 'calls', () => {
+      throw new Error('a bug of the application');
+    });
+    node.store.increment('calls');
+    await node.close();
+    expect((await aNode({ data })).store.counter('calls').value()).toBe(1);
+  });
+
+  it('continues without a disk that does not answer, until only the folder is left to close', async () => {
+    const skip = controlClock();
+    const node = await aNode({ data: await aFolder() });
+    node.store.increment('calls');
+    await node.durable('disk');
+    let answer = (): void => undefined;
+    const silence = new Promise<void>((resolve) => (answer = resolve));
+    const sync = vi.spyOn(OpenJournal.prototype, 'sync').mockReturnValue(silence);
+    atTheEnd(() => (sync.mockRestore(), answer()));
+    node.store.increment('calls');
+    void node.close();
+    await vi.waitFor(() => expect(sync).toHaveBeenCalled());
+    skip(10_000);
+    await vi.waitFor(() => expect(() => node.store.increment('calls')).toThrow('was closed'));
+  });
+
+  it('ends the waits that begin later', async () => {
+    const other = await aNode({ region: 'eu' });
+    other.store.increment('calls');
+    const node = await createNode({ eager: true, returnMs: 60_000 });
+    await node.close();
+    const waits = [node.ready(), node.leave(), node.drain(), node.waitFor(other.store.token())];
+    const refusal = { status: 'rejected', reason: { code: 'SHUTTING_DOWN' } };
+    expect(await Promise.allSettled(waits)).toMatchObject(waits.map(() => refusal));
+  });
+});
+
+it.each<[string, (node: MerganserNode) => Promise<unknown>]>([
+  ['durable', (node) => node.durable('disk')],
+  ['verify', (node) => node.verify()],
+  ['close', (node) => node.close()],
+])('a call of %s within a transaction that fails saves nothing of the transaction', async (_, call) => {
+  const skip = controlClock();
+  const data = await aFolder();
+  const node = await createNode({ data });
+  node.store.increment('calls');
+  await node.durable('disk');
+  // Ends the pause of the journal.
+  skip(100);
+  const calls: Promise<unknown>[] = [];
+  const work = (): never => {
+    node.store.increment('calls', 5);
+    calls.push(call(node));
+    throw new Error('undone');
+  };
+  expect(() => node.store.transaction(work)).toThrow('undone');
+  node.store.increment('later calls');
+  await Promise.allSettled([...calls, node.close()]);
+  const { store } = await aNode({ data });
+  expect([store.counter('calls').value(), store.counter('later calls').value()]).toEqual([1, 1]);
 });

@@ -144,8 +144,9 @@ export class ConnectionMemory {
   /**
    * Counts the memory that a request uses until `work` is done. Errors: OVER_BUDGET if the request is released, and
    * those of `work`.
+   * @param released is aborted if the request is released, so that `work` can end
    */
-  countDuring<T>(name: string, usedBytes: () => number, work: Promise<T>): Promise<T> {
+  countDuring<T>(name: string, usedBytes: () => number, work: Promise<T>, released?: AbortController): Promise<T> {
     return new Promise((resolve, reject) => {
       const remove = this.add({
         purpose: 'clients',
@@ -153,6 +154,7 @@ export class ConnectionMemory {
         usedBytes,
         release: (reason) => {
           remove();
+          released?.abort(reason);
           reject(reason);
         },
       });

@@ -22,6 +22,7 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
 import { printable } from '../../base/printable.js';
 import { utf8 } from '../../base/text.js';
+import type { Engine } from '../../store/engine.js';
 import type { Replica } from '../../store/replica.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
@@ -148,16 +149,19 @@ async function readRecords(records: BackupRecords, visitor: BackupVisitor): Prom
 }
 
 /**
- * Merges a backup into a replica, completely or not at all. Errors: BAD_BACKUP, OUT_OF_MEMORY.
+ * Merges a backup into a store, completely or not at all. Errors: BAD_BACKUP, OUT_OF_MEMORY; the error with which the
+ * store refuses writes, because peers may no longer receive its data.
  * @param secret must have signed the backup; undefined accepts every backup
  */
 export async function restoreBackup(
-  replica: Replica,
+  store: Engine,
   file: StreamedFile,
   secret: ClusterSecret | undefined,
 ): Promise<BackupSummary> {
+  const { replica } = store;
   const reader = new JournalReader(replica);
   const message = (bytes: Uint8Array): void => {
+    store.checkWritable();
     replica.checkMemory();
     reader.read(bytes);
   };

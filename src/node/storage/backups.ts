@@ -42,14 +42,17 @@ export class Backups {
     }
   }
 
-  /** Merges a backup, completely or not at all. Errors: BAD_BACKUP, OUT_OF_MEMORY, OVER_BUDGET. */
+  /** Merges a backup, completely or not at all. Errors: OVER_BUDGET, and those of `restoreBackup`. */
   async restore(backup: AsyncIterable<Uint8Array>, { unsigned = false }: RestoreOptions = {}): Promise<BackupSummary> {
     const { store, secret, log, connectionMemory, onRestored } = this.#options;
-    const file = new StreamedFile(backup);
-    const restoring = restoreBackup(store.replica, file, unsigned ? undefined : secret);
-    const summary = await connectionMemory.countDuring('a restore', () => file.bufferedBytes, restoring);
-    log.info({ ...summary }, 'merged a backup');
-    onRestored();
-    return summary;
+    const released = new AbortController();
+    const file = new StreamedFile(backup, released.signal);
+    const merge = async (): Promise<BackupSummary> => {
+      const summary = await restoreBackup(store, file, unsigned ? undefined : secret);
+      log.info({ ...summary }, 'merged a backup');
+      onRestored();
+      return summary;
+    };
+    return connectionMemory.countDuring('a restore', () => file.bufferedBytes, merge(), released);
   }
 }

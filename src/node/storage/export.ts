@@ -35,6 +35,8 @@ export class ImportMemory {
   readonly unfinished = { bytes: 0 };
   /** The lines that are held back: a key of several lines replaces an existing key only after its last line. */
   heldBackBytes = 0;
+  /** Aborted if the node needs this memory. The import then ends before its next line. */
+  readonly released: AbortController = new AbortController();
 
   get bytes(): number {
     return this.unfinished.bytes + this.heldBackBytes;
@@ -104,9 +106,11 @@ export async function importKeys(
 ): Promise<ImportSummary> {
   const importer = store.importKeys(replace, dryRun);
   const turn = new Turn();
+  const { signal } = memory.released;
   let lineNumber = 1;
   try {
-    for await (const line of linesIn(chunks, memory.unfinished)) {
+    for await (const line of linesIn(chunks, memory.unfinished, signal)) {
+      signal.throwIfAborted();
       if (line.trim() !== '') await turn.run(importer.add(plainKeyIn(line)));
       memory.heldBackBytes = importer.isHolding ? memory.heldBackBytes + PARSED_FACTOR * line.length : 0;
       lineNumber++;

@@ -10,14 +10,17 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true });
 /**
  * The lines without their ends. Errors: BAD_ARGUMENT for text in another encoding, and for a line that is too long.
  * @param unfinished receives the length of the line that is still arriving
+ * @param signal ends the reading when the next chunk arrives
  */
 export async function* linesIn(
   chunks: AsyncIterable<Uint8Array>,
   unfinished: { bytes: number } = { bytes: 0 },
+  signal?: AbortSignal,
 ): AsyncGenerator<string, void, undefined> {
   // The beginning of the present line, from earlier chunks.
   let pieces: Uint8Array[] = [];
   for await (const chunk of chunks) {
+    signal?.throwIfAborted();
     let from = 0;
     for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, from)) {
       const last = chunk.subarray(from, end);

@@ -10,14 +10,16 @@ export class StreamedFile implements Readable {
   /** The memory that the file holds, also while it waits for the stream. */
   bufferedBytes = 0;
   readonly #chunks: AsyncIterator<Uint8Array>;
+  readonly #signal: AbortSignal | undefined;
   #buffer: Uint8Array = new Uint8Array(0);
   /** The position in the stream at which the buffer begins. */
   #bufferStart = 0;
 
-  /** Errors: BAD_ARGUMENT. */
-  constructor(chunks: AsyncIterable<Uint8Array>) {
+  /** Errors: BAD_ARGUMENT. @param signal lets `read` fail when the next piece arrives */
+  constructor(chunks: AsyncIterable<Uint8Array>, signal?: AbortSignal) {
     if (typeof Object(chunks)[Symbol.asyncIterator] !== 'function') throw wrongArgument(STREAM_OF_BYTES, chunks);
     this.#chunks = chunks[Symbol.asyncIterator]();
+    this.#signal = signal;
   }
 
   /** Returns at least `length` bytes, unless the stream ends. Everything before `position` is discarded. */
@@ -27,6 +29,7 @@ export class StreamedFile implements Readable {
     this.bufferedBytes = kept.length;
     while (this.bufferedBytes < length) {
       const { done, value } = await this.#chunks.next();
+      this.#signal?.throwIfAborted();
       if (done === true) break;
       // The error does not show the value, which is a part of the data.
       if (!ArrayBuffer.isView(value))

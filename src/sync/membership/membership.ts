@@ -81,6 +81,8 @@ export class Membership {
   readonly #ownRow: OwnRow;
   readonly #forgetting: Forgetting;
   readonly #rejection: Rejection;
+  /** The last value that was passed to `announceSearching`. */
+  #isSearching = true;
   /** Describes the diverged writes of this node (diverged-writes.ts); undefined if none. replicator.ts sets it. */
   divergence: string | undefined;
 
@@ -131,14 +133,15 @@ export class Membership {
   /** Announces that this node serves clients from now on. After that, it cannot reuse an earlier actor any more. */
   announceServing(now: number): void {
     const { state, reuses } = this.own;
-    if (state !== 'joining') return;
+    if (this.hasServed(this.own.node)) return;
     const hasReused = this.#store.replica.self !== INITIAL_ACTOR;
-    this.#ownRow.announce({ announced: 'alive', searching: false, reuses: hasReused ? reuses : undefined }, now);
+    const announced = state === 'joining' ? 'alive' : this.own.announced;
+    this.#ownRow.announce({ announced, searching: false, reuses: hasReused ? reuses : undefined }, now);
   }
 
   /** Announces that this process is about to end. The node may return. */
   announceStopping(now: number): void {
-    if (this.#isRunning) this.#ownRow.announce({ announced: 'stopping' }, now);
+    this.#announceEnding('stopping', now);
   }
 
   /** Announces that this node is about to leave the cluster. Errors: BAD_ARGUMENT. */
@@ -149,12 +152,14 @@ export class Membership {
         'there is no other member that could keep the data; to stop the node, end its process',
       );
     }
-    if (this.#isRunning) this.#ownRow.announce({ announced: 'leaving' }, now);
+    this.#announceEnding('leaving', now);
   }
 
   /** Withdraws the announcement that this node leaves or stops. */
   announceStaying(now: number): void {
-    if (isEnding(this.own)) this.#ownRow.announce({ announced: 'alive' }, now);
+    if (!isEnding(this.own)) return;
+    if (this.hasServed(this.own.node)) this.#ownRow.announce({ announced: 'alive' }, now);
+    else this.#ownRow.announce({ announced: 'joining', searching: this.#isSearching }, now);
   }
 
   /** Announces that this node has left the cluster. */
@@ -177,6 +182,7 @@ export class Membership {
   /** Announces whether this joining node may still find a member that has data. */
   announceSearching(searching: boolean, now: number): void {
     const { announced, searching: before } = this.own;
+    this.#isSearching = searching;
     if (announced === 'joining' && before !== searching) this.#ownRow.announce({ searching }, now);
   }
 
@@ -186,6 +192,12 @@ export class Membership {
     const isSearching = (row: MemberRow): boolean =>
       row.node !== node && row.announced === 'joining' && row.searching && this.members.get(row.node)?.down === false;
     return [...this.table.all()].filter(isSearching).map((row) => row.node);
+  }
+
+  /** Whether a node has begun to serve clients, and so has received the data of the cluster. */
+  hasServed(node: string): boolean {
+    const row = this.table.get(node);
+    return row !== undefined && row.announced !== 'joining' && !row.searching;
   }
 
   // Orders of an operator.
@@ -300,8 +312,10 @@ export class Membership {
     if (!hasLeftOrWasEvicted(this.own)) this.#rejection.tick(now);
   }
 
-  get #isRunning(): boolean {
-    return this.own.state === 'joining' || this.own.state === 'alive';
+  #announceEnding(announced: 'stopping' | 'leaving', now: number): void {
+    const { state } = this.own;
+    if (state === 'joining' || state === 'alive')
+      this.#ownRow.announce({ announced, searching: state === 'joining' }, now);
   }
 
   #noteStopped(member: Member | undefined, message: string, now: number): void {

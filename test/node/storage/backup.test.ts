@@ -2,8 +2,11 @@ import { cpSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
 import { joinBytes } from '../../../src/base/byte-array.js';
+import { MerganserError } from '../../../src/base/error.js';
+import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { readBackup } from '../../../src/node/storage/backup.js';
 import { LOCK_NAME } from '../../../src/node/storage/folder-lock.js';
 import { RecordEncoder } from '../../../src/node/storage/records.js';
@@ -226,5 +229,45 @@ describe('a backup', () => {
     for await (const part of node.backup()) if (part.length > 1000) break;
     expect(urlOf(node)).toBeDefined();
     expect((await backupOf(node)).length).toBeGreaterThan(10_000);
+  });
+});
+
+describe('a restore whose data arrives late', () => {
+  /** Begins a restore. Its stream calls `meanwhile` before it delivers anything; `ended` resolves at its end. */
+  async function restoreAfter(
+    meanwhile: (node: MerganserNode) => Promise<void> | void,
+  ): Promise<{ node: MerganserNode; restoring: Promise<unknown>; ended: Promise<void> }> {
+    const [old, node] = [await aNode(), await aNode()];
+    old.store.increment('calls');
+    const bytes = await backupOf(old);
+    let end = (): void => undefined;
+    const ended = new Promise<void>((resolve) => (end = resolve));
+    async function* stream(): AsyncGenerator<Uint8Array> {
+      try {
+        await Promise.resolve(node).then(meanwhile);
+        yield bytes;
+      } finally {
+        end();
+      }
+    }
+    return { node, restoring: node.restore(stream()), ended };
+  }
+
+  it('fails if the node has stopped meanwhile', async () => {
+    const { restoring } = await restoreAfter((node) => node.close());
+    await expect(restoring).rejects.toEqual(code('SHUTTING_DOWN'));
+  });
+
+  it('merges nothing after the node has refused it for lack of memory', async () => {
+    const add = vi.spyOn(ConnectionMemory.prototype, 'add');
+    atTheEnd(() => add.mockRestore());
+    const { node, restoring, ended } = await restoreAfter(() =>
+      add.mock.lastCall?.[0].release(new MerganserError('OVER_BUDGET', 'too large')),
+    );
+    await expect(restoring).rejects.toEqual(code('OVER_BUDGET'));
+    await ended;
+    // The end of the stream would be merged within the same turn.
+    await nextTurn();
+    expect(node.store.counter('calls').value()).toBe(0);
   });
 });

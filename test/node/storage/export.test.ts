@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { TYPE_NAMES } from '../../../src/crdt/schema.js';
-import { exportKeys, importKeys } from '../../../src/node/storage/export.js';
+import { exportKeys, ImportMemory, importKeys } from '../../../src/node/storage/export.js';
 import type { Engine } from '../../../src/store/engine.js';
 import type { PlainKey } from '../../../src/store/export/key-format.js';
 import { readPlainKey } from '../../../src/store/export/plain-key.js';
@@ -410,4 +410,12 @@ it('an export and an import keep the sign of zero', async () => {
   expect(values.map((_, i) => copy.register(`r${i}`).get())).toEqual(values);
   expect(Object.values(copy.map('m').value())).toEqual(values);
   expect(copy.list('l').values()).toEqual(values);
+});
+
+it('an import ends before its next line once the node has refused it for lack of memory', async () => {
+  const [db, memory] = [store(), new ImportMemory()];
+  const importing = importKeys(db, bytesOf('{"key":"calls","type":"counter","value":3}'), MERGE, memory);
+  memory.released.abort(new Error('too large'));
+  await expect(importing).rejects.toThrow('too large');
+  expect(db.counter('calls').value()).toBe(0);
 });

@@ -4,6 +4,9 @@ import { TABLE, writeGoodbye } from '../../../src/sync/wire/message.js';
 import { PROTOCOL } from '../../../src/sync/wire/handshake.js';
 import { withMark, type MemberRow } from '../../../src/sync/membership/member-table.js';
 import { writeTable } from '../../../src/sync/membership/table-message.js';
+import { Replicator } from '../../../src/sync/replicator.js';
+import { testIdentity } from '../../../src/testing/identity.js';
+import { store } from '../../store/a-store.js';
 import { EPOCH_MS, Lab, type LabNode, pair } from '../lab.js';
 import { connect, hello } from '../liar.js';
 
@@ -446,4 +449,18 @@ describe('the protocol of a later release', () => {
     expect([row(b, 'later')?.protocol, row(a, 'later')?.protocol]).toEqual([PROTOCOL + 1, PROTOCOL + 1]);
     expect(a.replicator.membership.table.hash).toBe(b.replicator.membership.table.hash);
   });
+});
+
+it.each([
+  { hasBecomeReady: false, state: 'joining' },
+  { hasBecomeReady: true, state: 'alive' },
+])('a joining node that withdraws its stop is $state if ready is $hasBecomeReady', ({ hasBecomeReady, state }) => {
+  const options = { identity: testIdentity('a'), cluster: 'c', region: 'r', wall: () => EPOCH_MS, joining: true };
+  const { membership } = new Replicator(store('a'), options);
+  membership.announceSearching(false, 0);
+  membership.announceStopping(0);
+  if (hasBecomeReady) membership.announceServing(0);
+  expect(membership.own.state).toBe('stopping');
+  membership.announceStaying(0);
+  expect(membership.own).toMatchObject({ state, searching: false });
 });
