@@ -53,9 +53,29 @@ function mergeOldUpdates(log: UpdateRange[]): void {
     const newer = log[at] as UpdateRange;
     if (older.bytes.length > 2 * newer.bytes.length) return;
     if (older.bytes.length + newer.bytes.length > MERGED_BYTES) return;
+    if (mayDisagree(older.bytes, newer.bytes)) return;
     const bytes = Y.mergeUpdates([older.bytes, newer.bytes]);
     log.splice(at - 1, 2, { from: older.from, dot: newer.dot, bytes });
   }
+}
+
+/**
+ * Whether one update may have U+FFFD where the other has half of a surrogate pair. Merging keeps either text, but U+FFFD
+ * must win (store/yjs/doc-surrogates.ts).
+ */
+function mayDisagree(a: Uint8Array, b: Uint8Array): boolean {
+  if (!hasReplacement(a) && !hasReplacement(b)) return false;
+  const [ofA, ofB] = [Y.parseUpdateMeta(a), Y.parseUpdateMeta(b)];
+  return [...ofA.from].some(
+    ([client, from]) => from < (ofB.to.get(client) ?? 0) && ofB.from.get(client)! < ofA.to.get(client)!,
+  );
+}
+
+/** Whether the bytes contain U+FFFD in UTF-8. */
+function hasReplacement(bytes: Uint8Array): boolean {
+  for (let at = bytes.indexOf(0xef); at >= 0; at = bytes.indexOf(0xef, at + 1))
+    if (bytes[at + 1] === 0xbf && bytes[at + 2] === 0xbd) return true;
+  return false;
 }
 
 /** All updates as one. Callers must not modify it. */

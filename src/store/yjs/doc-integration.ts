@@ -26,6 +26,7 @@ import { type Range, rootOf } from '../../crdt/doc-encoder.js';
 import type { DecodedUpdate } from '../../crdt/doc-update.js';
 import { valueBytes } from './doc-value-bytes.js';
 import { deleteContent, detachContent, type TypeContent } from './doc-deletion.js';
+import { splitReplacedPairs } from './doc-surrogates.js';
 import { DocTransactions } from './doc-transactions.js';
 
 type Struct = Y.Item | Y.GC;
@@ -125,6 +126,8 @@ export class DocIntegration {
   /** Number of comparisons with concurrent insertions, and their limit. */
   comparisons = 0;
   limit: number = Number.POSITIVE_INFINITY;
+  /** Number of surrogate pairs that repeated operations have replaced (doc-surrogates.ts). */
+  replacedPairs = 0;
 
   constructor(doc: Y.Doc) {
     this.#doc = doc;
@@ -217,6 +220,8 @@ export class DocIntegration {
     const integrated = Y.getState(this.#doc.store, struct.id.client) - struct.id.clock;
     if (integrated < 0) return struct.id.client;
     try {
+      if (integrated > 0 && struct instanceof Y.Item)
+        this.replacedPairs += yield* splitReplacedPairs(struct, integrated, this.transactions);
       if (integrated < struct.length && struct instanceof Y.Item) {
         const missing = this.#findNeighbours(struct, integrated);
         if (missing !== null) return missing;

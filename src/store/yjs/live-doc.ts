@@ -19,6 +19,7 @@ import { type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
 import type { UpdateRange } from '../../crdt/doc-state.js';
 import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration.js';
+import { markSplitPairs, replaceLoneHalves } from './doc-surrogates.js';
 import { valueBytes } from './doc-value-bytes.js';
 import type { NewUpdate } from './yjs-document.js';
 
@@ -185,7 +186,13 @@ export class LiveDoc {
     const doc = this.expose();
     doc.on('update', note);
     try {
-      const result = doc.transact(() => change(doc));
+      const clock = Y.getState(doc.store, doc.clientID);
+      const result = doc.transact((transaction) => {
+        const changeResult = change(doc);
+        markSplitPairs(transaction);
+        return changeResult;
+      });
+      replaceLoneHalves(doc, clock);
       if (typeof result === 'object' && result !== null && 'then' in result)
         throw new MerganserError('TRANSACTION_ASYNC', 'the function that changes a document returned a promise');
       const bytes = updates.length > 1 ? Y.mergeUpdates(updates) : updates[0];
@@ -213,21 +220,21 @@ export class LiveDoc {
   *#apply(update: Uint8Array, decoded: SortedUpdate): Steps<LocalChange | undefined> {
     const doc = this.#doc;
     const integration = this.#integration;
-    const wasWaiting = integration.isWaiting;
+    const { isWaiting: wasWaiting, replacedPairs } = integration;
     let isDone = false;
     try {
       integration.comparisons = 0;
       integration.limit = MAX_COMPARISONS;
       this.#add(decoded);
       const changes = yield* this.#integrate(refuseUpdate);
-      // The changes lack the operations that still wait for others, so then the whole update must be stored.
-      const { isWaiting } = integration;
-      const isStoredWhole = isWaiting || !(yield* isPartlyKnown(decoded, changes));
+      // The changes lack operations that still wait for others, and replaced surrogate pairs.
+      const exceedsChanges = integration.isWaiting || integration.replacedPairs > replacedPairs;
+      const isStoredWhole = exceedsChanges || !(yield* isPartlyKnown(decoded, changes));
       // The changes can include operations of earlier updates that have waited for this one.
       const needsChanges = !isStoredWhole || (wasWaiting && this.onUpdate.size > 0);
       const bytes = needsChanges && !isEmpty(changes) ? yield* encodeChanges(doc, changes) : update;
       isDone = true;
-      if (!isWaiting && isEmpty(changes)) return undefined;
+      if (!exceedsChanges && isEmpty(changes)) return undefined;
       return { doc, stored: isStoredWhole ? update : bytes, reported: { bytes, starts: () => changes.starts } };
     } finally {
       integration.limit = Number.POSITIVE_INFINITY;
