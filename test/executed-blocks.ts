@@ -1,6 +1,9 @@
 /** Counts work in executed blocks of code, so that a test does not depend on the speed of the machine. */
 import { type Profiler, Session } from 'node:inspector';
 
+/** The sources, their build, and Yjs. */
+const COUNTED_FILES = /\/src\/|(?<!node_modules.*)\/dist\/|yjs|lib0/;
+
 const session = new Session();
 
 export function startCountingBlocks(): void {
@@ -14,8 +17,7 @@ export function executed(): number {
   let sum = 0;
   session.post('Profiler.takePreciseCoverage', (_, { result }: Profiler.TakePreciseCoverageReturnType) => {
     for (const { url, functions } of result)
-      if (/\/src\/|yjs|lib0/.test(url))
-        for (const { ranges } of functions) for (const { count } of ranges) sum += count;
+      if (COUNTED_FILES.test(url)) for (const { ranges } of functions) for (const { count } of ranges) sum += count;
   });
   return sum;
 }

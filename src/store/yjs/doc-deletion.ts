@@ -9,6 +9,9 @@ import * as Y from 'yjs';
 import { forEachInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import type { DocTransactions } from './doc-transactions.js';
 
+/** Listing or sorting the items between two pauses costs as much as this many insertions. */
+const LISTING_COST = 4;
+
 /** The first item of the sequence of a type, and the last item of each field. */
 export type TypeContent = Pick<Y.AbstractType<unknown>, '_map' | '_start'>;
 
@@ -26,9 +29,10 @@ export function detachContent(item: Y.Item): TypeContent | undefined {
 
 export function* deleteContent(content: TypeContent, transactions: DocTransactions): Steps<void> {
   const ids: Y.ID[] = [];
-  yield* forEachInSteps(detachAll(content), ({ id }) => ids.push(id));
-  // In this order, Yjs merges the placeholders of a step at once, and moves the fewest other operations for it.
-  yield* sortInSteps(ids, (a, b) => a.client - b.client || b.clock - a.clock);
+  for (const _ of listInOrder(content, ids)) {
+    transactions.charge(LISTING_COST);
+    yield;
+  }
   for (const id of ids) {
     const transaction = transactions.current;
     // The item may have been merged with another one meanwhile.
@@ -41,6 +45,12 @@ export function* deleteContent(content: TypeContent, transactions: DocTransactio
     }
     yield;
   }
+}
+
+/** In this order, Yjs merges the placeholders of a step at once, and moves the fewest other operations for it. */
+function* listInOrder(content: TypeContent, ids: Y.ID[]): Steps<void> {
+  yield* forEachInSteps(detachAll(content), ({ id }) => ids.push(id));
+  yield* sortInSteps(ids, (a, b) => a.client - b.client || b.clock - a.clock);
 }
 
 /** Lists the items at any depth, and empties the types among them. */
