@@ -81,6 +81,21 @@ describe('a document', () => {
     expect(follower.getText('t').toJSON()).toBe('ba');
   });
 
+  it('reports an update also if an earlier read was abandoned at any of its pauses', () => {
+    const client = new Y.Doc();
+    for (let i = 0; i < 300; i++) client.getText('t').insert(0, 'x');
+    for (let steps = 1, isDone = false; !isDone; steps++) {
+      const { doc, access } = docOf('a');
+      const follower = new Y.Doc();
+      doc.observe((update) => Y.applyUpdate(follower, update!));
+      new Doc(access, 'page').apply(Y.encodeStateAsUpdate(client));
+      const following = doc.followInSteps();
+      for (let i = 0; i < steps; i++) isDone = following.next().done === true;
+      following.return();
+      expect([doc.toJSON()['t'], follower.getText('t').toJSON()]).toEqual(Array(2).fill('x'.repeat(300)));
+    }
+  });
+
   it('refuses invalid updates without any effect', () => {
     const { doc, store } = docOf('a');
     expect(() => doc.apply(Uint8Array.of(7, 1, 2, 3))).toThrow(expect.objectContaining({ code: 'BAD_VALUE' }));

@@ -145,15 +145,26 @@ export class LiveDoc {
         const wasAppliedMeanwhile = dot <= (this.#applied.get(actor) ?? 0);
         if (wasAppliedMeanwhile) continue;
         this.#applied.set(actor, dot);
-        const isUnreported = dot > (this.#reported.get(actor) ?? 0);
         this.#add(decoded);
-        const changes = yield* this.#integrate(skipOperation);
-        if (!isUnreported) continue;
-        const isObserved = this.onUpdate.size > 0 && !isEmpty(changes);
-        const report = isObserved ? yield* this.#whileBusy(encodeChanges(docBeforePause, changes)) : undefined;
-        this.#reported.set(actor, dot);
-        if (report !== undefined) this.notifyObservers({ bytes: report, starts: () => changes.starts });
+        if (dot > (this.#reported.get(actor) ?? 0)) yield* this.#integrateAndReport(actor, dot);
+        else yield* this.#integrate(skipOperation);
       }
+    }
+  }
+
+  *#integrateAndReport(actor: number, dot: number): Steps<void> {
+    const doc = this.#doc;
+    let isAbandoned = true;
+    try {
+      const changes = yield* this.#integrate(skipOperation);
+      const isObserved = this.onUpdate.size > 0 && !isEmpty(changes);
+      const report = isObserved ? yield* this.#whileBusy(encodeChanges(doc, changes)) : undefined;
+      this.#reported.set(actor, dot);
+      isAbandoned = false;
+      if (report !== undefined) this.notifyObservers({ bytes: report, starts: () => changes.starts });
+    } finally {
+      // The changes so far are forgotten. A rebuilt document makes them again, and reports them.
+      if (isAbandoned && this.onUpdate.size > 0) this.rebuild();
     }
   }
 
