@@ -8,19 +8,20 @@
  *     last dot   as the distance below `top`, the sender's version vector
  *     first dot  as the distance below the last one
  *     bytes      the Yjs update
+ *
+ * A part of a large doc has the same form, with some of the updates (`divide`).
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { finish, ITEMS_PER_STEP, sortInSteps, type Steps } from '../base/steps.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
 import { readDot, writeDot } from './chain-codec.js';
-import type { WireContext } from './crdt.js';
+import type { StateParts, WireContext } from './crdt.js';
 import { checkGeneration } from './generation.js';
-import { writersInOrder } from './single-writer.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 import { SCANNED_PER_STEP, scanInSteps, scanUpdate } from './doc-checks.js';
-import { copyState, type DocState, type UpdateRange } from './doc-state.js';
+import { addUpdate, bytesOf, copyState, type DocState, type UpdateRange } from './doc-state.js';
 
 const NO_STATE = 0;
 const HAS_STATE = 1;
@@ -37,14 +38,25 @@ export function write(
 ): void {
   writeMods(slots, head, w, top);
   const state = cellObject<DocState>(slots, head);
-  w.byte(state === undefined ? NO_STATE : HAS_STATE);
-  if (state === undefined) return;
-  w.uint(state.generation);
-  w.uint(state.logs.size);
-  for (const [actor, log] of state.logs) {
+  if (state === undefined) w.byte(NO_STATE);
+  else writeState(newerThan(state, since), w, top);
+}
+
+/** A copy of the state with only the updates that a replica covering `since` can lack. */
+function newerThan({ generation, logs }: DocState, since: VersionVector | undefined): DocState {
+  const newer: DocState = { generation, logs: new Map() };
+  for (const [actor, log] of logs) {
     const sinceDot = since?.get(actor) ?? 0;
-    const first = log.findIndex(({ dot }) => dot > sinceDot);
-    const ranges = first < 0 ? [] : log.slice(first);
+    newer.logs.set(actor, log.slice(log.findLastIndex(({ dot }) => dot <= sinceDot) + 1));
+  }
+  return newer;
+}
+
+function writeState({ generation, logs }: DocState, w: Writer, top: VersionVector): void {
+  w.byte(HAS_STATE);
+  w.uint(generation);
+  w.uint(logs.size);
+  for (const [actor, ranges] of logs) {
     w.uint(actor);
     w.uint(ranges.length);
     for (const { from, dot, bytes } of ranges) {
@@ -53,6 +65,43 @@ export function write(
       w.bytes(bytes);
     }
   }
+}
+
+/** See `Crdt.divide`. A single update is never divided. */
+export function divide(
+  slots: Slots,
+  head: number,
+  since: VersionVector | undefined,
+  partBytes: number,
+): StateParts | undefined {
+  const state = cellObject<DocState>(slots, head);
+  if (state === undefined || bytesOf(state.logs) <= partBytes) return undefined;
+  const parts = partsOf(newerThan(state, since), partBytes);
+  return {
+    writeNext(presentHead, w, top) {
+      const { done, value: part } = parts.next();
+      writeMods(slots, presentHead, w, top);
+      writeState(part, w, top);
+      return done !== true;
+    },
+  };
+}
+
+/** Returns the last part. The first one never exceeds `partBytes`, because a frame with further parts is given up. */
+function* partsOf({ generation, logs }: DocState, partBytes: number): Generator<DocState, DocState> {
+  let part: DocState = { generation, logs: new Map() };
+  let bytes = 0;
+  for (const [actor, log] of logs)
+    for (const range of log) {
+      bytes += range.bytes.length;
+      if (bytes > partBytes) {
+        yield part;
+        part = { generation, logs: new Map() };
+        bytes = range.bytes.length;
+      }
+      addUpdate(part, actor, range);
+    }
+  return part;
 }
 
 /** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
@@ -87,19 +136,6 @@ function readUpdateRange(r: Reader, actor: number, context: WireContext, previou
 }
 
 function ignore(): void {}
-
-/** Encodes the last dot of each actor's updates. A replica that has this dot has all earlier ones. */
-export function writeVersion(slots: Slots, head: number, w: Writer): void {
-  const state = cellObject<DocState>(slots, head);
-  if (state === undefined) return;
-  w.uint(state.generation);
-  for (const actor of writersInOrder(state.logs, slots.actors)) {
-    const { node, incarnation } = slots.actors.get(actor);
-    w.string(node);
-    w.uint(incarnation);
-    w.uint(state.logs.get(actor)?.at(-1)?.dot ?? 0);
-  }
-}
 
 /** Encodes the operations per client and the deletions, regardless of how they are divided into updates. */
 export function canonical(slots: Slots, head: number, w: Writer): void {

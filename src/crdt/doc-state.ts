@@ -40,14 +40,14 @@ export function addUpdate(state: DocState, actor: number, range: UpdateRange): v
   // A range that another replica has merged can contain the newest updates of this log.
   while (log.length > 0 && (log.at(-1) as UpdateRange).from >= range.from) log.pop();
   log.push(range);
-  mergeOldUpdates(log);
 }
 
 /**
  * Merges backwards, from the newest update that may be merged. Stops at an update that is more than twice as large as
  * its successor, so that large updates are rarely rewritten.
  */
-function mergeOldUpdates(log: UpdateRange[]): void {
+export function mergeOldUpdates(state: DocState, actor: number): void {
+  const log = state.logs.get(actor) ?? [];
   for (let at = log.length - 1 - UNMERGED_UPDATES; at > 0; at--) {
     const older = log[at - 1] as UpdateRange;
     const newer = log[at] as UpdateRange;
@@ -76,6 +76,13 @@ function hasReplacement(bytes: Uint8Array): boolean {
   for (let at = bytes.indexOf(0xef); at >= 0; at = bytes.indexOf(0xef, at + 1))
     if (bytes[at + 1] === 0xbf && bytes[at + 2] === 0xbd) return true;
   return false;
+}
+
+/** The size of all updates. Cost: proportional to their number. */
+export function bytesOf(logs: ReadonlyMap<number, readonly UpdateRange[]>): number {
+  let bytes = 0;
+  for (const log of logs.values()) for (const range of log) bytes += range.bytes.length;
+  return bytes;
 }
 
 /** All updates as one. Callers must not modify it. */

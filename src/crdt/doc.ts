@@ -15,11 +15,19 @@
  * Cost: the size of the Yjs encoding: about 30 bytes for a keystroke that is sent alone, and one after merging. Text
  * that was typed and deleted again still takes space.
  */
-import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
+import { addObject, cellObject, objectInCell, recordDot, versionByMods } from './cell-object.js';
 import { mergeLatest } from './chain.js';
 import type { Crdt } from './crdt.js';
-import { canonical, canonicalInSteps, read, write, writeVersion } from './doc-codec.js';
-import { addUpdate, copyState, type DocState, mergedUpdate, type UpdateRange } from './doc-state.js';
+import { canonical, canonicalInSteps, divide, read, write } from './doc-codec.js';
+import {
+  addUpdate,
+  bytesOf,
+  copyState,
+  type DocState,
+  mergedUpdate,
+  mergeOldUpdates,
+  type UpdateRange,
+} from './doc-state.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 
@@ -32,6 +40,7 @@ export function append(slots: Slots, head: number, actor: number, dot: number, b
     newHead = addObject(slots, newHead, state);
   }
   addUpdate(state, actor, { from: dot, dot, bytes });
+  mergeOldUpdates(state, actor);
   return newHead;
 }
 
@@ -55,9 +64,7 @@ export function logs(slots: Slots, head: number): ReadonlyMap<number, readonly U
 
 /** Size of all updates in bytes. Cost: proportional to their number. */
 export function size(slots: Slots, head: number): number {
-  let bytes = 0;
-  for (const log of logs(slots, head).values()) for (const range of log) bytes += range.bytes.length;
-  return bytes;
+  return bytesOf(logs(slots, head));
 }
 
 /** The whole document as one update. Callers must not modify it. */
@@ -79,7 +86,15 @@ function merge(slots: Slots, head: number, localContext: VersionVector, otherSlo
     mine.generation = theirs.generation;
     mine.logs.clear();
   }
-  for (const [actor, log] of theirs.logs) for (const range of log) addUpdate(mine, actor, range);
+  for (const [actor, log] of theirs.logs) {
+    // The parts of a transfer are merged without a context. Between them, updates that the receiver has can be missing,
+    // so a range that spans two parts would replace these.
+    const mayHaveGaps = localContext.get(actor) === 0;
+    for (const range of log) {
+      addUpdate(mine, actor, range);
+      if (!mayHaveGaps) mergeOldUpdates(mine, actor);
+    }
+  }
   return newHead;
 }
 
@@ -91,8 +106,9 @@ export const doc: Crdt = {
   isLive: (slots, head) => (cellObject<DocState>(slots, head)?.logs.size ?? 0) > 0,
   merge,
   write,
+  divide,
   read,
   canonical,
   canonicalInSteps,
-  version: { canonical: writeVersion },
+  version: versionByMods,
 };

@@ -54,6 +54,23 @@ export function contentOf<T>(slots: Slots, head: number): T | undefined {
   return cellObject<Generation<T>>(slots, head)?.content;
 }
 
+/** The number of the current generation. The cell must have content. */
+export function generationOf(slots: Slots, head: number): number {
+  return (cellObject<Generation<unknown>>(slots, head) as Generation<unknown>).number;
+}
+
+/** Encodes what precedes the content in a message. @param number undefined if the cell has no content */
+export function writeGeneration(
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  number: number | undefined,
+): void {
+  writeMods(slots, head, w, top);
+  w.uint(number === undefined ? NO_CONTENT : number + 1);
+}
+
 /** Prepares the chain for a change of the content under a dot. Returns the new head. */
 export function prepareChange<T>(slots: Slots, head: number, actor: number, dot: number, type: Content<T>): number {
   const newHead = recordDot(slots, head, actor, dot);
@@ -134,9 +151,8 @@ export function generational<T>(tag: number, name: TypeName, type: Content<T>): 
     merge: (slots, head, localContext, otherSlots, otherHead) =>
       merge(slots, head, localContext, otherSlots, otherHead, type),
     write(slots, head, w, top, since) {
-      writeMods(slots, head, w, top);
       const state = cellObject<Generation<T>>(slots, head);
-      w.uint(state === undefined ? NO_CONTENT : state.number + 1);
+      writeGeneration(slots, head, w, top, state?.number);
       if (state !== undefined) type.write(state.content, w, top, since);
     },
     read: (slots, r, context) => read(slots, r, context, type),

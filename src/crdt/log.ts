@@ -34,7 +34,7 @@
  */
 import { MAX_AHEAD_MS } from '../base/limits.js';
 import type { LazyValue } from '../base/value.js';
-import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
+import { addObject, cellObject, objectInCell, recordDot, versionByMods } from './cell-object.js';
 import { mergeLatest, joinDotsInto, hasDotsBeyond } from './chain.js';
 import type { Crdt } from './crdt.js';
 import { canonical, canonicalInSteps, divide, read, write } from './log-codec.js';
@@ -219,4 +219,5 @@ export const log: Crdt = {
   read,
   canonical,
   canonicalInSteps,
+  version: versionByMods,
 };

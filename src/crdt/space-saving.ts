@@ -18,7 +18,7 @@ import { ownText, utf8Length } from '../base/text.js';
 import { compareText } from '../base/text-order.js';
 
 /** The memory of a tracked item without its text. */
-const TRACKED_BYTES = 100;
+export const TRACKED_BYTES: number = 100;
 
 export interface TrackedItem {
   readonly item: string;
@@ -118,13 +118,19 @@ export class Table {
   }
 
   copy(): Table {
+    const copy = this.withoutItems();
+    copy.bytes = this.bytes;
+    for (const tracked of this.#items.values()) copy.#items.set(tracked.item, { ...tracked });
+    return copy;
+  }
+
+  /** A copy of the dot, the total and the floor. */
+  withoutItems(): Table {
     const copy = new Table();
     copy.dot = this.dot;
     copy.total = this.total;
-    copy.bytes = this.bytes;
     copy.floorCount = this.floorCount;
     copy.floorItem = this.floorItem;
-    for (const tracked of this.#items.values()) copy.#items.set(tracked.item, { ...tracked });
     return copy;
   }
 

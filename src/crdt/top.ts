@@ -13,12 +13,28 @@
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_ELEMENT_BYTES, MAX_TOP_ITEMS } from '../base/limits.js';
+import { sortInSteps, type Steps } from '../base/steps.js';
+import { versionByMods } from './cell-object.js';
+import { writeActor } from './chain-codec.js';
 import { LARGE_SUM } from './counter.js';
-import type { Crdt } from './crdt.js';
-import { contentOf, startNextGeneration, generational, prepareChange } from './generation.js';
-import { type PartsByActor, singleWriter } from './single-writer.js';
+import type { Crdt, StateParts } from './crdt.js';
+import {
+  contentOf,
+  generational,
+  generationOf,
+  prepareChange,
+  startNextGeneration,
+  writeGeneration,
+} from './generation.js';
+import { type PartsByActor, singleWriter, writersInOrder } from './single-writer.js';
 import type { Slots } from './slots.js';
-import { type Estimate, largestOf, Table } from './space-saving.js';
+import { type Estimate, itemBytes, largestOf, Table, TRACKED_BYTES, type TrackedItem } from './space-saving.js';
+import type { VersionVector } from './version-vector.js';
+
+/** An encoded item has at least its length, its count and its error. */
+const MIN_ITEM_BYTES = 3;
+/** `canonicalInSteps` pauses after items with this much memory. */
+const BYTES_PER_STEP = 64 << 10;
 
 /** Encodes a table with the items that changed after the dot `since`. */
 function writeTable(table: Table, w: Writer, since: number): void {
@@ -47,7 +63,7 @@ function readTable(r: Reader, dot: number): Table {
   table.total = r.uint();
   table.raiseFloor(r.uint(), r.string(MAX_ELEMENT_BYTES));
   if (table.total > LARGE_SUM) throw new MerganserError('MALFORMED_MESSAGE', 'the total of a table is out of range');
-  const items = r.count(3);
+  const items = r.count(MIN_ITEM_BYTES);
   if (items > MAX_TOP_ITEMS) throw new MerganserError('MALFORMED_MESSAGE', `${items} items are over the limit`);
   for (let i = 1; i <= items; i++) {
     const item = r.string(MAX_ELEMENT_BYTES);
@@ -69,9 +85,101 @@ const content = singleWriter<Table>({
   read: readTable,
   canonical(table, w) {
     writeStart(table, w);
-    for (const tracked of [...table.values()].sort((a, b) => (a.item < b.item ? -1 : 1))) writeItem(tracked, w);
+    for (const tracked of [...table.values()].sort(byName)) writeItem(tracked, w);
   },
 });
+
+function byName(a: Estimate, b: Estimate): number {
+  return a.item < b.item ? -1 : 1;
+}
+
+/** The size of all tables. @param overhead of an item besides its text; by default, that in memory */
+function bytesOf(slots: Slots, head: number, overhead = TRACKED_BYTES): number {
+  let bytes = 0;
+  for (const table of contentOf<PartsByActor<Table>>(slots, head)?.values() ?? [])
+    bytes += table.bytes + table.size * (overhead - TRACKED_BYTES);
+  return bytes;
+}
+
+/** The table of an actor at one moment. */
+interface TableCopy {
+  readonly actor: number;
+  readonly start: Table;
+  readonly items: TrackedItem[];
+}
+
+/** Copies what has changed after `since`, with the actors in order. The cell must have content. */
+function copyTables(slots: Slots, head: number, since?: VersionVector): TableCopy[] {
+  const tables = contentOf<PartsByActor<Table>>(slots, head) as PartsByActor<Table>;
+  return writersInOrder(tables, slots.actors).flatMap((actor) => {
+    const table = tables.get(actor) as Table;
+    const sinceDot = since?.get(actor) ?? 0;
+    if (table.dot <= sinceDot) return [];
+    const items = [...table.values()].filter(({ dot }) => dot > sinceDot).map((tracked) => ({ ...tracked }));
+    return { actor, start: table.withoutItems(), items };
+  });
+}
+
+/** See `Crdt.divide`. */
+function divide(
+  slots: Slots,
+  head: number,
+  since: VersionVector | undefined,
+  partBytes: number,
+): StateParts | undefined {
+  if (bytesOf(slots, head, MIN_ITEM_BYTES) <= partBytes) return undefined;
+  const generation = generationOf(slots, head);
+  const parts = partsOf(copyTables(slots, head, since), partBytes);
+  return {
+    writeNext(presentHead, w, vv) {
+      const { done, value: part } = parts.next();
+      writeGeneration(slots, presentHead, w, vv, generation);
+      content.write(part, w, vv, undefined);
+      return done !== true;
+    },
+  };
+}
+
+/** Returns the last part. */
+function* partsOf(
+  tables: readonly TableCopy[],
+  partBytes: number,
+): Generator<PartsByActor<Table>, PartsByActor<Table>> {
+  let part: PartsByActor<Table> = new Map();
+  let bytes = 0;
+  for (const { actor, start, items } of tables) {
+    part.set(actor, start.copy());
+    for (const tracked of items) {
+      if (bytes >= partBytes) {
+        yield part;
+        part = new Map([[actor, start.copy()]]);
+        bytes = 0;
+      }
+      (part.get(actor) as Table).mergeItem(tracked);
+      bytes += itemBytes(tracked.item);
+    }
+  }
+  return part;
+}
+
+function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> | undefined {
+  if (bytesOf(slots, head) <= BYTES_PER_STEP) return undefined;
+  return (function* writeInSteps(): Steps<void> {
+    w.uint(generationOf(slots, head));
+    let bytes = 0;
+    for (const { actor, start, items } of copyTables(slots, head)) {
+      writeActor(slots, actor, w);
+      writeStart(start, w);
+      for (const tracked of yield* sortInSteps(items, byName)) {
+        writeItem(tracked, w);
+        bytes += itemBytes(tracked.item);
+        if (bytes < BYTES_PER_STEP) continue;
+        bytes = 0;
+        yield;
+      }
+    }
+  })();
+}
 
 /**
  * Counts an item `n` times, `n` being a positive safe integer, and tracks at most `capacity` items from now on. Errors:
@@ -111,8 +219,7 @@ export function wouldExceed(
 ): boolean {
   const tables = contentOf<PartsByActor<Table>>(slots, head);
   if (tables === undefined) return false;
-  let bytes = 0;
-  for (const table of tables.values()) bytes += table.bytes;
+  const bytes = bytesOf(slots, head);
   if (bytes + 2 * MAX_ELEMENT_BYTES <= maxBytes) return false;
   const growth = (tables.get(actor) ?? new Table()).growthBy(item, capacity);
   return growth > 0 && bytes + growth > maxBytes;
@@ -135,4 +242,4 @@ export function total(slots: Slots, head: number): number {
   return sum;
 }
 
-export const top: Crdt = generational(15, 'top', content);
+export const top: Crdt = { ...generational(15, 'top', content), divide, canonicalInSteps, version: versionByMods };

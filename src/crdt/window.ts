@@ -32,7 +32,7 @@
 import { MerganserError } from '../base/error.js';
 import { WINDOW_GRACE_MS } from '../base/limits.js';
 import { finish, type Steps } from '../base/steps.js';
-import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
+import { addObject, cellObject, objectInCell, recordDot, versionByMods } from './cell-object.js';
 import { mergeLatest } from './chain.js';
 import type { Crdt } from './crdt.js';
 import type { Slots } from './slots.js';
@@ -186,4 +186,5 @@ export const window: Crdt = {
   write,
   read,
   canonical,
+  version: versionByMods,
 };

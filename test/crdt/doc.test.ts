@@ -2,8 +2,9 @@ import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { Writer } from '../../src/base/bytes.js';
 import { MAX_DOT } from '../../src/base/limits.js';
-import { append, clear, doc, generation } from '../../src/crdt/doc.js';
+import { append, clear, doc, generation, update } from '../../src/crdt/doc.js';
 import { decodeUpdate } from '../../src/crdt/doc-checks.js';
+import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Cell } from './bytes.js';
 
 /** A document that was deleted once and then written to. */
@@ -11,10 +12,10 @@ function written(): Cell {
   const cell = new Cell(doc);
   const page = new Y.Doc();
   page.getText('t').insert(0, 'kept');
-  const update = Y.encodeStateAsUpdate(page);
-  cell.head = append(cell.slots, cell.head, 0, 1, update);
+  const bytes = Y.encodeStateAsUpdate(page);
+  cell.head = append(cell.slots, cell.head, 0, 1, bytes);
   cell.head = clear(cell.slots, cell.head, 0, 2);
-  cell.head = append(cell.slots, cell.head, 0, 3, update);
+  cell.head = append(cell.slots, cell.head, 0, 3, bytes);
   return cell;
 }
 
@@ -70,4 +71,20 @@ describe('an encoded document', () => {
     expect(() => new Cell(doc).read(emptyOf(MAX_DOT + 1))).toThrow(malformed);
     expect(() => new Cell(doc).read(emptyOf(Number.MAX_SAFE_INTEGER))).toThrow(malformed);
   });
+});
+
+it('the parts of a transfer leave the updates that the receiver has got from elsewhere in between', () => {
+  const page = new Y.Doc();
+  const updates: Uint8Array[] = [];
+  page.on('update', (bytes: Uint8Array) => updates.push(bytes));
+  for (let i = 0; i < 60; i++) page.getText('t').insert(i, 'x');
+  const { slots } = new Cell(doc);
+  const stateOf = (from: number, to: number): number =>
+    updates.slice(from, to).reduce((head, bytes, i) => append(slots, head, 0, from + i + 1, bytes), 0);
+  const [none, ofReceiver] = [new VersionVector(), new VersionVector()];
+  ofReceiver.set(0, 10);
+  const staged = doc.merge(slots, stateOf(0, 5), none, slots, stateOf(10, 60), none);
+  const received = new Y.Doc();
+  Y.applyUpdate(received, update(slots, doc.merge(slots, stateOf(0, 10), ofReceiver, slots, staged, none)));
+  expect(received.getText('t').length).toBe(60);
 });

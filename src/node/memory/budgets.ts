@@ -60,7 +60,7 @@ export function ghostBudget(maxMemory: number): number {
  * The memory that one Yjs document may take through updates of clients. The document counts towards the budget for
  * connections while editors have it open. If it could exceed that budget by itself, the node would accept a document
  * that no editor can open again. Logs and `top` have the same limit, because some work handles such a key as a
- * whole: a node that sends a `top` to a peer needs its size three times.
+ * whole: a node that receives one keeps all its parts until the transfer ends.
  */
 export function keyBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;

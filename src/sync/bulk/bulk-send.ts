@@ -36,10 +36,11 @@
  *   - The link is lost. The cells of unconfirmed chunks, and those of an unacknowledged COMMIT, are then sent again
  *     over the next link, in their current state (`resume`).
  *
- * A long log would take seconds to encode, so it is sent in parts, one per chunk (`Crdt.divide`). All parts show the
- * log as it was when the first part was encoded; a later change puts it back into state (a). The receiver merges the
- * versions of such a cell instead of keeping the last one, so later rounds send only the new entries. Example: of a log
- * of 200 MB, the first round sends 8,000 parts, and the second one the 50 entries that were appended meanwhile.
+ * A long log would take seconds to encode, so it is sent in parts, one per chunk, like a large doc or top
+ * (`Crdt.divide`). All parts show the cell as it was when the first part was encoded; a later change puts it back into
+ * state (a). The receiver merges the versions of such a cell instead of keeping the last one, so later rounds send only
+ * the new entries. Example: of a log of 200 MB, the first round sends 8,000 parts, and the second one the 50 entries
+ * that were appended meanwhile.
  *
  * Source: fuzzy checkpoints (Hagmann, ICDE 1986); pre-copy rounds of live migration (Clark et al., NSDI 2005).
  */

@@ -52,10 +52,16 @@ export function encodeForRepair(replica: Replica, path: CellPath): Uint8Array | 
     dropImpossible(replica, cell);
   });
   const head = cells.head(cell);
-  if (head === NO_SLOT) return undefined;
+  if (head === NO_SLOT || isTooLarge(replica, cell)) return undefined;
   const w = new Writer();
   replica.type(cell).write(slots, head, w, CEILING, WHOLE_STATE);
   return w.length <= MAX_STATE_BYTES ? w.finish() : undefined;
+}
+
+/** Recognises a long log, doc or top without reading it, which could take seconds. */
+function isTooLarge(replica: Replica, cell: number): boolean {
+  const head = replica.cells.head(cell);
+  return replica.type(cell).divide?.(replica.slots, head, replica.vv, MAX_STATE_BYTES) !== undefined;
 }
 
 /**
@@ -84,6 +90,7 @@ export function mergeForRepair(
   return replica.repair(() => {
     // A large frame may still have changes for the cell.
     replica.resolveTree(cell);
+    if (isTooLarge(replica, cell)) return false;
     const before = cellDigest(replica, cell);
     repair(replica, cell, peerSlots, peerHead, { peer: peerActor, mayGuess });
     const after = cellDigest(replica, cell);

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import * as Y from 'yjs';
 import { MAX_CELLS } from '../../../src/base/limits.js';
 import { Reader, Writer } from '../../../src/base/bytes.js';
 import { readChunkStart, readResume, writeBegin, writeResume } from '../../../src/sync/bulk/bulk-message.js';
@@ -314,6 +315,59 @@ describe('a long log', () => {
     expect([same(a, b), count(lab, NACK)]).toEqual([true, 0]);
   });
 });
+
+describe.each<[string, (store: LabNode['store'], text: string) => void]>([
+  ['doc', (store, text) => store.doc('key').apply(updateWith(text))],
+  ['top', (store, text) => store.top('key', { items: 80 }).add(text)],
+])('a large %s', (_, write) => {
+  const TEXT_BYTES = 4000;
+  let texts = 0;
+
+  function transferring(chunks: number): ReturnType<typeof apart> & { add: (count: number) => void } {
+    const { lab, a, b } = apart(0, { fragmentBytes: 32_000, maxInFlightBytes: 64_000 });
+    const add = (count: number): void => {
+      for (let i = 0; i < count; i++) write(a.store, `${texts++}`.padEnd(TEXT_BYTES));
+    };
+    add(100);
+    lab.link(a, b);
+    until(lab, CHUNK, chunks);
+    return { lab, a, b, add };
+  }
+
+  it.each<[string, (transfer: ReturnType<typeof transferring>) => void]>([
+    ['stays the same', () => undefined],
+    ['changes', ({ add }) => add(10)],
+    [
+      'is deleted and written again',
+      ({ a, add }) => {
+        a.store.delete('key');
+        add(3);
+      },
+    ],
+    [
+      'loses some parts with the connection',
+      ({ lab, a, b }) => {
+        lab.hold(a, b, true);
+        lab.run(50);
+        lab.cut(a, b);
+        lab.link(a, b);
+      },
+    ],
+  ])('arrives in parts while it %s', (__, meanwhile) => {
+    const transfer = transferring(5);
+    const { lab, a, b } = transfer;
+    expect(b.store.size).toBe(0);
+    meanwhile(transfer);
+    lab.run(3000);
+    expect([same(a, b), a.store.version('key'), count(lab, NACK)]).toEqual([true, b.store.version('key'), 0]);
+  });
+});
+
+function updateWith(text: string): Uint8Array {
+  const editor = new Y.Doc();
+  editor.getText(text.trim()).insert(0, text);
+  return Y.encodeStateAsUpdate(editor);
+}
 
 describe('a faulty peer in a bulk transfer', () => {
   /** What the receiver does about these messages, which come from a peer that it knows. */
