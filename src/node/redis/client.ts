@@ -85,6 +85,8 @@ export class Client {
   queue: Request[] | undefined;
   /** Memory for the transaction, in bytes. */
   queuedBytes = 0;
+  /** Memory for the elements and the unfinished reply of the current command, in bytes (large-reads.ts). */
+  commandBytes = 0;
   /**
    * Whether the current command must be completed even if the connection ends. True during EXEC, which has applied a
    * part of its transaction, and during SWAPDB, which holds the content of some keys outside the store.

@@ -79,7 +79,7 @@ export interface ConnectionHost {
    * another client.
    */
   readonly messages: ReplyWriter;
-  /** Checks the memory for connections, because a large request is arriving. It may destroy the connection. */
+  /** Checks the memory for connections, because a request or a command grows. It may destroy the connection. */
   noteGrowth(): void;
 }
 
@@ -175,7 +175,13 @@ export class RedisConnection implements ClientConnection {
 
   /** Memory for requests and replies, in bytes. */
   usedBytes(): number {
-    return this.#reader.heldBytes + this.client.usedBytes() + this.#socket.writableLength;
+    // The large reader has a limit of its own.
+    const commandBytes = this.#isLargeReader ? 0 : this.client.commandBytes;
+    return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + this.#socket.writableLength;
+  }
+
+  get #isLargeReader(): boolean {
+    return this.#host.server.largeReader === this.client;
   }
 
   authenticate(token: string): void {
@@ -312,8 +318,7 @@ export class RedisConnection implements ClientConnection {
   get #mustWait(): boolean {
     // A command on which other clients depend continues even if the connection is full or ending: a write that has
     // begun, or the one read that may hold much memory, for which other large reads wait (large-reads.ts).
-    const isLargeReader = this.#host.server.largeReader === this.client;
-    if (this.isWriting || isLargeReader) return this.#isPaused;
+    if (this.isWriting || this.#isLargeReader) return this.#isPaused;
     return this.#isPaused || this.#isFull || this.isEnding || this.#unblock !== undefined;
   }
 
@@ -429,7 +434,9 @@ export class RedisConnection implements ClientConnection {
       if (done === true) break;
       if (value === LATER) this.#pause();
       else this.#pauseIfShareUsed();
-      if (this.#isPaused) return;
+      if (!this.#isPaused) continue;
+      if (this.client.commandBytes > 0) this.#host.noteGrowth();
+      return;
     }
     this.#steps = undefined;
     this.#isChanging = false;

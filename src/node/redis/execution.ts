@@ -44,7 +44,8 @@ export function execute(context: Context, request: Request, isResumed = false): 
     const splitting = client.queue === undefined ? splittingIfLong(command, request) : undefined;
     if (splitting !== undefined) {
       // `executeInParts` checks the permissions, part by part.
-      const steps = executeInParts(context, command, splitting, request);
+      const parts = executeInParts(context, command, splitting, request);
+      const steps = splitting.combine === 'list' ? withLimitedMemory(context, parts) : parts;
       return replyInSteps(context, steps, observeChanges(context, named, request));
     }
     checkPermissions(client.permissions, command, request);

@@ -37,6 +37,8 @@ export class ReplyWriter {
   errorCounts: ErrorCounts | undefined;
   /** Bytes of the current reply that a long command has cut out before a pause. They count towards its limit. */
   keptBytes = 0;
+  /** Bytes that were cut out since the last reset of this counter (large-reads.ts). */
+  cutBytes = 0;
   #block: Buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
   /** The replies that were not taken yet are the bytes of `#block` in [#start, #end). */
   #start = 0;
@@ -73,6 +75,7 @@ export class ReplyWriter {
   cut(size: number): Buffer {
     const removed = Buffer.from(this.#block.subarray(this.#start + size, this.#end));
     this.truncate(size);
+    this.cutBytes += removed.length;
     return removed;
   }
 

@@ -1,6 +1,8 @@
 import { once } from 'node:events';
-import { beforeEach, expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';
@@ -107,4 +109,28 @@ it('a random element of a large set is chosen without reading the others', async
   const name = vi.spyOn(engineOf(store).replica.cells, 'name');
   for (const command of ['SRANDMEMBER', 'SPOP']) expect(await client.call(command, 'set')).toMatch(/^\d+$/);
   expect(name.mock.calls.length).toBeLessThan(10);
+});
+
+it.each([
+  ['the elements of a list', ['LRANGE', 'list', '0', '-1']],
+  ['one element many times', ['SRANDMEMBER', 'set', '-1000']],
+  ['very many keys', ['MGET', ...Array.from({ length: 2000 }, () => 'text')]],
+  ['the names of keys', ['KEYS', '*']],
+])('an unfinished reply with %s counts towards the budget for connections', async (_, command) => {
+  const text = 'x'.repeat(1000);
+  for (let i = 0; i < 1000; i++) {
+    store.list('list').append(text);
+    store.increment(`${i}${text}`);
+  }
+  store.set('set').add(text);
+  store.register('text').set(text);
+  // Pauses after each step, and measures the client instead of checking the budget.
+  let mostBytes = 0;
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(true);
+  vi.spyOn(ConnectionMemory.prototype, 'noteGrowth').mockImplementation((consumer) => {
+    mostBytes = Math.max(mostBytes, consumer.usedBytes());
+  });
+  expect(await client.call(...command)).toBeInstanceOf(Array);
+  expect(mostBytes).toBeGreaterThan(800_000);
 });

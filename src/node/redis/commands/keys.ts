@@ -7,6 +7,8 @@ import { ALL_KEYS, atLeast, type Commands, type Context, type Splitting, ONE_KEY
 import { contentOf, writeContent } from '../copy-key.js';
 import { databaseIn, forEachKey, hasOwnContent, SAME_KEY } from './databases.js';
 import { Glob } from '../glob.js';
+import { withLimitedMemory } from '../large-reads.js';
+import { replyTexts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
@@ -39,19 +41,7 @@ export const KEYS: Commands = {
     effects: ['read'],
     run: ({ store, reply }, request) => reply.status(redisTypeOf(store.type(request.key(1)))),
   },
-  keys: {
-    arity: 2,
-    *run({ store, reply, client }, request) {
-      const pattern = new Glob(request.key(1));
-      client.permissions.checkAll('read', pattern.prefix);
-      const found: string[] = [];
-      yield* forEachKey(store, client.database, pattern.prefix, function* (key) {
-        if (pattern.matches(key)) found.push(key);
-        yield;
-      });
-      reply.bulks(found.map(bytesOfName));
-    },
-  },
+  keys: { arity: 2, run: (context, request) => withLimitedMemory(context, listKeys(context, request)) },
   scan: {
     arity: atLeast(2),
     *run({ store, reply, client }, request) {
@@ -187,4 +177,18 @@ function* flush({ store, strings, reply }: Context, request: Request, databases:
 /** Whether the key of a cell is in the client's database. Its first four bytes suffice, so no string is created. */
 function isInDatabase({ replica }: Engine, { database }: Client, cell: number): boolean {
   return databaseOfWord(replica.cells.keyWord(cell, 0)) === database;
+}
+
+function* listKeys({ store, reply, client }: Context, request: Request): Steps<void> {
+  const pattern = new Glob(request.key(1));
+  client.permissions.checkAll('read', pattern.prefix);
+  const found: string[] = [];
+  yield* forEachKey(store, client.database, pattern.prefix, function* (key) {
+    if (pattern.matches(key)) {
+      found.push(key);
+      store.replica.listedBytes += key.length;
+    }
+    yield;
+  });
+  yield* replyTexts(reply, found, bytesOfName);
 }

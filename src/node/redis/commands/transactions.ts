@@ -136,11 +136,15 @@ function* executeAll({ client, reply, commands, call }: Context, queue: readonly
   }
   reply.array(queue.length);
   for (const request of queue) {
-    if (!client.connection.isReachable && onlyReads(request.word(0), commands)) continue;
+    const isUseless = (): boolean => !client.connection.isReachable && onlyReads(request.word(0), commands);
+    if (isUseless()) continue;
     const rest = call(request);
     // Steps run without pauses while the transaction is short. A blocked command times out at once.
     if (isSteps(rest)) {
-      for (const step of rest) if (step === LATER || isLong()) yield* pause(step);
+      for (const step of rest) {
+        if (step === LATER || isLong()) yield* pause(step);
+        if (isUseless()) break;
+      }
     } else rest?.replyTimeout();
     if (isLong()) yield* pause(undefined);
   }
