@@ -1,7 +1,7 @@
 /**
- * Executes a request with very many *items* (keys, elements or fields) in parts, so that other clients are served in
- * between. Example: SADD with 1,200 elements becomes three SADD with 500, 500 and 200, and the reply is the sum of
- * their replies. Other clients may see the effects of some parts before the others.
+ * Executes a request with very many or long *items* (keys, elements or fields) in parts, so that other clients are
+ * served in between. Example: SADD with 1,200 elements becomes three SADD with 500, 500 and 200, and the reply is the
+ * sum of their replies. Other clients may see the effects of some parts before the others.
  *
  * Requests that cannot be split have limits instead, which this file checks.
  *
@@ -15,6 +15,8 @@ import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
 import { checkPermissions } from './request-keys.js';
 
+/** A longer request is split, and a part ends after this many bytes. Storing them takes about ten milliseconds. */
+const BYTES_PER_PART = 4 << 20;
 /** The most keys of a request that must take effect as a whole. */
 const MAX_ATOMIC_KEYS = 1000;
 /** The most keys of a request that waits for them or combines them, which it opens in one step. */
@@ -65,7 +67,8 @@ export function checkLength({ splitting }: Command, request: Request): void {
 
 /** How to split a request; undefined if it is executed as a whole. */
 export function splittingIfLong({ splitting }: Command, request: Request): Splitting | undefined {
-  if (splitting === undefined || request.count <= ITEMS_AT_ONCE) return undefined;
+  if (splitting === undefined) return undefined;
+  if (request.count <= ITEMS_AT_ONCE && request.usedBytes <= BYTES_PER_PART) return undefined;
   // If the last item is incomplete, the command receives the whole request and reports the error.
   return Number.isInteger(countItems(request, splitting)) ? splitting : undefined;
 }
@@ -108,9 +111,12 @@ function countItems(request: Request, splitting: Splitting): number {
 
 function* partsOf(request: Request, splitting: Splitting): Generator<Request> {
   const first = firstItemIn(request, splitting);
-  const length = ITEMS_AT_ONCE * (splitting.itemLength ?? 1);
-  for (let from = first; from < request.count; from += length)
-    yield request.subrequest(first, from, Math.min(from + length, request.count));
+  const { itemLength = 1 } = splitting;
+  for (let from = first, to = first; from < request.count; from = to) {
+    const end = Math.min(from + ITEMS_AT_ONCE * itemLength, request.count);
+    while (to < end && request.start(to) - request.start(from) < BYTES_PER_PART) to += itemLength;
+    yield request.subrequest(first, from, to);
+  }
 }
 
 /**

@@ -514,7 +514,24 @@ it('a long request with an invalid argument at its end changes nothing', async (
   const where = 'ERR invalid longitude,latitude pair 0.000000,99.000000';
   const places = items((i) => ['1', '2', `k${i}`]);
   expect(await client.call('GEOADD', 'places', ...places, '0', '99', 'last')).toEqual(new Error(where));
+  expect(await client.call('MSET', ...pairs, 'last', 'x'.repeat(1 << 20))).toBeInstanceOf(Error);
   expect(node.store.keys()).toEqual([]);
+});
+
+it.each([
+  ['MSET', 'OK'],
+  ['HSET hash', 9],
+])('%s writes few but long values in several steps', async (command, reply) => {
+  const store = engineOf(node.store);
+  const dots = new Set([store.dot]);
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => {
+    dots.add(store.dot);
+    return false;
+  });
+  const long = items((i) => [`k${i}`, 'x'.repeat(600_000)], 9);
+  expect(await client.call(...command.split(' '), ...long)).toBe(reply);
+  expect(dots.size).toBe(3);
 });
 
 it('a long request needs permissions for all of its keys, before it changes any', async () => {

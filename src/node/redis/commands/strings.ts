@@ -2,13 +2,14 @@
 import { ANY_INTEGER, ANY_STRING } from '../../../base/bytes.js';
 import { EncodedPrimitive } from '../../../base/encoded-primitive.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
+import { toStorable } from '../../../base/value.js';
 import type { Steps } from '../../../base/steps.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../command.js';
 import { type Expiry, MILLISECONDS, PAST, positiveExpiryIn, SECONDS, type TimeUnit, UNITS } from '../expiry-options.js';
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { addFloat, BOTH_COUNT, isString, replyValue, replyValues } from '../strings.js';
+import { addFloat, BOTH_COUNT, isString, replyValue, replyValues, storedValueOf } from '../strings.js';
 
 /** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
 const readValue = new EncodedPrimitive();
@@ -91,7 +92,7 @@ export const STRINGS: Commands = {
     keys: PAIRS,
     effects: ['write'],
     mergeNote: LAST_WINS,
-    splitting: { firstItem: 1, itemLength: 2, combine: 'last', check: checkReplacements },
+    splitting: { firstItem: 1, itemLength: 2, combine: 'last', check: checkPart },
     run(context, request) {
       checkPairs(request);
       checkReplacements(context, request);
@@ -320,6 +321,13 @@ function pairsIn(request: Request): readonly [keys: string[], texts: Uint8Array[
 /** Checks whether the client may replace the keys. */
 function checkReplacements({ strings, client }: Context, request: Request): void {
   for (let i = 1; i < request.count; i += 2) strings.checkReplacement(client.permissions, request.key(i));
+}
+
+/** Checks a part of a long MSET, so that a value that is too large at its end leaves all keys as they are. */
+function checkPart(context: Context, request: Request): void {
+  checkReplacements(context, request);
+  for (let i = 2; i < request.count; i += 2)
+    if (request.length(i) > MAX_VALUE_BYTES / 2) toStorable(storedValueOf(request.bytesAt(i)));
 }
 
 /** INCR and its variants. @param amount reads the number to add */
