@@ -1,6 +1,16 @@
 /**
  * A bucket whose objects are in a backing store, such as S3 ("the store" in this file). This node reads objects from
- * the store that the cluster does not have, and writes changes there after they were acknowledged (upload-queue.ts).
+ * the store that the cluster does not have, and writes changes there. objects.ts chooses how (`#writeObject` and
+ * `#finishChange`):
+ *
+ *   the write                                         reaches the store             the client waits for the store
+ *   usually                                           through upload-queue.ts       no
+ *   in a write-through bucket                         through the queue, at once    yes
+ *   if no other node or disk has its record           through the queue, at once    yes
+ *   if no other node or disk has its bytes            directly (`writeIf`)          yes
+ *   with a condition, or if the store may refuse it   directly                      yes
+ *
+ * A node without other members does not wait for copies.
  *
  * An object can have two replicated records (records.ts):
  *
@@ -110,7 +120,7 @@ export class BackedBucket {
   /** Continues with the records that the node had before its start. */
   async start(): Promise<void> {
     await this.takeOver();
-    await this.#each(await this.#storage.records.backedKeys(this.#options.bucket), (key) => this.noteStored(key));
+    await this.#each(await this.#storage.records.backedKeys(this.#options.bucket), (key) => this.noteBackedRecord(key));
   }
 
   /** Queues the changes that this node must write to the store: its own, and its part of those of lost nodes. */
@@ -149,7 +159,7 @@ export class BackedBucket {
   }
 
   /** Must be called when the backed record of an object was written or deleted. */
-  noteStored(key: string): void {
+  noteBackedRecord(key: string): void {
     const record = this.#backedRecordOf(key);
     if (record === undefined) return this.#known.delete(key);
     this.#known.add(key);
@@ -180,7 +190,7 @@ export class BackedBucket {
     records.object(this.#options.bucket, key).delete();
     if (!isDeletion(change)) release(change.blobs);
     // The next attempt finds no change, and so removes the key from the queue.
-    this.#queue.written(key).catch(() => undefined);
+    this.#queue.uploadAndWait(key).catch(() => undefined);
     return true;
   }
 
@@ -204,14 +214,14 @@ export class BackedBucket {
   }
 
   /** Resolves once the store has the present version of an object. Errors: BACKING_STORE_FAILED. */
-  async written(key: string): Promise<void> {
+  async uploadAndWait(key: string): Promise<void> {
     const deadline = performance.now() + OTHER_NODE_MS;
     for (;;) {
       const change = this.#changeOf(key);
       if (change === undefined) return;
       if (this.#isUploader(key, change)) {
         if (!this.#queue.has(key)) this.#queue.add(key, change.modified);
-        return this.#queue.written(key);
+        return this.#queue.uploadAndWait(key);
       }
       // Another node writes the change, and then deletes the change record.
       const changed = new Promise<void>((resolve) => this.#changeListeners.push(resolve));
@@ -446,7 +456,7 @@ export class BackedBucket {
    * the object. Errors: VERSION_CHANGED, BACKING_STORE_FAILED.
    */
   async writeIf(key: string, record: ObjectRecord, condition: Condition): Promise<void> {
-    await this.written(key);
+    await this.uploadAndWait(key);
     await this.#send(key, record, condition, this.#closed.signal);
   }
 
@@ -464,7 +474,7 @@ export class BackedBucket {
     } catch (error) {
       throw describeFailure(error);
     }
-    this.#noteWritten(key, record, { ...record, backedEtag, checked: Date.now() });
+    this.#finishUpload(key, record, { ...record, backedEtag, checked: Date.now() });
   }
 
   /**
@@ -472,7 +482,7 @@ export class BackedBucket {
    * memory is full, because uploads free memory. The object then gets no backed record.
    * @param stored the new backed record; undefined after a deletion
    */
-  #noteWritten(key: string, written: ChangeRecord, stored?: BackedRecord): void {
+  #finishUpload(key: string, written: ChangeRecord, stored?: BackedRecord): void {
     const { records, release } = this.#storage;
     const { bucket } = this.#options;
     this.#outdateCheck(key);
@@ -490,7 +500,7 @@ export class BackedBucket {
     try {
       if (change !== undefined && isDeletion(change)) {
         await this.#options.backing.delete(key, signal);
-        this.#noteWritten(key, change);
+        this.#finishUpload(key, change);
       } else if (change !== undefined) await this.#send(key, change, {}, signal);
       this.#failedChanges.delete(key);
     } catch (error) {

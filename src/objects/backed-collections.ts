@@ -119,8 +119,8 @@ export class BackedCollections {
       const queue = this.#queueOf(bucket);
       this.#requested.add(key);
       queue.add(key, Date.now());
-      await queue.written(key);
-      await backed.written(objectKeyOf(key));
+      await queue.uploadAndWait(key);
+      await backed.uploadAndWait(objectKeyOf(key));
     };
     if (id !== undefined) {
       const key = keyOf(collection, id);
@@ -131,7 +131,7 @@ export class BackedCollections {
     // A deleted document is found only by its saved record.
     for await (const [savedIn, key] of this.#savedKeys(`${bucket}/${documentPrefix(collection)}`))
       if (this.#isUnsaved(savedIn, key)) await inParallel([key], saveOne, signal);
-    await inParallel(await backed.changedKeys(folderOf(collection)), (key) => backed.written(key), signal);
+    await inParallel(await backed.changedKeys(folderOf(collection)), (key) => backed.uploadAndWait(key), signal);
   }
 
   /**
@@ -341,7 +341,7 @@ export class BackedCollections {
         `${key} has more than ${MAX_DOCUMENT_BYTES} bytes as JSON; divide it`,
       );
     await this.#storage.change(bucket, objectKeyOf(key), object, () => this.#noteSaved(bucket, key, object, expires));
-    if (backed.waiting > MAX_UPLOADS) await backed.written(objectKeyOf(key));
+    if (backed.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
 
   /** Writes the saved record of a document. @param object undefined if the document is gone; the record goes too */

@@ -178,7 +178,7 @@ export class Objects implements ObjectStore {
     const backed = this.#backed.get(bucket);
     if (kind === 'saved') return this.collections.noteRecord(key);
     if (kind === 'upload' || kind === 'part') return this.uploads.noteRecord(bucket, key);
-    if (kind === 'backed') return backed?.noteStored(key);
+    if (kind === 'backed') return backed?.noteBackedRecord(key);
     backed?.noteChange(key);
     const record = this.#objectRecord(bucket, key);
     if (record === undefined) return;
@@ -592,11 +592,11 @@ export class Objects implements ObjectStore {
     const condition = { ...(ifMatch && { ifMatch }), ...(ifNoneMatch && { ifNoneMatch }) };
     // Refuses early, before the body arrives. `#writeObject` checks the condition again.
     if (typeof key === 'string' && !this.#backed.has(bucket)) this.#checkCondition(bucket, key, condition);
-    return this.#storeBody(bucket, body, { ...bodyOptions, headers }, async (blob, isAtRisk) => {
+    return this.#storeBody(bucket, body, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#options.now(), headers, blobs: [blob] };
       const name = typeof key === 'string' ? key : key();
       try {
-        return await this.#writeObject(bucket, name, record, { condition, isAtRisk, otherChanges });
+        return await this.#writeObject(bucket, name, record, { condition, areBytesUnsaved, otherChanges });
       } catch (error) {
         // An error can also follow after the record was written. The bytes must stay then.
         const isRecorded = this.#objectRecord(bucket, name)?.blobs[0]?.id === blob.id;
@@ -614,15 +614,15 @@ export class Objects implements ObjectStore {
     bucket: string,
     body: AsyncIterable<Uint8Array>,
     options: BodyOptions,
-    writeRecord: (blob: SentBlob, isAtRisk: boolean) => Promise<T>,
+    writeRecord: (blob: SentBlob, areBytesUnsaved: boolean) => Promise<T>,
   ): Promise<T> {
     const blob = { id: newBlobId(), size: 0, node: this.#cluster.self };
     const endWrite = this.#garbage.beginWrite(blob.id);
-    let isAtRisk = false;
+    let areBytesUnsaved = false;
     const sink = {
       store: async (name: string, bytes: Buffer) => {
         if (await this.#storeSlice(blob, name, bytes)) return;
-        if (this.#backed.has(bucket)) isAtRisk = this.#options.hasMembers();
+        if (this.#backed.has(bucket)) areBytesUnsaved = this.#options.hasMembers();
         else await this.#copies.sendFurther(blob, name, bytes);
       },
       discard: (received: Blob) => {
@@ -635,7 +635,7 @@ export class Objects implements ObjectStore {
     try {
       const stored = await storeBody(blob, body, options, sink);
       this.#checks.noteCorrect(stored.id);
-      return await writeRecord(stored, isAtRisk);
+      return await writeRecord(stored, areBytesUnsaved);
     } finally {
       endWrite();
     }
@@ -664,12 +664,15 @@ export class Objects implements ObjectStore {
     bucket: string,
     key: string,
     record: ObjectRecord,
-    { condition, isAtRisk, otherChanges = () => undefined }: WriteOptions,
+    { condition, areBytesUnsaved, otherChanges = () => undefined }: WriteOptions,
   ): Promise<ObjectInfo> {
     const backed = this.#backed.get(bucket);
     const register = this.#records.object(bucket, key);
     this.#checkTarget(bucket, key);
-    if (backed !== undefined && (isAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record))) {
+    if (
+      backed !== undefined &&
+      (areBytesUnsaved || Object.keys(condition).length > 0 || backed.mayRefuse(key, record))
+    ) {
       // These writes go straight to the backing store. It alone can decide a condition between several regions, a change
       // record would outlive bytes that are at risk, and a refusal must reach the client.
       await backed.writeIf(key, record, condition);
@@ -738,11 +741,11 @@ export class Objects implements ObjectStore {
    * @param previous the record that the change has replaced
    */
   async #finishChange(bucket: string, key: string, previous: ChangeRecord | undefined): Promise<void> {
-    const isAtRisk = !(await this.#options.saved()) && this.#options.hasMembers();
+    const isRecordUnsaved = !(await this.#options.saved()) && this.#options.hasMembers();
     if (previous !== undefined && !isDeletion(previous)) this.#release(previous.blobs);
     const backed = this.#backed.get(bucket);
     backed?.noteChange(key);
-    if (backed !== undefined && (backed.isWriteThrough || isAtRisk)) await backed.written(key);
+    if (backed !== undefined && (backed.isWriteThrough || isRecordUnsaved)) await backed.uploadAndWait(key);
   }
 
   /** Errors: VERSION_CHANGED. */

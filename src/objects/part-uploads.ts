@@ -39,7 +39,7 @@ const TIME_DIGITS = 12;
 export interface WriteOptions {
   readonly condition: Condition;
   /** Whether some of the bytes are only in the memory of one node, so that the backing store must have them first. */
-  readonly isAtRisk: boolean;
+  readonly areBytesUnsaved: boolean;
   /** Runs in the same transaction as the write of the record. */
   readonly otherChanges?: (() => void) | undefined;
 }
@@ -58,7 +58,7 @@ interface Storage {
     bucket: string,
     body: AsyncIterable<Uint8Array>,
     options: BodyOptions,
-    writeRecord: (blob: SentBlob, isAtRisk: boolean) => Promise<T>,
+    writeRecord: (blob: SentBlob, areBytesUnsaved: boolean) => Promise<T>,
   ): Promise<T>;
   /** Writes the record of an object. */
   writeObject(bucket: string, key: string, record: ObjectRecord, options: WriteOptions): Promise<ObjectInfo>;
@@ -109,9 +109,9 @@ export class PartUploads implements Uploads {
     options: BodyOptions,
   ): Promise<Part> {
     this.#requireUpload(bucket, id);
-    return this.#storage.storeBody(bucket, body, options, async (blob, isAtRisk) => {
+    return this.#storage.storeBody(bucket, body, options, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#storage.now(), headers: options.headers, blob };
-      return this.#writePart(bucket, id, number, { ...record, ...(isAtRisk && { isAtRisk }) });
+      return this.#writePart(bucket, id, number, { ...record, ...(areBytesUnsaved && { isAtRisk: true }) });
     });
   }
 
@@ -161,7 +161,7 @@ export class PartUploads implements Uploads {
     };
     const info = await this.#storage.writeObject(bucket, key, object, {
       condition,
-      isAtRisk: parts.some(({ isAtRisk }) => isAtRisk),
+      areBytesUnsaved: parts.some(({ isAtRisk }) => isAtRisk),
       otherChanges: () => this.#deleteRecords(bucket, id, all),
     });
     const used = new Set(chosen.map(({ number }) => number));

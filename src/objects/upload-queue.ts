@@ -1,9 +1,10 @@
 /**
- * Writes the changes of a bucket to its backing store, after clients have received their answers.
+ * Writes the changes of a bucket to its backing store in the background. backed-bucket.ts says when clients wait for
+ * it.
  *
  * The queue holds only keys. After a restart, it is filled again from the records of the changes that the store lacks
- * (records.ts). Each key is written by one task at a time, always in its present version. A failed write is repeated,
- * at longer and longer intervals.
+ * (records.ts). Each key is written by one task at a time, always in its present version. A key that changes meanwhile
+ * goes to the end of the queue. A failed write is repeated, at longer and longer intervals.
  *
  * Example: `a` is written, replaced and deleted while the store cannot be reached. When the store is back, the queue
  * deletes `a` there, and sends none of the versions.
@@ -27,14 +28,14 @@ const REPORT_MS = 1_000;
 
 interface Entry {
   /** When the oldest unwritten change of the key was made, in milliseconds since 1970. */
-  readonly since: number;
+  since: number;
   failures: number;
   /** Whether a failure of the key was reported. */
   isReported: boolean;
-  /** Whether the key has changed since the present attempt began. */
-  hasChanged: boolean;
-  /** Called after the next attempt. */
-  waiting: ((error: MerganserError | undefined) => void)[];
+  /** When the first change since the beginning of the last attempt was made; undefined if there was none. */
+  changedAt: number | undefined;
+  /** The callers of `uploadAndWait`, oldest first. */
+  readonly waiting: ((error: MerganserError | undefined) => void)[];
 }
 
 /** The parts of a queue that reports read. */
@@ -96,9 +97,9 @@ export class UploadQueue {
   /** Adds a key that has changed. One that waits already keeps its place. @param since in milliseconds since 1970 */
   add(key: string, since: number): void {
     const known = this.#entries.get(key);
-    if (known !== undefined) known.hasChanged = true;
+    if (known !== undefined) known.changedAt ??= since;
     if (known !== undefined || this.#stopped.signal.aborted) return;
-    this.#entries.set(key, { since, failures: 0, isReported: false, hasChanged: false, waiting: [] });
+    this.#entries.set(key, { since, failures: 0, isReported: false, changedAt: undefined, waiting: [] });
     this.#due.add(key);
     this.#start ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
   }
@@ -108,10 +109,10 @@ export class UploadQueue {
   }
 
   /**
-   * Resolves once the store has the present version of a key. If the key pauses after a failure, it is tried again at
-   * once. Rejects if the next attempt fails.
+   * Resolves once the store has the present version of a key, or a later one. If the key pauses after a failure, it is
+   * tried again at once. Rejects if the next attempt fails.
    */
-  async written(key: string): Promise<void> {
+  async uploadAndWait(key: string): Promise<void> {
     if (this.#stopped.signal.aborted) throw stopping();
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
@@ -158,23 +159,32 @@ export class UploadQueue {
 
   async #attempt(key: string, entry: Entry): Promise<void> {
     const { signal } = this.#stopped;
+    const waitingAtStart = entry.waiting.length;
+    entry.changedAt = undefined;
     try {
-      do {
-        signal.throwIfAborted();
-        entry.hasChanged = false;
-        await this.#write(key, signal);
-      } while (entry.hasChanged);
-      this.#problems.delete(key);
-      this.#entries.delete(key);
-      this.#notifyWaiting(entry, undefined);
+      signal.throwIfAborted();
+      await this.#write(key, signal);
+      this.#noteSuccess(key, entry, waitingAtStart);
     } catch (error) {
       const failure = describeFailure(error);
       if (!signal.aborted) {
         this.#retryLater(key, entry);
         this.#noteFailure(key, entry, failure);
       }
-      this.#notifyWaiting(entry, failure);
+      for (const resolve of entry.waiting.splice(0)) resolve(failure);
     }
+  }
+
+  /** Removes a key that was written, or queues it again if it has changed. Later callers may wait for that change. */
+  #noteSuccess(key: string, entry: Entry, waitingAtStart: number): void {
+    const { changedAt, waiting } = entry;
+    this.#problems.delete(key);
+    for (const resolve of waiting.splice(0, changedAt === undefined ? waiting.length : waitingAtStart))
+      resolve(undefined);
+    if (changedAt === undefined) return void this.#entries.delete(key);
+    entry.since = changedAt;
+    entry.failures = 0;
+    this.#due.add(key);
   }
 
   #noteFailure(key: string, entry: Entry, failure: MerganserError): void {
@@ -183,12 +193,6 @@ export class UploadQueue {
     entry.isReported = true;
     this.#reportedAt = performance.now();
     this.#report(key, failure);
-  }
-
-  #notifyWaiting(entry: Entry, error: MerganserError | undefined): void {
-    const { waiting } = entry;
-    entry.waiting = [];
-    for (const resolve of waiting) resolve(error);
   }
 
   #retryLater(key: string, entry: Entry): void {
