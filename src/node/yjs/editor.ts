@@ -15,6 +15,8 @@ export class Editor {
   readonly #onWritable: () => void;
   /** Whether it has received the awareness states of the other editors (awareness.ts). */
   isGreeted = false;
+  /** Whether the doc was deleted while it was connected. Its updates that are still on their way are then dropped. */
+  hasDeletedDoc = false;
   /** Received bytes that the room has not processed yet. */
   unprocessedBytes = 0;
   #isFull = false;

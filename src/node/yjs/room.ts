@@ -296,6 +296,9 @@ export class Room {
     const step = decoding.readVarUint(decoder);
     const bytes = decoding.readVarUint8Array(decoder);
     if (step === STEP_2 || step === UPDATE) {
+      // Notices a deletion, after which the update would create the doc again.
+      yield* this.#doc.followInSteps();
+      if (editor.hasDeletedDoc) return;
       yield* this.#doc.applyInSteps(bytes);
       // A provider sends its own awareness state before this message, so there is no reason to wait any longer.
       this.#sendFirstStates(editor);
@@ -338,7 +341,10 @@ export class Room {
 
   /** Sends a change of the doc to all editors. `undefined` means that the doc was deleted. */
   #sendChange(update: NewUpdate | undefined): void {
-    if (update === undefined) return this.close(DELETED, 'NOT_FOUND');
+    if (update === undefined) {
+      for (const editor of this.#editors) editor.hasDeletedDoc = true;
+      return this.close(DELETED, 'NOT_FOUND');
+    }
     const message = syncMessage(UPDATE, update.bytes);
     for (const editor of this.#editors) if (!editor.send(...message)) this.#noteMissed(editor, update);
   }

@@ -232,3 +232,14 @@ it('handles an awareness update with thousands of clients in steps', async () =>
   resume();
   await expect.poll(states).toBe(2000);
 });
+
+it('an edit that is on its way does not create a deleted doc again', async () => {
+  const node = await aNode();
+  const editor = anEditor(node, 'notes');
+  editor.doc.getText('body').insert(0, 'first');
+  await expect.poll(() => node.store.type('notes')).toBe('doc');
+  editor.doc.getText('body').insert(0, 'late ');
+  node.store.delete('notes');
+  await expect.poll(() => node.status().clients.editors).toBe(0);
+  expect(node.store.type('notes')).toBeUndefined();
+});
