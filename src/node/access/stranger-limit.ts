@@ -1,5 +1,5 @@
 /**
- * Limits how much a connection may send before the node has accepted its credentials. Otherwise strangers could fill
+ * Limits how much a WebSocket may send before the node has accepted its credentials. Otherwise strangers could fill
  * the memory with messages that the node never reads.
  */
 import type { Socket } from 'node:net';

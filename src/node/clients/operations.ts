@@ -3,6 +3,7 @@
  * a generator of steps, which the caller runs with pauses for other clients.
  */
 import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
 import { MAX_TRANSACTION_CHANGES } from '../../base/limits.js';
@@ -21,6 +22,8 @@ interface Write {
   readonly operation: Operation;
 }
 
+type IfMissing = 'ignore' | 'refuse';
+
 /**
  * Executes a write, possibly in steps. Its result is false if there was nothing to change. Writes to gauges and
  * presences belong to the client's session, which executes them (session.ts).
@@ -37,7 +40,7 @@ export function performWrite(
   if (code === Op.store.delete) return deleteKey(store, target);
   if (isDocumentWrite(code)) return writeAfterExpiry(store, target, () => writeDocument(store, target.name, operation));
   if (code === Op.store.declareCollection) return declareCollection(store, operation);
-  if (code === Op.store.transaction) return performTransaction(store, operation.value as Uint8Array | undefined);
+  if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore');
   if (expiry !== undefined) checkMayExpire(code);
   const handle = target.handle(store);
   return writeAfterExpiry(store, target, () => {
@@ -71,10 +74,11 @@ function* writeAfter(removal: Steps<void>, write: () => unknown): Steps<unknown>
 
 /**
  * Executes all writes of a transaction, or none. They are read and checked in steps, and then executed in a single one.
- * Errors: VERSION_CHANGED, BAD_ARGUMENT if they change too much, and those of the writes.
+ * Errors: VERSION_CHANGED, NOT_FOUND, BAD_ARGUMENT if they change too much, and those of the writes.
+ * @param ifMissing what happens to the update of a document that does not exist; `refuse` ends the whole transaction
  */
-function* performTransaction(store: Engine, bytes: Uint8Array = new Uint8Array()): Steps<void> {
-  const { conditions, writes } = yield* readTransaction(bytes);
+export function* performTransaction(store: Engine, { value }: Operation, ifMissing: IfMissing): Steps<void> {
+  const { conditions, writes } = yield* readTransaction((value as Uint8Array | undefined) ?? new Uint8Array());
   const prepared: Write[] = [];
   for (const { target: key, operation } of writes) {
     const target = new Target(key.type, key.key, key.options);
@@ -86,14 +90,14 @@ function* performTransaction(store: Engine, bytes: Uint8Array = new Uint8Array()
   }
   // Many writes get a turn of the event loop to themselves, because they cannot be interrupted.
   if (prepared.length >= ITEMS_PER_STEP) yield LATER;
-  store.transaction(() => performTogether(store, prepared), { if: Object.fromEntries(conditions) });
+  store.transaction(() => performTogether(store, prepared, ifMissing), { if: Object.fromEntries(conditions) });
 }
 
 /**
  * Executes the writes without a pause, also those with steps. Each step stands for ITEMS_PER_STEP changes.
- * Errors: BAD_ARGUMENT if they change too much.
+ * Errors: NOT_FOUND; BAD_ARGUMENT if they change too much.
  */
-function performTogether(store: Engine, writes: readonly Write[]): void {
+function performTogether(store: Engine, writes: readonly Write[], ifMissing: IfMissing): void {
   let stepsLeft = MAX_TRANSACTION_CHANGES / ITEMS_PER_STEP;
   const checkSize = (): void => {
     if (stepsLeft >= 0 && store.uncommittedChanges <= MAX_TRANSACTION_CHANGES) return;
@@ -101,6 +105,8 @@ function performTogether(store: Engine, writes: readonly Write[]): void {
     throw new MerganserError('BAD_ARGUMENT', `${limit}; divide it, or delete large keys by themselves`);
   };
   for (const { target, operation } of writes) {
+    if (ifMissing === 'refuse' && operation.code === Op.store.updateDocument && store.type(target.name) === undefined)
+      throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
     const result = performWrite(store, target, operation);
     const steps = isSteps(result) ? (result as Steps<unknown>) : [];
     for (const _ of steps) {

@@ -47,7 +47,11 @@ export function consoleApp(directory: string = DIRECTORY): Hono {
   let files: Promise<ReadonlyMap<string, ConsoleFile>> | undefined;
   app.get('/docs', (c) => c.redirect('docs/'));
   app.get('*', async (c, next) => {
-    files ??= readFiles(directory);
+    files ??= readFiles(directory).catch((error: unknown) => {
+      // The next request tries again: the process may have lacked file descriptors only for a moment.
+      files = undefined;
+      throw error;
+    });
     const path = c.req.path.slice(1);
     const file = (await files).get(path === '' || path.endsWith('/') ? path + INDEX_PAGE : path);
     if (file !== undefined) return c.body(file.body, 200, { ...file.headers });
@@ -63,8 +67,9 @@ async function readFiles(directory: string): Promise<ReadonlyMap<string, Console
   let names: string[];
   try {
     names = await readdir(directory, { recursive: true });
-  } catch {
-    return files;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return files;
+    throw error;
   }
   for (const name of names) {
     const type = CONTENT_TYPES[extname(name)];

@@ -14,6 +14,7 @@
  */
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import { type AddressInfo, createServer, type Server as TcpServer, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { getRequestListener } from '@hono/node-server';
 import type { Hono } from 'hono';
 import { MerganserError } from '../../base/error.js';
@@ -67,7 +68,7 @@ export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
   refused(error: MerganserError): void;
 }
 
-/** How long an answer to a request without credentials may take, so that strangers cannot keep connections. */
+/** How long an answer of a public endpoint may take, so that strangers cannot keep connections. */
 const STRANGER_LIMIT_MS = 60_000;
 
 export class Listener {
@@ -92,6 +93,8 @@ export class Listener {
   /** Answers HTTP requests. Replaced when the node begins and ends to serve. */
   #answer: RequestListener = (_, response) => this.#refuseAsUnavailable(response);
   /** Resolves once the address is free; undefined until `retire`. */
+  /** The connections that have requested a WebSocket. The HTTP server no longer closes them. */
+  readonly #upgraded = new Set<Duplex>();
   #closed: Promise<void> | undefined;
 
   private constructor(server: Server, newConnections: NewConnections, host: string, rules: ListenerRules) {
@@ -127,6 +130,8 @@ export class Listener {
     });
     server.on('upgrade', (request, socket, head) => {
       socket.on('error', () => socket.destroy());
+      this.#upgraded.add(socket);
+      socket.once('close', () => this.#upgraded.delete(socket));
       // Stops counting the connection as one of HTTP, because the endpoint of a WebSocket counts its memory.
       this.#countedSockets.get(request.socket)?.();
       if (this.#handlers !== undefined) this.#webSockets.upgrade(request, socket, head, this.#handlers);
@@ -265,11 +270,12 @@ export class Listener {
     this.#closed ??= Promise.all([this.#server, ...this.#furtherServers].map(closeServer)).then(() => undefined);
   }
 
-  /** Resolves once the address is free. The owners of the WebSockets must have closed them. */
+  /** Resolves once the address is free. Breaks the WebSockets that are still open, such as refused ones. */
   async close(): Promise<void> {
     this.retire();
     this.#newConnections.destroy();
     this.#server.closeAllConnections();
+    for (const socket of this.#upgraded) socket.destroy();
     await this.#closed;
   }
 

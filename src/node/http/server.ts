@@ -217,10 +217,17 @@ function tlsFailure(
     : new MerganserError('TLS_REQUIRED', `a client at ${from} has no version or cipher of TLS that is safe: ${reason}`);
 }
 
-/** Closes the connection soon after this answer, unless another request follows. Used for requests that are refused. */
+/**
+ * Closes the connection soon after this answer, unless the request has ended and another one follows. Used for requests
+ * that are refused, whose bodies Node.js would otherwise read for hours.
+ */
 export function closeWhenIdle(response: ServerResponse): void {
-  const { socket } = response.req;
-  response.once('close', () => socket.setTimeout(STRANGER_IDLE_MS));
+  const { req: request } = response;
+  const { socket } = request;
+  response.once('close', () => {
+    socket.setTimeout(STRANGER_IDLE_MS);
+    if (!request.complete) setTimeout(() => request.complete || socket.destroy(), REFUSAL_MS).unref();
+  });
 }
 
 /** Answers a request with a problem document, and closes the connection. */

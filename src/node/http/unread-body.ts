@@ -23,6 +23,20 @@ export class JoiningRequest extends IncomingMessage {
    * bodies have no other.
    */
   #short: Buffer[] | undefined;
+  /** Not a private field, because the constructor of `IncomingMessage` sets `upgrade`. */
+  declare private offersUpgrade: boolean | null;
+
+  /**
+   * Node.js reads this to choose between the events `upgrade` and `request`. The node accepts only WebSockets, and
+   * ignores other offers, such as that of HTTP/2 by Java's client and `curl --http2` (RFC 9110, section 7.8).
+   */
+  get upgrade(): boolean {
+    return this.offersUpgrade === true && (this.method === 'CONNECT' || /websocket/i.test(this.headers.upgrade ?? ''));
+  }
+
+  set upgrade(isOffered: boolean | null) {
+    this.offersUpgrade = isOffered;
+  }
 
   /** The parser calls this with each piece, and with null at the end. Returns whether there is room for more. */
   override push(piece: Buffer | null): boolean {

@@ -23,6 +23,15 @@ async function get(path: string): Promise<Response> {
 }
 
 describe('the files of the console', () => {
+  it('are read again after a failure', async () => {
+    const broken = join(directory, 'folder.js');
+    mkdirSync(broken);
+    const app = consoleApp(directory).onError((_, c) => c.text('', 500));
+    expect((await app.request('/')).status).toBe(500);
+    rmSync(broken, { recursive: true });
+    expect((await app.request('/')).status).toBe(200);
+  });
+
   it('are served with their types: the page with revalidation, files with a hash in their name forever', async () => {
     const page = await get('/');
     expect(await page.text()).toBe('<!doctype html>');

@@ -27,12 +27,8 @@ export class EventStreams {
   }
 
   /** Sends the value of a read now and after every change. Errors: BAD_ARGUMENT, and those of the read. */
-  begin(
-    request: IncomingMessage,
-    response: ServerResponse,
-    { target, operation }: Command,
-    requestTurns: RequestTurns,
-  ): undefined {
+  begin(request: IncomingMessage, response: ServerResponse, command: Command, requestTurns: RequestTurns): undefined {
+    const { target, operation } = command;
     const { store, topics, internalErrors, turns: turnQueue, access } = this.#gateway;
     const isReadOfType = typeOf(operation.code) !== undefined;
     if (!isReadOfType && !hasLiveResult(operation.code))
@@ -45,7 +41,7 @@ export class EventStreams {
     const open = (changed: () => void): LiveSource =>
       operation.code === Op.log.since
         ? new LiveLog(store, this.#memory, target, operation, changed, lastId)
-        : new LiveValue(topics, this.#memory, target, operation, changed, lastId);
+        : new LiveValue(topics, this.#memory, command, changed, lastId);
     const stream = new EventStream({ internalErrors, turnQueue }, response, requestTurns, open);
     // The stream ends when the credentials of its request do.
     const unfollow = access.followRequest(request, 'event stream', () => stream.end());

@@ -64,11 +64,15 @@ class JsonEncoder {
   /** Encodes names and values as one object. Errors: as `encode`. */
   *encodeFields(fields: Batches<readonly [string, unknown]>): Steps<Pieces> {
     let separator = '{';
+    /** A first field that must be escaped if it stays the only one. */
+    let ambiguous: readonly [string, unknown] | undefined;
     try {
       for (const part of fields) {
         // A part that is no array only marks a pause.
         for (const field of Array.isArray(part) ? part : []) {
-          yield* this.#field(separator, field);
+          if (ambiguous !== undefined) yield* this.#field('{', ambiguous);
+          ambiguous = separator === '{' && isAmbiguous([field[0]]) ? field : undefined;
+          if (ambiguous === undefined) yield* this.#field(separator, field);
           separator = ',';
         }
         yield part === LATER ? LATER : undefined;
@@ -76,7 +80,8 @@ class JsonEncoder {
     } finally {
       fields.return();
     }
-    this.#add(separator === '{' ? '{}' : '}');
+    if (ambiguous !== undefined) yield* this.#object(Object.fromEntries([ambiguous]));
+    else this.#add(separator === '{' ? '{}' : '}');
     return this.#finish();
   }
 

@@ -23,6 +23,7 @@ import type { Target } from '../../clients/target.js';
 import type { Topic, Topics } from '../../clients/topics.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import type { LiveEvent, LiveSource } from './event-stream.js';
+import type { Command } from './command.js';
 import { encodeJson } from './json-answer.js';
 
 /** The event for each encoded value, which all streams of the value share. */
@@ -37,6 +38,8 @@ export class LiveValue implements LiveSource {
   readonly #topic: Topic;
   readonly #subscriber: { readonly changed: () => void };
   readonly #isMap: boolean;
+  /** A document is watched as a map. Unlike a map, it is missing if it has no fields. */
+  readonly #isDocument: boolean;
   /** The id of the last event that the client has. */
   #lastId: string | undefined;
   /** What the topic returned last. While the value is unchanged, it returns the identical object. */
@@ -45,8 +48,7 @@ export class LiveValue implements LiveSource {
   constructor(
     topics: Topics,
     memory: ConnectionMemory,
-    target: Target,
-    operation: Operation,
+    { target, operation, read }: Command,
     changed: () => void,
     lastId: string | undefined,
   ) {
@@ -56,6 +58,7 @@ export class LiveValue implements LiveSource {
     this.#subscriber = { changed };
     this.#topic.add(this.#subscriber);
     this.#isMap = operation.code === Op.map.entries;
+    this.#isDocument = this.#isMap && read !== undefined;
     this.#lastId = lastId;
   }
 
@@ -63,7 +66,7 @@ export class LiveValue implements LiveSource {
     const value = yield* this.#topic.read();
     if (value === this.#lastRead) return undefined;
     this.#lastRead = value;
-    if (value instanceof MerganserError || isMissing(value)) {
+    if (value instanceof MerganserError || isMissing(value) || (this.#isDocument && isEmptyList(value))) {
       // Lets the next value be sent even if it is equal to the one before the error.
       this.#lastId = undefined;
       return value instanceof MerganserError ? value : NOT_FOUND;
@@ -87,6 +90,11 @@ export class LiveValue implements LiveSource {
 function isMissing(value: Pieces): boolean {
   const [piece] = value;
   return piece?.length === 1 && new EncodedValue(piece).decode() === undefined;
+}
+
+/** Whether an encoded list has no items. It then consists of its tag and its length. */
+function isEmptyList(list: Pieces): boolean {
+  return list.length <= 2 && joinBytes(list).length === 2;
 }
 
 /** Makes the event for a value. Its id is a digest of the value, so that it is the same at every node. */

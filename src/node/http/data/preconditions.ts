@@ -1,7 +1,7 @@
 /**
- * Conditional requests (RFC 9110, section 13). Example: `If-Match: "us:5"` lets a write succeed only if the key still
- * has this version. The entity tag of a key is its version (store/key-version.ts), also in the answers for its
- * elements. There is none for keys with too many elements, and for types whose value changes without a write.
+ * Conditional requests (RFC 9110, section 13). Example: `If-Match: "10833c409afbd6f4"` lets a write succeed only if the
+ * key still has this version. The entity tag of a key is its version (store/key-version.ts), also in the answers for
+ * its elements. There is none for keys with too many elements, and for types whose value changes without a write.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { MerganserError } from '../../../base/error.js';

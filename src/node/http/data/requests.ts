@@ -111,8 +111,12 @@ export class DataRequests {
 
   #answerBlob(exchange: Exchange): void {
     const { request, response, permissions } = exchange;
-    const isAnswered = this.#blobs.answer(request, response, permissions);
-    if (isAnswered) return;
+    try {
+      const isAnswered = this.#blobs.answer(request, response, permissions);
+      if (isAnswered) return;
+    } catch (error) {
+      return this.#fail(exchange, error);
+    }
     this.#closeWhenCredentialsEnd(exchange);
     const answered = answerBlob(this.#host.objects, this.#blobs, request, response, permissions);
     answered.catch((error: unknown) => this.#fail(exchange, error));

@@ -89,7 +89,9 @@ function notModifiedHeaders(knownTags: string, tag: string | undefined, form: Fo
   return matches(tagsOfForm.join(), tag) ? headersWith(tag, form) : undefined;
 }
 
-/** @param form undefined unless the value is binary. It goes inside the quotes of the tag: `"us:5-bytes"` */
+/**
+ * @param form undefined unless the value is binary. It goes inside the quotes of the tag: `"10833c409afbd6f4-bytes"`
+ */
 function headersWith(tag: string | undefined, form: Form | undefined): HeaderList {
   const headers = HEADERS.slice();
   if (tag !== undefined) headers.push('etag', form === undefined ? tag : `${tag.slice(0, -1)}${form}"`);

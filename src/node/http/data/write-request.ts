@@ -23,7 +23,7 @@ import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import { takeDocument } from '../../clients/collections.js';
 import type { Gateway } from '../../clients/gateway.js';
-import { performWrite } from '../../clients/operations.js';
+import { performTransaction, performWrite } from '../../clients/operations.js';
 import type { ClientSession } from '../../clients/session.js';
 import { VersionReader } from '../../../store/key-version.js';
 import { type Address, addressIn } from './address.js';
@@ -160,7 +160,10 @@ export class WriteRequest {
     const { store } = this.#gateway;
     this.#gateway.countWrite(operation.code, this.#body.length);
     if (operation.code === Op.store.take) return this.#take(operation, session);
-    const result = performWrite(store, target, operation);
+    const isTransaction = operation.code === Op.store.transaction;
+    const result = isTransaction
+      ? performTransaction(store, operation, 'refuse')
+      : performWrite(store, target, operation);
     const finish = (value: unknown): Reply => {
       if (value === false && operation.code === Op.store.updateDocument)
         throw new MerganserError('NOT_FOUND', `nothing exists at ${this.#request.url}`);

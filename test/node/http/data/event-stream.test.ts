@@ -219,3 +219,14 @@ it('no value is read for a client that has not taken the previous one', () => {
   expect(reads).toBe(2);
   stream.end();
 });
+
+it('a stream of a document reports that it does not exist, before it is created and after it is deleted', async () => {
+  const node = await aNode();
+  const events = eventsAt(`${urlOf(node)}/v1/collections/calls/c1?watch`);
+  expect((await nextOf(events))?.['event']).toBe('problem');
+  node.store.collection('calls').set('c1', { at: 1 });
+  expect((await nextOf(events))?.['data']).toBe('{"at":1}');
+  node.store.collection('calls').delete('c1');
+  expect((await nextOf(events))?.['event']).toBe('problem');
+  await events.return(undefined);
+});

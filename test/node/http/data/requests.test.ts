@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { MAX_OPERAND_BYTES } from '../../../../src/base/limits.js';
 import { DelayedLink, type MerganserNode } from '../../../../src/node/index.js';
@@ -433,4 +434,38 @@ it('a number that JavaScript writes with other digits can be read and written ag
   expect(body).toBe('287742791944149820\n');
   expect((await http('PUT /v1/registers/copy', body)).status).toBe(204);
   expect(node.store.register('copy').get()).toBe(287_742_791_944_149_824);
+});
+
+describe('a PATCH of a document that does not exist', () => {
+  it('refuses its whole transaction', async () => {
+    const { node, http } = await aServer();
+    const count = { method: 'POST', path: '/v1/counters/paid', body: { increment: 1 } };
+    const patch = { method: 'PATCH', path: '/v1/collections/orders/1', body: { state: 'paid' } };
+    expect((await http('POST /v1/transaction', JSON.stringify([count, patch]))).status).toBe(404);
+    expect(node.store.keys()).toEqual([]);
+    const create = { ...patch, method: 'PUT' };
+    expect((await http('POST /v1/transaction', JSON.stringify([create, patch]))).status).toBe(204);
+  });
+
+  it('is refused also if it has a condition', async () => {
+    const { http } = await aServer();
+    expect((await http('PATCH /v1/collections/orders/1', '{"a":1}', { 'if-none-match': '*' })).status).toBe(404);
+  });
+});
+
+it('escapes a map that would look like bytes', async () => {
+  const { node, http } = await aServer();
+  node.store.map('m').set('$bytes', 'AAAA');
+  expect((await http('GET /v1/maps/m')).json).toEqual({ $object: { $bytes: 'AAAA' } });
+  node.store.map('m').set('$object', 1);
+  expect((await http('GET /v1/maps/m')).json).toEqual({ $bytes: 'AAAA', $object: 1 });
+});
+
+it('survives repeated reads of a blob whose type is no valid header', async () => {
+  const { node, http } = await aServer();
+  const id = (await http('POST /v1/blobs', 'x')).headers.location?.split('/').at(-1) ?? '';
+  const options = { headers: { 'content-type': 'text/plain; name=ő' }, signal: new AbortController().signal };
+  await node.objects.put('blobs', id, Readable.from([Buffer.from('x')]), options);
+  const read = async (): Promise<number> => (await http(`GET /v1/blobs/${id}`)).status;
+  expect([await read(), await read()]).toEqual([500, 500]);
 });
