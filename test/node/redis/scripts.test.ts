@@ -195,7 +195,25 @@ it('a script cannot change the environment of others', async () => {
   expect(String(await run('\u001bLua'))).toMatch('must be a text');
 });
 
+it('a script is not interrupted because the system pauses the process', async () => {
+  const now = performance.now.bind(performance);
+  let pausedMs = 0;
+  const node = await aNode();
+  const other = await RawClient.open(urlOf(node));
+  await other.call('EVAL', 'return 1', '0');
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => {
+    // The pause follows the first write of the script.
+    if (pausedMs === 0 && node.store.type('first') !== undefined) pausedMs = 1500;
+    return now() + pausedMs;
+  });
+  onTestFinished(() => clock.mockRestore());
+  expect(await other.call('EVAL', "redis.call('INCR', 'first'); return redis.call('INCR', 'second')", '0')).toBe(1);
+});
+
 it('an endless script is interrupted, and other clients continue', async () => {
+  // On a busy machine, a second of the processor would take much longer.
+  const usage = vi.spyOn(process, 'cpuUsage').mockImplementation(() => ({ user: 1000 * performance.now(), system: 0 }));
+  onTestFinished(() => usage.mockRestore());
   const other = await RawClient.open(url);
   const fields = Array.from({ length: 33 }, (_, i) => `field${i} = 1`).join();
   const endless = [

@@ -20,6 +20,7 @@ import { decodeMessagePack, encodeMessagePack, MAX_ENCODED_DEPTH } from './messa
 import { plainAt, pushPlain } from './plain-values.js';
 import { lineAtTop, pushReply, textField } from './replies.js';
 import { STRUCT_FUNCTIONS } from './struct.js';
+import type { TimeLimit } from './time-limit.js';
 
 /** When the texts of the compiled scripts exceed this size, all are forgotten, and compiled again on their next use. */
 const MAX_COMPILED_BYTES = 4 << 20;
@@ -85,8 +86,8 @@ export class Interpreter {
   }
 
   /** See `Lua.until`. */
-  until<T>(endsAt: number, work: () => T): T {
-    return this.#lua.until(endsAt, work);
+  until<T>(timeLimit: TimeLimit, work: () => T): T {
+    return this.#lua.until(timeLimit, work);
   }
 
   /** Executes a script. Errors: those of the script, and of `Lua.call`. */

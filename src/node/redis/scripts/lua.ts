@@ -12,6 +12,7 @@ import { randomInt } from 'node:crypto';
 import { RedisError } from '../redis-error.js';
 import { type CompiledLua, LuaInstance } from './lua-module.js';
 import { PRELUDE } from './prelude.js';
+import type { TimeLimit } from './time-limit.js';
 
 /** The most memory that scripts can use. */
 export const MAX_BYTES: number = 128 << 20;
@@ -197,7 +198,7 @@ export class Lua {
   #peakBytes = 0;
   /** Whether `MAX_BYTES` applies: only while a script runs. At other times, Lua could not report a lack of memory. */
   #isLimited = false;
-  #endsAt = Number.POSITIVE_INFINITY;
+  #timeLimit: Pick<TimeLimit, 'isOver'> | undefined;
 
   /**
    * The stack of a new interpreter contains the function that executes a script.
@@ -251,13 +252,13 @@ export class Lua {
     return error === 0;
   }
 
-  /** Does work with the interpreter, which ends with `ScriptTimeout` at this value of `performance.now()`. */
-  until<T>(endsAt: number, work: () => T): T {
-    this.#endsAt = endsAt;
+  /** Does work with the interpreter, which ends with `ScriptTimeout` when its time is over. */
+  until<T>(timeLimit: Pick<TimeLimit, 'isOver'>, work: () => T): T {
+    this.#timeLimit = timeLimit;
     try {
       return work();
     } finally {
-      this.#endsAt = Number.POSITIVE_INFINITY;
+      this.#timeLimit = undefined;
     }
   }
 
@@ -277,7 +278,7 @@ export class Lua {
 
   /** Errors: `ScriptTimeout` if the script has used its time. */
   checkTime(): void {
-    if (performance.now() > this.#endsAt) throw new ScriptTimeout();
+    if (this.#timeLimit?.isOver() === true) throw new ScriptTimeout();
   }
 
   /** Pushes a function that returns true and the results of `work`, or false and the text of an error. */

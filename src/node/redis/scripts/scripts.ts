@@ -16,9 +16,8 @@ import { MAX_BYTES, ScriptTimeout, TOP } from './lua.js';
 import { type CompiledLua, compileLua } from './lua-module.js';
 import { plainAt, type Plain } from './plain-values.js';
 import { writeResult } from './replies.js';
+import { MAX_MS, TimeLimit } from './time-limit.js';
 
-/** The longest time of a command, with the compiling of its script and the conversion of its arguments and result. */
-const MAX_MS = 1000;
 /** The least recently used interpreters beyond this number are closed. */
 const MAX_INTERPRETERS = 64;
 /** The least recently used scripts beyond this size are forgotten. Clients send them again after NOSCRIPT. */
@@ -34,8 +33,8 @@ export class Scripts {
   /** The texts by their hash, the most recently used one last. */
   readonly #sources = new Map<string, Buffer>();
   #keptBytes = 0;
-  /** The value of `performance.now()` at which the present command has used its time. */
-  #endsAt: number | undefined;
+  /** That of the present command. */
+  #timeLimit: TimeLimit | undefined;
 
   constructor(log: NodeLog) {
     this.#log = log;
@@ -67,11 +66,11 @@ export class Scripts {
 
   /** Runs a command. All its work with Lua shares one limit for the time. */
   withinLimit(command: () => void): void {
-    this.#endsAt = performance.now() + MAX_MS;
+    this.#timeLimit = new TimeLimit();
     try {
       command();
     } finally {
-      this.#endsAt = undefined;
+      this.#timeLimit = undefined;
     }
   }
 
@@ -166,7 +165,7 @@ export class Scripts {
     this.#interpreters.delete(credential);
     let result: T;
     try {
-      result = interpreter.until(this.#endsAt ?? performance.now() + MAX_MS, () => work(interpreter));
+      result = interpreter.until(this.#timeLimit ?? new TimeLimit(), () => work(interpreter));
     } catch (error) {
       if (error instanceof RedisError) this.#keep(credential, interpreter);
       throw error;
