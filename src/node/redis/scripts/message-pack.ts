@@ -31,18 +31,22 @@ const BINARY: Lengths = { short: 0, shortLimit: 0, long: [[0xc4, 1], [0xc5, 2], 
 const ARRAY: Lengths = { short: 0x90, shortLimit: 16, long: [[0xdc, 2], [0xdd, 4]] }; // prettier-ignore
 const MAP: Lengths = { short: 0x80, shortLimit: 16, long: [[0xde, 2], [0xdf, 4]] }; // prettier-ignore
 
+/** Room for the longest number or length with its first byte. */
+const SCRATCH = Buffer.alloc(9);
+
 export function encodeMessagePack(value: Plain, budget: CopyBudget): Buffer {
-  const parts: Buffer[] = [];
+  const parts: string[] = [];
   encode(value, parts, budget);
-  return Buffer.concat(parts);
+  return Buffer.from(parts.join(''), 'latin1');
 }
 
-function encode(value: Plain, parts: Buffer[], budget: CopyBudget): void {
+/** The parts are strings of bytes, because a buffer for each small value would take most of the time. */
+function encode(value: Plain, parts: string[], budget: CopyBudget): void {
   budget.countStep();
-  if (value === null || value === undefined) parts.push(Buffer.of(NIL));
-  else if (typeof value === 'boolean') parts.push(Buffer.of(value ? TRUE : FALSE));
+  if (value === null || value === undefined) parts.push(String.fromCharCode(NIL));
+  else if (typeof value === 'boolean') parts.push(String.fromCharCode(value ? TRUE : FALSE));
   else if (typeof value === 'number') parts.push(numberBytes(value));
-  else if (typeof value === 'string') parts.push(lengthBytes(TEXT, value.length), Buffer.from(value, 'latin1'));
+  else if (typeof value === 'string') parts.push(lengthBytes(TEXT, value.length), value);
   else if (value instanceof Map && value.size > 0) {
     parts.push(lengthBytes(MAP, value.size));
     for (const [key, item] of value as ReadonlyMap<string | number, Plain>) {
@@ -57,30 +61,34 @@ function encode(value: Plain, parts: Buffer[], budget: CopyBudget): void {
   }
 }
 
-function lengthBytes({ short, shortLimit, long }: Lengths, length: number): Buffer {
-  if (length < shortLimit) return Buffer.of(short + length);
+function lengthBytes({ short, shortLimit, long }: Lengths, length: number): string {
+  if (length < shortLimit) return String.fromCharCode(short + length);
   const [first, size] = long.find(([, bytes]) => length < 2 ** (8 * bytes)) as readonly [number, number];
-  const bytes = Buffer.alloc(1 + size, first);
-  bytes.writeUIntBE(length, 1, size);
-  return bytes;
+  SCRATCH.writeUIntBE(length, 1, size);
+  return scratchWith(first, size);
 }
 
-function numberBytes(n: number): Buffer {
+/** The first byte, followed by the `size` bytes that were written to `SCRATCH` from position 1 on. */
+function scratchWith(first: number, size: number): string {
+  SCRATCH[0] = first;
+  return SCRATCH.toString('latin1', 0, 1 + size);
+}
+
+function numberBytes(n: number): string {
   if (!Number.isInteger(n) || n < -(2 ** 63) || n >= 2 ** 63) {
     const isShort = Math.fround(n) === n;
-    const bytes = isShort ? Buffer.alloc(5, FLOAT_32) : Buffer.alloc(9, FLOAT_64);
-    if (isShort) bytes.writeFloatBE(n, 1);
-    else bytes.writeDoubleBE(n, 1);
-    return bytes;
+    if (isShort) SCRATCH.writeFloatBE(n, 1);
+    else SCRATCH.writeDoubleBE(n, 1);
+    return isShort ? scratchWith(FLOAT_32, 4) : scratchWith(FLOAT_64, 8);
   }
-  if (n >= MIN_SHORT_INTEGER && n <= MAX_SHORT_INTEGER) return Buffer.of(n & 0xff);
+  if (n >= MIN_SHORT_INTEGER && n <= MAX_SHORT_INTEGER) return String.fromCharCode(n & 0xff);
   const isSigned = n < 0;
   const sizeIndex = [8, 16, 32, 64].findIndex((bits) => (isSigned ? n >= -(2 ** (bits - 1)) : n < 2 ** bits));
   const size = 2 ** sizeIndex;
-  const bytes = Buffer.alloc(9, (isSigned ? SIGNED : UNSIGNED) + sizeIndex);
-  // Shifts the integer into the first `size` of eight bytes; the others are cut off.
-  bytes.writeBigInt64BE(BigInt.asIntN(64, BigInt(n) << BigInt(64 - 8 * size)), 1);
-  return bytes.subarray(0, 1 + size);
+  if (size === 8) SCRATCH.writeBigInt64BE(BigInt(n), 1);
+  else if (isSigned) SCRATCH.writeIntBE(n, 1, size);
+  else SCRATCH.writeUIntBE(n, 1, size);
+  return scratchWith((isSigned ? SIGNED : UNSIGNED) + sizeIndex, size);
 }
 
 /**
