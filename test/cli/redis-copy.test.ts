@@ -14,6 +14,8 @@ import { COMMAND, run } from './run.js';
 it('an import copies all keys, and follows changes until it is stopped', async () => {
   const [server, node] = [await aNode(), await aNode()];
   const [source, target] = [await RawClient.open(urlOf(server)), await RawClient.open(urlOf(node))];
+  // The node closes a connection that stays silent, and the import can take long to start.
+  await target.call('PING');
   await source.call('MSET', 'a', '1', 'b', '2');
   await source.call('RPUSH', 'jobs', 'x', Uint8Array.of(0xff));
   await source.call('EXPIRE', 'jobs', '100');

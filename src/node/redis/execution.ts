@@ -149,8 +149,9 @@ function observeChanges(
   const { keyEvents, waiting } = server;
   if (!keyEvents.isEnabled && waiting.count === 0) return undefined;
   if (command.keys === undefined || !changesData(command)) return undefined;
-  const keys = keyPositionsIn(request, command.keys).map((i) => request.key(i));
-  const noteEvents = keyEvents.isEnabled ? keyEvents.observe(name, keys) : undefined;
+  const positions = keyPositionsIn(request, command.keys);
+  const keys = positions.map((i) => request.key(i));
+  const noteEvents = keyEvents.isEnabled ? keyEvents.observe(name, request, positions) : undefined;
   return () => {
     for (const key of keys) waiting.noteChange(key);
     noteEvents?.();

@@ -6,14 +6,18 @@
  * A command of a Redis client in any region notifies the subscribers in all regions. Each node hides an expired key by
  * itself, and then notifies only its own subscribers. Writes of SDK clients and over HTTP cause no notifications.
  *
+ * command-events.ts names the events of each command.
+ *
  * Cost: nothing while the setting is empty; otherwise two lookups per key of a command that writes.
  */
 import { databaseOf, withoutMark } from '../../base/databases.js';
 import { finish } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import type { Channels } from './channels.js';
+import { DEL, eventsOf, NEW_CONSUMER } from './command-events.js';
 import { bytesOfName } from './names.js';
 import { RedisError } from './redis-error.js';
+import type { Request } from './request.js';
 import { bytesOf } from './strings.js';
 import { redisTypeOf } from './types.js';
 
@@ -28,8 +32,6 @@ const ALL_CLASSES = 'g$lshzxetd';
 const [KEYSPACE, KEYEVENT] = ['K', 'E'];
 /** The classes of events that occur for keys of any type. */
 const [GENERIC, EXPIRED, NEW] = ['g', 'x', 'n'];
-const NO_EVENT = '';
-const DEL = 'del';
 /** The class of the events of each type. */
 const CLASS_OF_TYPE: Readonly<Record<string, string>> = {
   string: '$',
@@ -48,54 +50,8 @@ const GENERIC_EVENTS: ReadonlySet<string> = new Set([
   'rename_to',
   'copy_to',
   'move_from',
+  'move_to',
 ]);
-
-/**
- * Command → the events of its first key, its second key and so on. A command without an entry has one event, with the
- * name of the command, for its first key.
- */
-const EVENTS: Readonly<Record<string, readonly string[]>> = {
-  setnx: ['set'],
-  setex: ['set'],
-  psetex: ['set'],
-  getset: ['set'],
-  getdel: [DEL],
-  getex: ['expire'],
-  decr: ['incrby'],
-  incr: ['incrby'],
-  decrby: ['incrby'],
-  bitop: ['set'],
-  bitfield: ['setbit'],
-  hmset: ['hset'],
-  hsetnx: ['hset'],
-  lpushx: ['lpush'],
-  rpushx: ['rpush'],
-  rpoplpush: ['rpop', 'lpush'],
-  brpoplpush: ['rpop', 'lpush'],
-  smove: ['srem', 'sadd'],
-  zincrby: ['zincr'],
-  geoadd: ['zadd'],
-  pexpire: ['expire'],
-  expireat: ['expire'],
-  pexpireat: ['expire'],
-  rename: ['rename_from', 'rename_to'],
-  renamenx: ['rename_from', 'rename_to'],
-  copy: [NO_EVENT, 'copy_to'],
-  move: ['move_from'],
-  xack: [NO_EVENT],
-};
-/** The only event of XREADGROUP, XCLAIM and XAUTOCLAIM. It occurs if the command has created a consumer. */
-const NEW_CONSUMER = 'xgroup-createconsumer';
-/** Commands that have the same event for all of their keys. */
-const FOR_ALL_KEYS: Readonly<Record<string, string>> = {
-  xreadgroup: NEW_CONSUMER,
-  xclaim: NEW_CONSUMER,
-  xautoclaim: NEW_CONSUMER,
-  mset: 'set',
-  msetnx: 'set',
-  [DEL]: DEL,
-  unlink: DEL,
-};
 
 export class KeyEvents {
   readonly #store: Engine;
@@ -148,20 +104,22 @@ export class KeyEvents {
    * Must be called before a command that can write. Returns a function to call after it, which sends the events.
    * @param command name in lower case
    */
-  observe(command: string, keys: readonly string[]): () => void {
+  observe(command: string, request: Request, keyPositions: readonly number[]): () => void {
     const store = this.#store;
     // The number of this node's last write.
     const dotBefore = store.dot;
-    const typesBefore = keys.map((key) => store.type(key));
-    const mayAddConsumer = FOR_ALL_KEYS[command] === NEW_CONSUMER;
-    const consumersBefore = mayAddConsumer ? keys.map((key) => this.#countConsumers(key)) : [];
+    const expected = Array.from(eventsOf(store, command, request, keyPositions), ([key, events]) => ({
+      key,
+      events,
+      typeBefore: store.type(key),
+      consumersBefore: events.includes(NEW_CONSUMER) ? this.#countConsumers(key) : undefined,
+    }));
     return () => {
       const hasWritten = store.dot !== dotBefore;
       if (!hasWritten) return;
-      for (const [i, key] of keys.entries()) {
-        if (mayAddConsumer && this.#countConsumers(key) <= (consumersBefore[i] as number)) continue;
-        this.#noteWrite(eventOf(command, i), key, typesBefore[i]);
-      }
+      for (const { key, events, typeBefore, consumersBefore } of expected)
+        if (consumersBefore === undefined || this.#countConsumers(key) > consumersBefore)
+          this.#noteWrite(events, key, typeBefore);
     };
   }
 
@@ -172,17 +130,19 @@ export class KeyEvents {
     return stream.groups().reduce((sum, name) => sum + stream.group(name).consumers().length, 0);
   }
 
-  /** Sends the event of a command for one key, preceded by `new` or followed by `del` if the key came or went. */
-  #noteWrite(event: string, key: string, typeBefore: string | undefined): void {
+  /** Sends the events of a command for one key, preceded by `new` or followed by `del` if the key came or went. */
+  #noteWrite(events: readonly string[], key: string, typeBefore: string | undefined): void {
     const type = this.#store.type(key);
     const existed = typeBefore !== undefined;
     const exists = type !== undefined;
-    if (event === NO_EVENT || (!existed && !exists)) return;
+    if (!existed && !exists) return;
     if (!existed) this.#send(NEW, 'new', key);
-    // An expiry in the past, or an empty result of a command such as SINTERSTORE, has only the event `del`.
-    const isOnlyDeleted = event === DEL || (!exists && (event === 'expire' || event.endsWith('store')));
-    if (!isOnlyDeleted) this.#send(classOf(event, type ?? typeBefore), event, key);
-    const wasMovedAway = event.endsWith('_from');
+    for (const event of events) {
+      // An expiry in the past, or an empty result of a command such as SINTERSTORE, has only the event `del`.
+      const isOnlyDeleted = event === DEL || (!exists && /^expire$|^set$|store$/.test(event));
+      if (!isOnlyDeleted) this.#send(classOf(event, type ?? typeBefore), event, key);
+    }
+    const wasMovedAway = events.some((event) => event.endsWith('_from'));
     if (!exists && !wasMovedAway) this.#send(GENERIC, DEL, key);
   }
 
@@ -208,14 +168,6 @@ export class KeyEvents {
     if (this.#has(KEYSPACE)) send(`__keyspace@${database}__:${withoutMark(key)}`, Buffer.from(event));
     if (this.#has(KEYEVENT)) send(`__keyevent@${database}__:${event}`, name);
   }
-}
-
-/** @param position 0 for the first key of the command, 1 for the second and so on */
-function eventOf(command: string, position: number): string {
-  if (Object.hasOwn(FOR_ALL_KEYS, command)) return FOR_ALL_KEYS[command] as string;
-  if (Object.hasOwn(EVENTS, command)) return EVENTS[command]?.[position] ?? NO_EVENT;
-  // The event of BLPOP is that of LPOP, and that of XGROUP CREATE is xgroup-create.
-  return position === 0 ? command.replace(/^b(?=[lrz])/, '').replace('|', '-') : NO_EVENT;
 }
 
 function classOf(event: string, type: string | undefined): string {

@@ -14,7 +14,8 @@ const MAX_REPEATED_ITEMS = 1 << 20;
 /** The option that adds values to the reply: WITHVALUES or WITHSCORES. */
 interface ValueOption {
   readonly option: string;
-  of(name: string): Text;
+  /** A number is a score. */
+  of(name: string): Text | number;
 }
 
 /**
@@ -43,6 +44,8 @@ export function* randomItems(
   return yield* replyInParts(reply, names, begin, (name) => {
     if (values !== undefined && reply.respVersion === 3) reply.array(2);
     reply.bulk(bytesOfName(name));
-    if (values !== undefined) reply.bulk(values.of(name));
+    const value = values?.of(name);
+    if (typeof value === 'number') reply.double(value);
+    else if (value !== undefined) reply.bulk(value);
   });
 }

@@ -34,14 +34,41 @@ it('subscribers in another region learn which commands change keys', async () =>
     'hdel h',
     'del h',
     'rpush l',
+    'lpush m',
     'rpop l',
     'del l',
-    'lpush m',
     'xgroup-create s',
   ];
   for (const [i, event] of events.entries()) {
     const [name, key] = event.split(' ') as [string, string];
     expect(await subscriber.reply()).toEqual(['pmessage', '__key*', `__keyevent@${i < 5 ? 0 : 3}__:${name}`, key]);
+  }
+});
+
+it('each key that a command changes has the event that Redis gives it', async () => {
+  const url = urlOf(await aNode());
+  const [writer, subscriber] = [await RawClient.open(url), await RawClient.open(url)];
+  for (const command of ['RPUSH list 1 2 3 4', 'GEOADD places 13 38 a', 'CONFIG SET notify-keyspace-events EA'])
+    await writer.call(...command.split(' '));
+  await subscriber.call('PSUBSCRIBE', '__keyevent*');
+  for (const [command, ...events] of [
+    ['BLPOP absent list 0', '0__:lpop list'],
+    ['LMPOP 2 absent list RIGHT', '0__:rpop list'],
+    ['LMOVE list other LEFT RIGHT', '0__:rpush other', '0__:lpop list'],
+    ['SORT list GET store STORE sorted', '0__:sortstore sorted'],
+    ['GEORADIUS places 13 38 1 km STORE near', '0__:georadiusstore near'],
+    ['ZADD near XX INCR 1 a', '0__:zincr near'],
+    ['SET text a NX EX 100', '0__:set text', '0__:expire text'],
+    ['GETEX text PERSIST', '0__:persist text'],
+    ['MOVE text 2', '0__:move_from text', '2__:move_to text'],
+    ['DEL near near', '0__:del near'],
+  ] as const) {
+    await writer.call(...command.split(' '));
+    await writer.call('PUBLISH', '__keyevent@end', 'end');
+    const received: string[] = [];
+    while (received.at(-1) !== 'end end')
+      received.push(((await subscriber.reply()) as string[]).slice(2).join(' ').replace('__keyevent@', ''));
+    expect([command, ...received.slice(0, -1)]).toEqual([command, ...events]);
   }
 });
 

@@ -1,7 +1,7 @@
 /** Replies that clients depend on, in rare cases of common commands. Redis gives the same. */
 import { expect, it } from 'vitest';
 import { aNode, urlOf } from '../nodes.js';
-import { RawClient, type Reply } from './raw-client.js';
+import { RawClient, type Reply, requestOf } from './raw-client.js';
 
 /** A command, whose arguments are separated by spaces, and its reply, or the text of an error. */
 type Exchange = readonly [command: string, reply: Reply | RegExp];
@@ -223,6 +223,17 @@ it.each<[string, readonly Exchange[]]>([
   for (const [command, wanted] of exchanges)
     replies.push([command, shown(await client.call(...command.split(' ')), wanted)]);
   expect(replies).toEqual(exchanges);
+});
+
+it('a client of version 3 receives scores and positions as numbers', async () => {
+  const client = await RawClient.open(urlOf(await aNode()));
+  await client.call('ZADD', 'sorted', '1.5', 'a');
+  await client.call('GEOADD', 'places', '13.5', '38.5', 'a');
+  for (const command of ['HELLO 3', 'ZRANDMEMBER sorted 1 WITHSCORES', 'GEOPOS places a', 'ECHO end'])
+    client.send(requestOf(command.split(' ')));
+  let text = '';
+  for await (const bytes of client.socket) if ((text += String(bytes)).includes('end\r\n')) break;
+  expect(text).toMatch(/a\r\n,1\.5\r\n\*1\r\n\*2\r\n,13\.\d+\r\n,38\.\d+\r\n/);
 });
 
 it('SLOWLOG lists the commands that took longest, without their values', async () => {

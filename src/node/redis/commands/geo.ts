@@ -181,7 +181,10 @@ function ofMembers(show: (reply: ReplyWriter, position: Position | undefined) =>
 }
 
 function writePosition(reply: ReplyWriter, { longitude, latitude }: Position): void {
-  reply.bulks([longitude, latitude].map((degrees) => degrees.toFixed(17).replace(/\.?0+$/, '')));
+  reply.array(2);
+  for (const degrees of [longitude, latitude])
+    if (reply.respVersion === 3) reply.double(degrees);
+    else reply.bulk(degrees.toFixed(17).replace(/\.?0+$/, ''));
 }
 
 /** Reads the arguments of GEOSEARCH or GEOSEARCHSTORE, from the searched key at position `keyAt` on. Errors: ERR. */

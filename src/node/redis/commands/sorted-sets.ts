@@ -112,7 +112,7 @@ export const SORTED_SETS: Commands = {
   zrandmember: read(atLeast(2), (sorted, request, { reply }) =>
     randomItems(request, reply, sorted, {
       option: 'withscores',
-      of: (member) => textOfFloat(scoreOf(sorted, member) ?? 0),
+      of: (member) => scoreOf(sorted, member) ?? 0,
     }),
   ),
   zscan: read(atLeast(3), function* (sorted, request, { store, reply }) {

@@ -1,0 +1,145 @@
+/** The keys that a request may change, with the names of their events in keyspace notifications (key-events.ts). */
+import { DATABASES, markOf } from '../../base/databases.js';
+import type { Engine } from '../../store/engine.js';
+import { UNITS } from './expiry-options.js';
+import type { Request } from './request.js';
+
+export const DEL = 'del';
+const NO_EVENT = '';
+
+type KeyEvent = readonly [key: string, event: string];
+
+/**
+ * Command → the events of its first key, its second key and so on. A command without an entry has one event, with the
+ * name of the command, for its first key.
+ */
+const EVENTS: Readonly<Record<string, readonly string[]>> = {
+  setnx: ['set'],
+  getset: ['set'],
+  getdel: [DEL],
+  decr: ['incrby'],
+  incr: ['incrby'],
+  decrby: ['incrby'],
+  bitop: ['set'],
+  bitfield: ['setbit'],
+  hmset: ['hset'],
+  hsetnx: ['hset'],
+  lpushx: ['lpush'],
+  rpushx: ['rpush'],
+  smove: ['srem', 'sadd'],
+  zincrby: ['zincr'],
+  geoadd: ['zadd'],
+  pexpire: ['expire'],
+  expireat: ['expire'],
+  pexpireat: ['expire'],
+  rename: ['rename_from', 'rename_to'],
+  renamenx: ['rename_from', 'rename_to'],
+  copy: [NO_EVENT, 'copy_to'],
+  xack: [NO_EVENT],
+};
+/** The only event of XREADGROUP, XCLAIM and XAUTOCLAIM. It occurs if the command has created a consumer. */
+export const NEW_CONSUMER = 'xgroup-createconsumer';
+/** Commands that have the same event for all of their keys. */
+const FOR_ALL_KEYS: Readonly<Record<string, string>> = {
+  xreadgroup: NEW_CONSUMER,
+  xclaim: NEW_CONSUMER,
+  xautoclaim: NEW_CONSUMER,
+  mset: 'set',
+  msetnx: 'set',
+  [DEL]: DEL,
+  unlink: DEL,
+};
+
+/** Commands that pop from the first of their keys that exists. */
+const POPS = /^(?:b[lr]pop|bzpopm(?:in|ax)|b?[lz]mpop)$/;
+/** The event of a pop from each end. */
+const POP_AT: Readonly<Record<string, string>> = { left: 'lpop', right: 'rpop', min: 'zpopmin', max: 'zpopmax' };
+
+/**
+ * Must be called before the command. Returns its events by key, in the order in which they are sent.
+ * @param command name in lower case
+ */
+export function eventsOf(
+  store: Engine,
+  command: string,
+  request: Request,
+  keyPositions: readonly number[],
+): ReadonlyMap<string, readonly string[]> {
+  const keys = keyPositions.map((i) => request.key(i));
+  let events: readonly KeyEvent[];
+  if (POPS.test(command)) {
+    const key = keys.find((each) => store.type(each) !== undefined);
+    const end = request.word((keyPositions.at(-1) ?? 0) + 1);
+    // The event of BLPOP is that of LPOP.
+    const event = command.endsWith('mpop') ? (POP_AT[end] ?? NO_EVENT) : command.slice(1);
+    events = key === undefined ? [] : [[key, event]];
+  } else events = eventsByArguments(command, request) ?? keys.map((key, i) => [key, eventOf(command, i)]);
+  const byKey = new Map<string, string[]>();
+  for (const [key, event] of events) {
+    const known = byKey.get(key) ?? [];
+    if (event !== NO_EVENT && !known.includes(event)) byKey.set(key, [...known, event]);
+  }
+  return byKey;
+}
+
+/** The events of a command whose arguments select them; undefined for other commands. */
+function eventsByArguments(command: string, request: Request): readonly KeyEvent[] | undefined {
+  const ofKey = (...events: string[]): KeyEvent[] => events.map((event) => [request.key(1), event]);
+  const moved = (from: string, to: string): KeyEvent[] => [
+    [request.key(2), to === 'left' ? 'lpush' : 'rpush'],
+    ...ofKey(from === 'left' ? 'lpop' : 'rpop'),
+  ];
+  switch (command) {
+    case 'set':
+      return [3, 4, 5].some((i) => UNITS.has(request.word(i))) ? ofKey('set', 'expire') : ofKey('set');
+    case 'setex':
+    case 'psetex':
+      return ofKey('set', 'expire');
+    case 'getex':
+      return ofKey(request.word(2) === 'persist' ? 'persist' : 'expire');
+    case 'zadd': {
+      // The options end at the first score.
+      let i = 2;
+      while (['nx', 'xx', 'gt', 'lt', 'ch'].includes(request.word(i))) i++;
+      return ofKey(request.word(i) === 'incr' ? 'zincr' : 'zadd');
+    }
+    case 'lmove':
+    case 'blmove':
+      return moved(request.word(3), request.word(4));
+    case 'rpoplpush':
+    case 'brpoplpush':
+      return moved('right', 'left');
+    case 'move': {
+      const database = Number(request.text(2));
+      const exists = Number.isInteger(database) && database >= 0 && database < DATABASES;
+      return exists ? [...ofKey('move_from'), [markOf(database) + request.name(1), 'move_to']] : [];
+    }
+    case 'sort':
+      return storedEvent(request, 2, 'sortstore');
+    case 'georadius':
+    case 'georadiusbymember':
+      return storedEvent(request, 5, 'georadiusstore');
+    default:
+      return undefined;
+  }
+}
+
+/** The event of the key after the option STORE. @param from the position of the first option */
+function storedEvent(request: Request, from: number, event: string): readonly KeyEvent[] {
+  let target: string | undefined;
+  for (let i = from; i + 1 < request.count; i++) {
+    const word = request.word(i);
+    if (word === 'store' || word === 'storedist') target = request.key(++i);
+    // A pattern follows, which is no option.
+    else if (word === 'by' || word === 'get') i++;
+  }
+  return target === undefined ? [] : [[target, event]];
+}
+
+/** @param position 0 for the first key of the command, 1 for the second and so on */
+function eventOf(command: string, position: number): string {
+  if (Object.hasOwn(FOR_ALL_KEYS, command)) return FOR_ALL_KEYS[command] as string;
+  if (Object.hasOwn(EVENTS, command)) return EVENTS[command]?.[position] ?? NO_EVENT;
+  // The event of XGROUP CREATE is xgroup-create.
+  return position === 0 ? command.replace('|', '-') : NO_EVENT;
+}
