@@ -19,8 +19,12 @@ export class NewConnections {
   readonly #silent = new Set<Socket>();
 
   /** Whether a connection with this first byte is one of a Redis client. */
-  isRedis({ localPort }: Socket, first: number): boolean {
-    return first === REDIS_ARRAY || (localPort !== undefined && localPort === this.redisPort);
+  isRedis(socket: Socket, first: number): boolean {
+    return first === REDIS_ARRAY || this.isAtRedisPort(socket);
+  }
+
+  isAtRedisPort({ localPort }: Socket): boolean {
+    return localPort !== undefined && localPort === this.redisPort;
   }
 
   /** Calls `decide` with the first byte when it has arrived. The byte can be read again after `socket.resume`. */

@@ -191,14 +191,17 @@ function separateRedis<S extends Server>(
   const [serveHttp] = server.listeners(event) as [(socket: Socket) => void];
   server.removeAllListeners(event);
   return server.on(event, (socket: Socket) => {
-    connections.awaitFirstByte(socket, (first) => {
-      if (connections.isRedis(socket, first)) redis(socket);
+    const serve = (isRedis: boolean): void => {
+      if (isRedis) redis(socket);
       else {
         http?.(socket);
         serveHttp.call(server, socket);
       }
       process.nextTick(() => socket.resume());
-    });
+    };
+    // A pool may open a connection long before its first command.
+    if (connections.isAtRedisPort(socket)) serve(true);
+    else connections.awaitFirstByte(socket, (first) => serve(connections.isRedis(socket, first)));
   });
 }
 

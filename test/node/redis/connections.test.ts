@@ -27,6 +27,14 @@ describe('a Redis client', () => {
     expect([await client.reply(), await client.reply()]).toEqual(['OK', 'a value']);
   });
 
+  it('is accepted at that port before it sends anything, so that it can stay idle', async () => {
+    const port = await freePort(new Set());
+    const other = await RawClient.open(urlOf(await aNode({ redisPort: port })));
+    const silent = await RawClient.open(`http://127.0.0.1:${port}`);
+    await vi.waitFor(async () => expect(await other.call('CLIENT', 'LIST')).toContain(`:${silent.socket.localPort} `));
+    expect(await silent.call('PING')).toBe('PONG');
+  });
+
   it('cannot be a web page that sends commands in the body of a request, or through TLS or WebRTC', async () => {
     const port = await freePort(new Set());
     const node = await aNode({ redisPort: port });
