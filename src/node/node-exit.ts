@@ -134,7 +134,7 @@ export class NodeExit {
     digests.stop();
     if (this.#isTemporary) engine.rights.handOver();
     else engine.rights.prepareForStop();
-    if (!engine.isFenced) engine.fence(error);
+    engine.fence(error);
     this.#step();
     await waits.waitForPeers(LAST_WRITES_MS);
   }

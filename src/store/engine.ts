@@ -147,11 +147,19 @@ export class Engine extends Store {
     this.#access.guard.withLastMemory(work);
   }
 
-  /** Refuses every write with this error from now on; undefined accepts them again. Reads and merges continue. */
-  fence(error: MerganserError | undefined): void {
+  /**
+   * Refuses every write with this error from now on. Reads and merges continue. The first fence that is not temporary
+   * stays for good.
+   */
+  fence(error: MerganserError, { isTemporary = false }: { isTemporary?: boolean } = {}): void {
     // A key that stayed half replaced would keep all other writes from the disk and from peers.
     this.replica.finishReplacements();
-    this.#access.guard.fence = error;
+    this.#access.guard.setFence(error, !isTemporary);
+  }
+
+  /** Accepts writes again if the fence is temporary. */
+  removeTemporaryFence(): void {
+    this.#access.guard.setFence(undefined, false);
   }
 
   /** Whether writes are refused. */

@@ -15,8 +15,9 @@ export class WriteGuard {
   readonly #replica: Replica;
   /** The saved states of the open transaction. */
   #undoLog: UndoLog | undefined;
-  /** The error with which every write is refused. */
+  /** The error with which every write is refused, for good or for a while. */
   #fence: MerganserError | undefined;
+  #isFencedForGood = false;
   /** The error with which every read is refused. */
   #readFence: MerganserError | undefined;
   /** Returns how many writes are admitted; set by `admitWrites`. */
@@ -73,8 +74,10 @@ export class WriteGuard {
 
   // Refusing reads and writes.
 
-  /** Refuses every write with this error; undefined accepts writes again. */
-  set fence(error: MerganserError | undefined) {
+  /** Refuses every write with this error; undefined accepts writes again. Does nothing after a fence for good. */
+  setFence(error: MerganserError | undefined, isForGood: boolean): void {
+    if (this.#isFencedForGood) return;
+    this.#isFencedForGood = isForGood;
     this.#fence = error;
     this.#updateIsActive();
   }

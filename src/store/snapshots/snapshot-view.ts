@@ -175,7 +175,7 @@ export class SnapshotView {
     replica.slots.mayExpire = slots.mayExpire;
     replica.expiryIndex.unadoptedTime = this.#unadoptedTime;
     const copy = new Access(replica);
-    copy.guard.fence = new MerganserError('READ_ONLY', 'a snapshot is read-only');
+    copy.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), true);
     return copy;
   }
 

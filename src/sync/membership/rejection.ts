@@ -53,7 +53,9 @@ export class Rejection {
   #refuseWrites({ code, message }: Refusal): void {
     const { node } = this.#store.replica;
     this.reason = `${code}: ${message}`;
-    this.#store.fence(new MerganserError(code, `all other nodes refuse this process: ${message}`));
+    this.#store.fence(new MerganserError(code, `all other nodes refuse this process: ${message}`), {
+      isTemporary: true,
+    });
     this.#links.report('rejected', node, `${node} accepts no more writes: ${message}`);
   }
 
@@ -62,7 +64,7 @@ export class Rejection {
     this.#refusal = undefined;
     if (this.reason === undefined) return;
     this.reason = undefined;
-    this.#store.fence(undefined);
+    this.#store.removeTemporaryFence();
     this.#links.report('accepted', node, `${node} is connected again and accepts writes`);
   }
 }

@@ -54,12 +54,14 @@ it('serves clients again after a time in which it was suspended and the store re
     batch.write(operation(Op.counter.increment, 0, { n: 1 }));
   });
   await client.hears('writesDone');
-  gateway.store.fence(new MerganserError('STALE_INCARNATION', 'all other nodes refuse this process'));
+  gateway.store.fence(new MerganserError('STALE_INCARNATION', 'all other nodes refuse this process'), {
+    isTemporary: true,
+  });
   gateway.suspend();
   await (await RawClient.returns(url)).hears('closingError');
   await expect.poll(() => gateway.counts.connections).toBe(0);
   for (let hour = 0; hour < 3; hour++) timers.pass(3_600_000);
-  gateway.store.fence(undefined);
+  gateway.store.removeTemporaryFence();
   gateway.resume();
   expect((await RawClient.to(url)).welcome.done).toBe(1);
 });
