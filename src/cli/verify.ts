@@ -1,6 +1,6 @@
 /**
  * `merganser verify`: compares the data of nodes and their peers now. Exit status: 0 no difference, 1 differences, 2 a
- * node cannot be reached.
+ * node cannot be reached, or a peer could not be compared.
  */
 import { styleText } from 'node:util';
 import { quoted } from '../base/printable.js';
@@ -37,7 +37,9 @@ export async function verify({
   }
   if (json) process.stdout.write(`${JSON.stringify(results, null, 2)}\n`);
   else for (const { node, peers } of results) process.stdout.write(describeResults(node, peers));
-  if (results.some(({ peers }) => peers.some(({ state }) => state === 'DIFFERENT'))) process.exitCode = 1;
+  const states = new Set(results.flatMap(({ peers }) => peers.map(({ state }) => state)));
+  if (states.has('DIFFERENT')) process.exitCode = 1;
+  else if (states.has('not comparable yet')) process.exitCode = 2;
 }
 
 function describeResults(node: string, peers: readonly Verification[]): string {

@@ -196,6 +196,10 @@ export class Driver implements TransportEvents {
     return comparisons;
   }
 
+  withdrawComparisons(comparisons: readonly RequestedComparison[]): void {
+    for (const comparison of comparisons) this.#options.replicator.scrub.withdraw(comparison);
+  }
+
   /** The number of other regions that have acknowledged this node's writes up to the sequence number `dot`. */
   countRegionsCovering(dot: number): number {
     return this.#options.replicator.countRegionsCovering(dot);

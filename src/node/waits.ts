@@ -42,6 +42,7 @@ export interface Replication extends Copies {
   beginBarrier(): Barrier;
   endBarrier(barrier: Barrier): void;
   compareAll(repair: boolean): readonly RequestedComparison[];
+  withdrawComparisons(comparisons: readonly RequestedComparison[]): void;
   /** Whether every linked peer has acknowledged everything. */
   readonly isQuiet: boolean;
 }
@@ -204,8 +205,12 @@ export class Waits {
   async verify(repair: boolean, options: WaitOptions): Promise<Verification[]> {
     const comparisons = this.#replication.compareAll(repair);
     const areOver = (): boolean => comparisons.every(({ outcome }) => outcome !== undefined);
-    await this.#wait(areOver, resolveAnyway, { timeoutMs: DEFAULT_VERIFY_MS, ...options });
-    return comparisons.map(verificationOf);
+    try {
+      await this.#wait(areOver, resolveAnyway, { timeoutMs: DEFAULT_VERIFY_MS, ...options });
+      return comparisons.map(verificationOf);
+    } finally {
+      this.#replication.withdrawComparisons(comparisons);
+    }
   }
 
   /** Checks all conditions; called after each step. */

@@ -339,6 +339,11 @@ describe('merganser verify', () => {
     expect(mended.code).toBe(0);
     expect(JSON.parse(mended.out)).toMatchObject([{ node: 'us-1', peers: [{ node: 'eu-1', state: 'equal' }] }]);
     expect(eu.store.counter('calls').value()).toBe(3);
+    await eu.close();
+    expect(await run(['verify', '--at', urlOf(us)])).toMatchObject({
+      code: 2,
+      out: expect.stringContaining('not comparable yet'),
+    });
   });
 });
 

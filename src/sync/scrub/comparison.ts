@@ -107,7 +107,7 @@ export abstract class Comparison {
   protected abstract finishWalk(walk: DigestWalk): void;
   /** Called when the cells of the buckets that differ are listed. */
   protected abstract finishList(list: CellList): void;
-  /** Like `giveUp`, but a requester that has a cut also sends END, so that the other side stops too. */
+  /** Like `giveUp`, but also tells the other side to stop. */
   protected abstract fail(reason: string): void;
 
   /** Whether there are cells to process now. */
@@ -143,6 +143,11 @@ export abstract class Comparison {
   /** Excludes the buckets of cells that are about to be dropped from the comparison. */
   noteDropped(dropped: ReadonlySet<number>): void {
     if (this.walk !== undefined) for (const cell of dropped) this.walk.exclude(cell);
+  }
+
+  /** Ends the comparison on both sides, without a result. */
+  cancel(reason: string): void {
+    if (this.outcome === undefined) this.fail(reason);
   }
 
   /** Ends the comparison on this side, without a result. */

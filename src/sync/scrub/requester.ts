@@ -188,8 +188,7 @@ export class Requester extends Comparison {
     const paths = (this.#differences ?? []).map(({ path }) => path);
     // Not all buckets are listed, but each one that differs contains at least one such cell.
     const differing = Math.max(paths.length, this.#differingBuckets.length);
-    if (this.walk !== undefined)
-      this.send({ kind: 'end', id: this.id, compared, differing, paths: paths.slice(0, MAX_REPORTED_PATHS) });
+    this.send({ kind: 'end', id: this.id, compared, differing, paths: paths.slice(0, MAX_REPORTED_PATHS) });
     this.finish({ compared, reason, differing: paths });
   }
 }

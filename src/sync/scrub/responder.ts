@@ -101,6 +101,7 @@ export class Responder extends Comparison {
   }
 
   protected fail(reason: string): void {
+    this.send({ kind: 'later', id: this.id, reason });
     this.finish({ compared: false, reason, differing: [] });
   }
 }

@@ -6,8 +6,9 @@
  *
  *                 background                                  requested (`merganser verify`), also called *urgent*
  *   started by    the node with the lower name in each pair   the node that received the request
- *   when          about once per minute and peer; ten times   as soon as possible
- *                 less often if nothing was written since
+ *   when          about once per minute and peer; ten times   at once; it cancels a comparison in the background
+ *                 less often if nothing was written since.
+ *                 The most overdue peer comes first
  *   speed         10,000 cells per second, about 1 % of a     all idle time
  *                 processor
  *   repairs       cells of which one side clearly lost data   nothing. With `--repair`: these cells, and those for
@@ -51,6 +52,7 @@ const RETRY_FACTOR = 4;
 const NAMES_IN_MESSAGE = 10;
 /** Number of differing cells whose names are kept for `status`. */
 const KEPT_NAMES = 100;
+const BUSY = 'it is being compared with another node';
 
 /** The result of the last comparison with a peer. */
 interface Verdict {
@@ -92,7 +94,7 @@ export class Scrub {
   readonly #nextAt = new WeakMap<Member, number>();
   /** This node's version vector at the last comparison with each member. */
   readonly #comparedVectors = new WeakMap<Member, VersionVector>();
-  readonly #requests: RequestedComparison[] = [];
+  #requests: RequestedComparison[] = [];
   /** The comparison that this node started. */
   #started: Running | undefined;
   /** The comparison that another node started with this one. */
@@ -109,18 +111,24 @@ export class Scrub {
     });
   }
 
-  /** Requests a comparison with a peer as soon as possible. */
+  /** Requests a comparison with a peer. It waits only for earlier requests. */
   request(member: Member, repair: boolean): RequestedComparison {
     const request: RequestedComparison = { member, repair, outcome: undefined };
     this.#requests.push(request);
     return request;
   }
 
+  /** Ends a request whose result is no longer awaited, so that it repairs nothing later. */
+  withdraw(request: RequestedComparison): void {
+    this.#requests = this.#requests.filter((other) => other !== request);
+    if (this.#started?.request === request) this.#started.comparison.cancel('the request was withdrawn');
+  }
+
   /**
    * Whether `tick` should be called again at once: a comparison was requested, or long cells cut its last step short.
    */
   get hasUrgentWork(): boolean {
-    if (this.#requests.length > 0 && this.#started === undefined) return true;
+    if (this.#requests.length > 0 && this.#started?.request === undefined) return true;
     return this.#running.some(
       ({ comparison }) => (comparison.isUrgent || comparison.isInterrupted) && comparison.hasWork,
     );
@@ -155,6 +163,7 @@ export class Scrub {
     const backgroundCells = Math.min(URGENT_CELLS, Math.ceil((now - this.#tickedAt) * CELLS_PER_MS));
     const timeoutMs = TIMEOUT_MS + this.#replica.cells.end / CELLS_PER_MS;
     this.#tickedAt = now;
+    if (this.#requests.length > 0) this.#cancelBackground(this.#started, now);
     for (const running of this.#running) {
       const { comparison } = running;
       const isLinkOpen = this.#links.get(comparison.link.id) === comparison.link;
@@ -173,7 +182,14 @@ export class Scrub {
     return [this.#started, this.#served].filter((running) => running !== undefined);
   }
 
-  /** Starts a requested comparison, or else one that is due. */
+  /** Makes room for an urgent comparison. */
+  #cancelBackground(running: Running | undefined, now: number): void {
+    if (running === undefined || running.comparison.isUrgent) return;
+    running.comparison.cancel(BUSY);
+    this.#finish(running, now);
+  }
+
+  /** Starts a requested comparison, or else the one that has been due for the longest time. */
   #startNext(now: number): void {
     const request = this.#requests.shift();
     if (request !== undefined) {
@@ -182,14 +198,16 @@ export class Scrub {
       request.outcome = { compared: false, reason: 'there is no connection', share: 0, differing: [], repaired: 0 };
       return;
     }
+    let next: { readonly link: Link; readonly due: number } | undefined;
     for (const link of this.#links.all()) {
       const { member } = link;
       // A member with a lower name starts the comparisons with this node itself.
       if (member === undefined || member.node < this.#replica.node) continue;
       const due = this.#nextAt.get(member);
       if (due === undefined) this.#nextAt.set(member, now + this.#options.scrubMs);
-      else if (now >= due) return this.#start(link, undefined, now);
+      else if (now >= due && (next === undefined || due < next.due)) next = { link, due };
     }
+    if (next !== undefined) this.#start(next.link, undefined, now);
   }
 
   #start(link: Link, request: RequestedComparison | undefined, now: number): void {
@@ -206,8 +224,9 @@ export class Scrub {
 
   /** Takes part in a comparison that a peer has started. */
   #serve(link: Link, ask: Ask, now: number): void {
+    if (ask.urgent) this.#cancelBackground(this.#served, now);
     if (this.#served !== undefined) {
-      this.#send(link, { kind: 'later', id: ask.id, reason: 'it is being compared with another node' });
+      this.#send(link, { kind: 'later', id: ask.id, reason: BUSY });
       return;
     }
     const comparison = new Responder(this.#replica, link, ask, (message) => this.#send(link, message));

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { Entries } from '../../../src/crdt/log-entries.js';
 import * as Y from 'yjs';
+import type { Member } from '../../../src/sync/membership/member.js';
 import { Corruption } from '../corruption.js';
 import { Lab, type LabNode } from '../lab.js';
 
@@ -235,10 +236,53 @@ describe('a comparison', () => {
     }
   });
 
+  it('that was withdrawn repairs nothing, whether it has started or not', () => {
+    for (const ms of [0, 10]) {
+      const { lab, a, b, bad } = world();
+      PLANTED['a counter of which a slot has another value']?.(bad);
+      const request = a.replicator.scrub.request(a.replicator.membership.members.get('b') as Member, true);
+      lab.run(ms);
+      a.replicator.scrub.withdraw(request);
+      lab.run(500);
+      expect(a.store.digest()).not.toBe(b.store.digest());
+      expect(compare(lab, a, false)).toMatchObject({ compared: true, differing: 1 });
+    }
+  });
+
   it('without a connection reports the reason', () => {
     const { lab, a, b } = world();
     lab.cut(a, b);
     expect(compare(lab, a, false)).toEqual({ compared: false, differing: 0, reason: 'there is no connection' });
     expect(a.replicator.peers(lab.now)[0]?.agreement.state).toBe('unknown');
+  });
+});
+
+describe('with a store whose comparison in the background takes longer than the interval', () => {
+  /** Returns `a`, which starts all comparisons in the background, and its peers. Each one takes half a second. */
+  function busy(...names: readonly string[]): { lab: Lab; a: LabNode; peers: LabNode[] } {
+    const lab = new Lab();
+    const a = lab.start('a', { scrubMs: 20 });
+    for (let i = 0; i < 5000; i++) a.store.increment(`k${i}`);
+    const peers = names.map((name) => lab.start(name));
+    for (const peer of peers) lab.link(peer, a);
+    lab.run(200);
+    return { lab, a, peers };
+  }
+
+  it('all peers take turns', () => {
+    const { lab, a } = busy('b', 'c', 'd');
+    lab.run(2000);
+    expect(a.replicator.peers(lab.now).map(({ agreement }) => agreement.comparedShare)).toEqual([1, 1, 1]);
+  });
+
+  it.each(['a', 'c'])('a comparison that %s requests comes first', (name) => {
+    const { lab, a, peers } = busy('b');
+    const asker = name === 'a' ? a : lab.start(name);
+    if (asker !== a) lab.link(asker, peers[0] as LabNode);
+    lab.run(100);
+    const request = asker.replicator.scrub.request(asker.replicator.membership.members.get('b') as Member, false);
+    lab.run(100);
+    expect(request.outcome).toMatchObject({ compared: true });
+    expect([a, ...peers].flatMap(({ closed }) => closed)).toEqual([]);
   });
 });
