@@ -2,13 +2,14 @@
  * Administration of the cluster: lists the members, reports problems of the membership, and evicts members. To evict a
  * member is to remove it from the cluster because it will not return.
  *
- * A member that has been unreachable for `dropAfterMs` is no longer listed among the peers or dialled. It remains a
+ * A member that has been down for `dropAfterMs` is no longer listed among the peers or dialled. It remains a
  * member until it leaves or is evicted, so the other nodes keep the tombstones that it has not seen.
  */
 import type { NodeLog } from './log.js';
 import { compareText } from '../base/text-order.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import type { Engine } from '../store/engine.js';
+import { isDownFor } from '../sync/membership/member.js';
 import type { Membership } from '../sync/membership/membership.js';
 import type { NodeState } from '../sync/membership/member-table.js';
 import type { Driver } from './driver.js';
@@ -122,10 +123,14 @@ export class ClusterAdmin {
 
   /** Recommends the eviction of members that have been down for `dropAfterMs`. */
   #downMemberProblems(): string[] {
-    const down = this.members().filter(({ state, silentMs }) => state === 'down' && silentMs >= this.dropAfterMs);
+    const now = this.#driver.now();
+    const down = [...this.#membership.members.others()].filter((member) => isDownFor(member, this.dropAfterMs, now));
     if (down.length === 0) return [];
-    const longest = formatDuration(Math.max(...down.map(({ silentMs }) => silentMs)));
-    const names = down.map(({ node }) => node).join(', ');
+    const longest = formatDuration(Math.max(...down.map(({ downAt }) => now - downAt)));
+    const names = down
+      .map(({ node }) => node)
+      .sort(compareText)
+      .join(', ');
     const have = down.length === 1 ? 'member has' : 'members have';
     return [`${down.length} ${have} been down for ${longest}: evict ${names} if they will not return`];
   }

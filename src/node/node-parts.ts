@@ -16,7 +16,7 @@
 import { MerganserError } from '../base/error.js';
 import { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
-import type { Member } from '../sync/membership/member.js';
+import { isDownFor, type Member } from '../sync/membership/member.js';
 import type { PeerStatus } from '../sync/peer-status.js';
 import { Replicator } from '../sync/replicator.js';
 import { AccessControl } from './access/access-control.js';
@@ -188,8 +188,9 @@ export class NodeParts {
   /** The status of the other members, except those that have been down for long. */
   peers(): DialledPeer[] {
     const { dropAfterMs } = this.#options;
-    const isDropped = ({ state, lagMs }: PeerStatus): boolean => state === 'down' && lagMs >= dropAfterMs;
-    const peers = this.replicator.peers(this.driver.now()).filter((peer) => !isDropped(peer));
+    const { members } = this.replicator.membership;
+    const now = this.driver.now();
+    const peers = this.replicator.peers(now).filter(({ node }) => !isDownFor(members.get(node), dropAfterMs, now));
     return peers.map((peer) => ({ ...peer, dialFailure: this.#dialFailure(peer) }));
   }
 

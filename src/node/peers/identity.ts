@@ -15,7 +15,10 @@ export function newIdentity(): Identity {
     sign: (text) => sign(null, Buffer.from(text), privateKey).toString('base64url'),
     verify: (key, text, signature) => {
       const signer = publicKeyOf(key);
-      return signer !== undefined && verify(null, Buffer.from(text), signer, Buffer.from(signature, 'base64url'));
+      const bytes = Buffer.from(signature, 'base64url');
+      // The decoder accepts many spellings. With another one, a peer could make the member tables differ.
+      const isCanonical = bytes.toString('base64url') === signature;
+      return signer !== undefined && isCanonical && verify(null, Buffer.from(text), signer, bytes);
     },
     challenge: () => randomBytes(16).toString('base64url'),
   };

@@ -1,10 +1,11 @@
 /**
  * Selects the members to dial besides the seeds (the nodes in `join`): all that have an address in the member table and
- * no link to this node. One seed is therefore enough to find all members.
+ * no link to this node, unless they have been down for `dropAfterMs`. One seed is therefore enough to find all members.
  *
  * Two nodes should not dial each other at the same time, because one of the two connections would have to be closed. So
  * the node with the smaller name dials at once, and the other one only if no connection appears.
  */
+import { isDownFor } from '../../sync/membership/member.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 
@@ -49,7 +50,7 @@ export class MemberDialler {
       const waitMs = member.wasConnected ? LATER_WAIT_MS : FIRST_WAIT_MS;
       const otherDialsFirst = node < own.node && own.addresses.length > 0;
       const waitsForOther = otherDialsFirst && silentMs < waitMs;
-      const isGivenUp = silentMs > this.#dropAfterMs;
+      const isGivenUp = isDownFor(member, this.#dropAfterMs, now);
       if (waitsForOther || isGivenUp) continue;
       for (const address of addresses) urls.add(address);
     }

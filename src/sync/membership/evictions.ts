@@ -14,7 +14,7 @@ import { MAX_MEMBERS } from '../../base/limits.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import { hasLeftOrWasEvicted, type IncarnationId, type MemberRow, type MemberTable, withMark } from './member-table.js';
-import { isLinked, type Member } from './member.js';
+import { isDownFor, isLinked, type Member } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
 
@@ -25,6 +25,8 @@ import type { OwnRow } from './own-row.js';
 const CONFLICT_MS = 60_000;
 /** If the member table is more than half full, temporary members are evicted this many times sooner. */
 const CROWDED_SPEEDUP = 100;
+/** How long temporary members have to answer after the return of a member with a permanent name. */
+const ANSWER_MS = 60_000;
 
 export class Evictions {
   readonly #table: MemberTable;
@@ -35,6 +37,8 @@ export class Evictions {
   readonly #temporaryMs: number;
   /** The last order to evict this process that was ignored, because this node had evicted its sender. */
   #ignoredOrder: { readonly by: IncarnationId; readonly at: number } | undefined;
+  /** The last time at which a member with a permanent name was down. */
+  #permanentDownAt = Number.NEGATIVE_INFINITY;
 
   constructor(table: MemberTable, members: Members, own: OwnRow, links: Links, temporaryMs: number) {
     this.#table = table;
@@ -111,16 +115,21 @@ export class Evictions {
 
   /**
    * Evicts temporary members that have been down for long, because no later process will replace them. Waits while a
-   * member with a permanent name is down too, because the temporary members may still be connected to that member.
+   * member with a permanent name is down too, and shortly after that, because the temporary members may be reachable
+   * only through that member.
    */
   evictTemporary(now: number): void {
     const isCrowded = this.#table.size > MAX_MEMBERS / 2;
     const waitMs = isCrowded ? this.#temporaryMs / CROWDED_SPEEDUP : this.#temporaryMs;
     const down = [...this.#members.others()].filter((member) => member.down);
     const isTemporary = ({ node }: Member): boolean => this.#table.get(node)?.temporary === true;
-    if (down.length === 0 || !down.every(isTemporary)) return;
+    if (!down.every(isTemporary)) {
+      this.#permanentDownAt = now;
+      return;
+    }
+    if (now - this.#permanentDownAt < Math.min(waitMs, ANSWER_MS)) return;
     // No force is needed, because all of them are down.
     const force = false;
-    for (const { node, contactAt } of down) if (now - contactAt >= waitMs) this.order(node, force, now);
+    for (const member of down) if (isDownFor(member, waitMs, now)) this.order(member.node, force, now);
   }
 }

@@ -21,6 +21,9 @@
  *
  * A joining node takes over `forgotten` when its table equals that of a connected member.
  *
+ * A process that started up to T and ends after the agreement stays in all tables until the next one. A node that has
+ * dropped its row too early receives it again: see `excludes`.
+ *
  * Between steps 2 and 3, a new node can introduce an old process to a member whose digest another one has counted
  * already. Both then agree on T, with different tables. The process remains a member: see `excludes`.
  *
@@ -81,7 +84,11 @@ export class Forgetting {
     const change = this.#nextStep(own, isShared);
     if (change !== undefined) {
       this.#own.announce(change, now);
-      if (change.forgotten > own.forgotten) this.#dropEnded(change.forgotten);
+      if (change.forgotten > own.forgotten) {
+        // A node that has not taken part has the table of a member that has already dropped the rows.
+        if (own.forgetting === undefined) this.#members.setForgotten(change.forgotten);
+        else this.#dropEnded(change.forgotten);
+      }
     }
     this.#lastHash = this.#table.hash;
     this.#wasShared = isShared;
@@ -99,12 +106,12 @@ export class Forgetting {
 
   /**
    * Whether the agreement rules out the received row of a process that is not in the table. It does not if the sender
-   * has agreed on the same T, and the process still runs for it: the sender then knew the process before it agreed.
+   * has agreed on the same T and still has the row: the process then still ran for the sender when it agreed.
    * @param forgottenByPeer `forgotten` in the sender's row in the same message; 0 if the message lacks that row
    */
   excludes(row: MemberRow, forgottenByPeer: number): boolean {
     const { forgotten } = this.#own.current;
-    const isKeptByPeer = forgottenByPeer >= forgotten && !hasLeftOrWasEvicted(row);
+    const isKeptByPeer = forgottenByPeer >= forgotten;
     return row.incarnation <= forgotten && !isKeptByPeer;
   }
 
@@ -123,12 +130,14 @@ export class Forgetting {
     const others = [...this.#table.all()].filter((row) => row.node !== own.node && !hasLeftOrWasEvicted(row));
     const { forgotten, forgetting } = own;
 
-    // A node that has joined later takes over what the others have agreed on.
+    // A node that has joined later takes over what the others have agreed on. A T in the future would exclude all new
+    // processes. It is credible only if they have admitted this process, which started after it.
+    const wall = this.#options.wall();
     const agreed = agreedBy(others);
-    if (isShared && agreed > forgotten) return { forgotten: agreed, forgetting: undefined };
+    const isCredible = agreed <= Math.max(wall, own.incarnation);
+    if (isShared && isCredible && agreed > forgotten) return { forgotten: agreed, forgetting: undefined };
 
     // Steps 1 and 2: the node proposes a T of its own, or the latest one of the others. A T in the future is ignored.
-    const wall = this.#options.wall();
     const proposedByOthers = others.map((row) => row.forgetting?.upTo ?? 0).filter((time) => time <= wall);
     const upTo = Math.max(forgetting?.upTo ?? this.#timeToPropose(own), ...proposedByOthers);
     if (upTo <= forgotten) return undefined;

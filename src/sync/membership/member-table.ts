@@ -9,11 +9,13 @@
  *
  *   1. the later incarnation;
  *   2. the larger public key, if two processes have the same incarnation;
- *   3. an evicted row;
+ *   3. a closed row, and then an evicted one;
  *   4. the higher `version`, which only the node itself raises;
  *   5. a suspect row.
  *
- * A suspicion therefore holds until the node issues a newer row, and only a new incarnation can follow an eviction.
+ * A suspicion therefore holds until the node issues a newer row, and only a new incarnation can return after an
+ * eviction. If a node was evicted while it was leaving, it counts as closed: all nodes accept its own signed statement,
+ * but not all accept the mark.
  *
  * Example: `us` receives nothing from `eu`, and marks its row of version 4 as suspect. The marked row replaces the
  * unmarked one everywhere. When it reaches `eu`, that node issues version 5, which replaces both.
@@ -109,9 +111,9 @@ export function hasLeftOrWasEvicted({ state }: MemberRow): boolean {
   return state === 'closed' || state === 'evicted';
 }
 
-/** The row marked as suspect or evicted. A node that has left cannot be suspected. */
+/** The row marked as suspect or evicted. The row of a node that has left takes no mark. */
 export function withMark(row: MemberRow, mark: Mark): MemberRow {
-  return mark === 'suspect' && row.announced === 'closed' ? withoutMark(row) : { ...row, state: mark };
+  return row.announced === 'closed' ? withoutMark(row) : { ...row, state: mark };
 }
 
 /** The row as its node has announced it: neither suspect nor evicted. */
@@ -218,6 +220,7 @@ export function compareRows(a: MemberRow, b: MemberRow): number {
   return (
     a.incarnation - b.incarnation ||
     compareText(a.key, b.key) ||
+    Number(a.state === 'closed') - Number(b.state === 'closed') ||
     Number(a.state === 'evicted') - Number(b.state === 'evicted') ||
     a.version - b.version ||
     Number(a.state === 'suspect') - Number(b.state === 'suspect') ||

@@ -52,19 +52,26 @@ export interface Member {
 
   // The stages of failure detection (members.ts).
 
-  /** The start of the silence for which this node will suspect the member; undefined once it has done so. */
+  /** The start of the silence for which this node will suspect the member; undefined while it does not observe it. */
   silentSince: number | undefined;
   /** When this node or another one began to suspect the member; undefined if it is not suspected. */
   suspectedAt: number | undefined;
-  /** Factor for the time until a suspicion. It doubles with each refutation: a distant member needs longer. */
+  /** Factor for the time to refute a suspicion. It doubles if a refutation is late: a distant member needs longer. */
   suspicionFactor: number;
   down: boolean;
+  /** When the member went down, if it is `down`. Without stalls. */
+  downAt: number;
   /** When this incarnation announced its orderly stop. */
   stoppedAt: number | undefined;
 }
 
 export function isLinked({ linkId }: Member): boolean {
   return linkId !== undefined;
+}
+
+/** Whether the member has been down for `ms`. The last message of a member without a link can be much older. */
+export function isDownFor(member: Member | undefined, ms: number, now: number): boolean {
+  return member?.down === true && now - member.downAt >= ms;
 }
 
 /**
@@ -95,5 +102,6 @@ export function newMember({ node, region, incarnation, state, types = [] }: Memb
     aliveAt: now,
     suspicionFactor: 1,
     down: false,
+    downAt: now,
   };
 }

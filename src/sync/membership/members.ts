@@ -6,8 +6,12 @@
  *
  *   silent     since its last message, or since this node began to observe it (`silentSince`)
  *   suspected  after half of `downAfterMs`: this node marks it in the table (`suspectedAt`). Only the suspected
- *              node can refute that, by a newer row of its own. It is then silent again
- *   down       after all of `downAfterMs`. Its shares of gauges and presences are hidden until its next message
+ *              node can refute that, by a newer row of its own
+ *   down       after the other half, times `suspicionFactor`. Its shares of gauges and presences are hidden until its
+ *              next message or row
+ *
+ * A refutation shows that another member has a link to the node, and will suspect it in time. So this node observes it
+ * again only after a message from it, or when a member that may have had this link goes down or ends.
  *
  * Example with a `downAfterMs` of 3 seconds: the link to `eu-1` breaks, although `eu-1` runs. After 1.5 seconds this
  * node suspects it. `eu-1` learns of that through another member, and refutes it. If it had crashed, it would be down
@@ -29,7 +33,7 @@ import { isLinked, type Member, newMember } from './member.js';
 import { hasLeftOrWasEvicted, withMark, type MemberTable, type MemberRow } from './member-table.js';
 
 /** See `Member.suspicionFactor`. */
-const MAX_SUSPICION_FACTOR = 1024;
+const MAX_SUSPICION_FACTOR = 8;
 
 export class Members {
   readonly #actors: ActorTable;
@@ -75,7 +79,7 @@ export class Members {
     const { node, incarnation } = row;
     this.#actors.nodes.setMember(node, incarnation, hasLeftOrWasEvicted(row));
     const known = this.#byNode.get(node);
-    if (hasLeftOrWasEvicted(row)) return this.#endMember(row, known);
+    if (hasLeftOrWasEvicted(row)) return this.#endMember(row, known, now);
     const member = known ?? this.#former.get(node) ?? newMember(row, now);
     this.#byNode.set(node, member);
     this.#former.delete(node);
@@ -167,7 +171,10 @@ export class Members {
 
   /** Does not count a stall, in which this process was blocked and read no messages, as silence of the members. */
   excludeStall(stallMs: number, now: number): void {
-    for (const member of this.#byNode.values()) member.contactAt = Math.min(now, member.contactAt + stallMs);
+    for (const member of this.#byNode.values()) {
+      member.contactAt = Math.min(now, member.contactAt + stallMs);
+      member.downAt = Math.min(now, member.downAt + stallMs);
+    }
   }
 
   /**
@@ -179,9 +186,9 @@ export class Members {
     for (const member of this.#byNode.values()) {
       if (member.down || isLinked(member)) continue;
       // The member has this long to show a sign of life, and as long again to refute the suspicion.
-      const patienceMs = (downAfterMs / 2) * member.suspicionFactor;
+      const patienceMs = downAfterMs / 2;
       if (msSince(member.silentSince, now) >= patienceMs) this.#suspect(member, now);
-      const hasFailedToRefute = msSince(member.suspectedAt, now) >= patienceMs;
+      const hasFailedToRefute = msSince(member.suspectedAt, now) >= patienceMs * member.suspicionFactor;
       if (hasFailedToRefute && now - member.contactAt >= downAfterMs) newlyDown.push(member);
     }
     for (const member of newlyDown) this.#markDown(member, now);
@@ -249,10 +256,11 @@ export class Members {
   }
 
   /** Removes a member that has left or was evicted. Returns the id of the link to close. */
-  #endMember({ node, state, incarnation }: MemberRow, known: Member | undefined): number | undefined {
+  #endMember({ node, state, incarnation }: MemberRow, known: Member | undefined, now: number): number | undefined {
     if (known === undefined) return undefined;
     this.#byNode.delete(node);
     this.#former.set(node, known);
+    if (known.wasConnected && !known.down) this.#observeUnlinked(now);
     // A node that leaves closes its links itself, after its last messages.
     const closesLinkItself = state !== 'evicted' && known.incarnation === incarnation;
     return closesLinkItself ? undefined : known.linkId;
@@ -261,8 +269,7 @@ export class Members {
   /** Records that the member has published a new row, which refutes any suspicion. */
   #refute(member: Member, now: number): void {
     member.aliveAt = now;
-    if (member.suspectedAt !== undefined)
-      member.suspicionFactor = Math.min(2 * member.suspicionFactor, MAX_SUSPICION_FACTOR);
+    if (member.down) member.suspicionFactor = Math.min(2 * member.suspicionFactor, MAX_SUSPICION_FACTOR);
     this.#clearSuspicion(member);
   }
 
@@ -282,8 +289,13 @@ export class Members {
 
   #markDown(member: Member, now: number): void {
     member.down = true;
+    member.downAt = now;
     this.#actors.nodes.setDown(member.node, true);
-    // This member may have been the one that was connected to others, so this node observes them itself now.
+    this.#observeUnlinked(now);
+  }
+
+  /** Observes the members without a link again, because the member that was connected to them may be gone. */
+  #observeUnlinked(now: number): void {
     for (const other of this.#byNode.values()) if (other.linkId === undefined && !other.down) other.silentSince = now;
   }
 }

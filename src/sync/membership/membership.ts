@@ -337,9 +337,11 @@ export class Membership {
     if (row.node === this.own.node) return this.#receiveOwnRow(row, from, now);
     this.#forgetting.revokeIfContradicted(row, known, now);
     if (known !== undefined && isSameProcess(row, known)) {
-      const hasPeerMissedEviction = known.state === 'evicted' && received.state !== 'evicted';
+      const isEvicted = known.state === 'evicted';
+      const hasPeerMissedEviction = isEvicted && !hasLeftOrWasEvicted(received);
       if (hasPeerMissedEviction) this.evictions.relay(from, known);
-      this.table.put(row, now);
+      // An eviction applies to the process, so it also marks a later version of the row.
+      this.table.put(isEvicted ? withMark(row, 'evicted') : row, now);
       return;
     }
     // The row is that of an unknown node, or of another process than the known one.
@@ -348,9 +350,10 @@ export class Membership {
   }
 
   #verifySignature(row: MemberRow, known: MemberRow | undefined): void {
-    // This signature was verified when the known row arrived.
-    if (known?.signature === row.signature && isSameProcess(known, row)) return;
-    if (!this.#options.identity.verify(row.key, statementOf(row), row.signature))
+    const statement = statementOf(row);
+    // The same signature of the same statement was verified when the known row arrived.
+    if (known?.signature === row.signature && statementOf(known) === statement) return;
+    if (!this.#options.identity.verify(row.key, statement, row.signature))
       throw new MerganserError('MALFORMED_MESSAGE', `the row of ${row.node} has no valid signature`);
   }
 

@@ -18,7 +18,8 @@
  * Whether a new process continues with the actor of the earlier one is decided in ../replication/actor-reuse.ts.
  *
  * Example with the default times (`downAfterMs` 3 s, `heartbeatMs` 1 s): the node `eu-1` crashes and is started
- * again. Its new process connects to `us-1`, which has not noticed the crash.
+ * again. Its new process connects to `us-1`, which has just lost its link to the earlier one. (If that link is still
+ * open, the times count from its end, after 5 s of silence.)
  *
  *   0 s     `us-1` suspects that the earlier process has ended, and lets the new one wait.
  *   1.5 s   Half of `downAfterMs` has passed. The earlier process has not refuted the suspicion, so it is presumed

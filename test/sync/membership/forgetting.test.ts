@@ -2,7 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { MAX_MEMBERS } from '../../../src/base/limits.js';
 import type { ReplicatorOptions } from '../../../src/sync/options.js';
+import { writeTable } from '../../../src/sync/membership/table-message.js';
 import { Lab, type LabNode } from '../lab.js';
+import { connect, LINK, row, table } from '../liar.js';
 
 const KEPT = 2;
 
@@ -215,6 +217,55 @@ describe('a cluster', () => {
       expect(states(node).sort()).toEqual(['a alive', 'b alive', 'late alive', 'old alive']);
   });
 
+  it('gives a new node the row of an old member that has left since the last agreement', () => {
+    const cluster = new Cluster();
+    const { lab, a, b } = cluster;
+    while (a.replicator.membership.own.forgotten === 0) cluster.leave(cluster.join(`brief ${lab.now}`));
+    lab.run(100);
+    cluster.leave(b);
+    const late = cluster.join('late');
+    lab.run(100);
+    expect(late.replicator.membership.own.forgotten).toBe(a.replicator.membership.own.forgotten);
+    expect(states(late)).toContain('b closed');
+    expect(late.replicator.membership.table.hash).toBe(a.replicator.membership.table.hash);
+  });
+
+  it('has equal tables if an old member leaves while only some members have seen the agreement', () => {
+    const cluster = new Cluster();
+    const { lab, a, b } = cluster;
+    const old = cluster.join('old');
+    lab.link(old, b);
+    for (let i = 0; i < 2 * KEPT; i++) cluster.leave(cluster.join(`brief ${i}`));
+    const last = cluster.join('last');
+    lab.run(100);
+    // `b` proposes together with `a`, but learns of the proposal of `old` only after `old` has left.
+    last.replicator.membership.announceClosed(lab.now);
+    while (a.replicator.membership.own.forgetting === undefined) lab.run(10);
+    for (const from of [a, old]) lab.hold(from, b, true);
+    lab.run(100);
+    expect([a, b].map(({ replicator }) => replicator.membership.own.forgotten > 0)).toEqual([true, false]);
+    cluster.leave(old);
+    lab.run(100);
+    lab.hold(a, b, false);
+    lab.run(3000);
+    expect(states(b).sort()).toEqual(states(a).sort());
+  });
+
+  it('does not take over from a faulty peer that the processes of the future have ended', () => {
+    const lab = new Lab();
+    const a = lab.start('a');
+    connect(lab, a, LINK);
+    const { membership } = a.replicator;
+    a.replicator.receive(LINK, table(row({ node: 'liar', version: 2, forgotten: 2 ** 50 })), lab.now);
+    lab.run(100);
+    const { hash } = membership.table;
+    a.replicator.receive(LINK, writeTable({ senderHash: hash, receiverHash: hash, rows: [] }), lab.now);
+    lab.run(100);
+    lab.link(lab.start('new'), a);
+    lab.run(100);
+    expect(states(a)).toContain('new alive');
+  });
+
   it('takes back what it has forgotten once one of its members knows all nodes', () => {
     const lab = new Lab();
     const away = new Cluster(lab, ['c', 'd'], 100, false);
@@ -266,7 +317,39 @@ describe('a temporary member that does not answer', () => {
     lab.run(30_000);
     expect(states(a)).toContain('temporary suspect');
     lab.link(lab.start('lasting', { incarnation: 2 }), a);
-    lab.run(1000);
+    lab.run(21_000);
     expect(states(a)).toEqual(expect.arrayContaining(['temporary evicted', 'lasting alive']));
+  });
+
+  /** Two temporary nodes that are linked to a server only, for longer than `temporaryMs`. */
+  function star(): { lab: Lab; server: LabNode; two: LabNode } {
+    const lab = new Lab();
+    const start = (name: string): LabNode => lab.start(name, { temporaryMs: 10_000, temporary: name !== 'server' });
+    const [server, one, two] = [start('server'), start('one'), start('two')];
+    for (const node of [one, two]) lab.link(node, server);
+    lab.run(11_000);
+    return { lab, server, two };
+  }
+
+  it('is evicted only after it was down for the whole time, also by a node that never had a link to it', () => {
+    const { lab, server, two } = star();
+    lab.cut(two, server);
+    lab.run(12_000);
+    expect(states(server)).toContain('two suspect');
+    lab.run(2000);
+    expect(states(server)).toContain('two evicted');
+  });
+
+  it('is not evicted by a node that returns after it was isolated itself', () => {
+    const lab = new Lab();
+    const server = lab.start('server');
+    const isolated = lab.start('isolated', { temporaryMs: 10_000 });
+    for (const node of [isolated, lab.start('temporary', { temporary: true })]) lab.link(node, server);
+    lab.run(100);
+    lab.cut(isolated, server);
+    lab.run(30_000);
+    lab.link(isolated, server);
+    lab.run(11_000);
+    for (const node of [server, isolated]) expect(states(node)).toContain('temporary alive');
   });
 });

@@ -51,7 +51,9 @@ describe('a member table from a faulty peer', () => {
     const forged = { ...rowOf(scene.victim, 'honest'), version: 9, ...change };
     const liar = testIdentity('the liar');
     scene.receive(hello(), table({ ...forged, signature: liar.sign(statementOf(forged)) }));
-    expect(outcome(scene)).toEqual([MALFORMED]);
+    // The second attempt keeps the signature that the node made for its real row.
+    scene.receive(hello(), table(forged));
+    expect(outcome(scene)).toEqual([MALFORMED, MALFORMED]);
   });
 
   it.each([1, 2, 2 ** 41, 2 ** 52])(

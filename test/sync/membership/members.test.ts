@@ -98,10 +98,24 @@ describe('members', () => {
     for (const node of ['b', 'c']) table.put({ ...ROW, node, version: 2 }, 0);
     table.put({ ...ROW, version: 2, state: 'suspect' }, 0);
     expect(known.checkSilence(9000, 3000).map(({ node }) => node)).toEqual(['b']);
-    known.checkSilence(11_999, 3000);
+    known.checkSilence(10_499, 3000);
     expect(table.get('c')?.state).toBe('alive');
-    known.checkSilence(12_000, 3000);
+    known.checkSilence(10_500, 3000);
     expect(table.get('c')?.state).toBe('suspect');
+  });
+
+  it('that refute too late get twice the time for the next refutation, up to a limit', () => {
+    const world = members();
+    const b = member(world);
+    let now = 3000;
+    const waits = [2, 3, 4, 5, 6].map((version) => {
+      const suspectedAt = now;
+      world.members.probe(b, now);
+      while (!b.down) world.members.checkSilence((now += 500), 3000);
+      world.table.put({ ...ROW, version }, now);
+      return now - suspectedAt;
+    });
+    expect(waits).toEqual([1500, 3000, 6000, 12_000, 12_000]);
   });
 
   it('with a connection are never down', () => {

@@ -131,6 +131,33 @@ describe('a suspicion', () => {
     expect([a, b].map((node) => node.events.filter(({ event }) => event === 'down').length)).toEqual([1, 1]);
   });
 
+  it('that was refuted in time does not delay the detection of a later crash', () => {
+    const { lab, a, b, c } = line();
+    for (let incarnation = 1; incarnation <= 3; incarnation++) {
+      const other = lab.start('other', { incarnation });
+      lab.link(other, a);
+      lab.run(100);
+      other.replicator.stop(lab.now);
+      lab.deliver();
+      lab.kill(other);
+      lab.run(7000);
+    }
+    lab.cut(b, c);
+    lab.run(3100);
+    expect(a.replicator.membership.members.get('c')?.down).toBe(true);
+  });
+
+  it('arises if the only member that was connected to a node has left', () => {
+    const { lab, a, b } = line();
+    lab.run(4000);
+    b.replicator.membership.announceClosed(lab.now);
+    b.replicator.stop(lab.now);
+    lab.deliver();
+    lab.kill(b);
+    lab.run(3100);
+    expect(a.replicator.membership.members.get('c')?.down).toBe(true);
+  });
+
   it('from a faulty peer has no effect', () => {
     const { lab, a, b } = pair();
     const own = row(b, 'b') as MemberRow;
@@ -207,6 +234,21 @@ describe('an evicted node', () => {
     lab.hold(a, d, false);
     lab.run(3000);
     expect([row(d, 'c')?.state, hashes(a, b, d).size]).toEqual(['evicted', 1]);
+  });
+
+  it.each([
+    ['announceStopping', 'evicted'],
+    ['announceClosed', 'closed'],
+  ] as const)('has the same row everywhere if only one member has seen its %s', (announce, state) => {
+    const { lab, a, b, c } = line();
+    lab.cut(a, b);
+    c.replicator.membership[announce](lab.now);
+    lab.run(100);
+    lab.kill(c);
+    a.replicator.membership.evict('c', true, lab.now);
+    lab.link(a, b, false);
+    lab.run(3000);
+    expect([row(a, 'c')?.state, hashes(a, b).size]).toEqual([state, 1]);
   });
 
   it('continues if it has evicted the other node as well, and so does that one', () => {
@@ -357,6 +399,20 @@ describe('a node that a peer refuses because it was replaced', () => {
     lab.run(50);
     expect(b.store.counter('calls').value()).toBe(1);
   });
+});
+
+it.each(['before', 'after'])('a node that closes %s all peers refuse it accepts no writes after a new link', (when) => {
+  const { lab, a, b } = pair();
+  const close = (): void => a.store.fence(new MerganserError('SHUTTING_DOWN', 'the node is closed'));
+  lab.cut(a, b);
+  connect(lab, a, 99);
+  a.replicator.receive(99, writeGoodbye({ code: 'EVICTED', message: 'evicted', newestIncarnation: 0 }), lab.now);
+  if (when === 'before') close();
+  lab.run(4000);
+  if (when === 'after') close();
+  lab.link(a, b);
+  lab.run(100);
+  expect(() => a.store.increment('calls')).toThrow(expect.objectContaining({ code: 'SHUTTING_DOWN' }));
 });
 
 describe('a leaving node', () => {
