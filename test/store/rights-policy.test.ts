@@ -218,3 +218,8 @@ describe('the turn to give rights', () => {
     expect(new Set(turns).size).toBe(givers.length);
   });
 });
+
+it('requests a number of rights that can be encoded, also after the largest operation was refused', () => {
+  const account = { ...RESTING, position: 60, recentUse: 60, refusedAmount: Number.MAX_SAFE_INTEGER };
+  expect(totalToRequest(account)).toBe(Number.MAX_SAFE_INTEGER);
+});

@@ -103,7 +103,7 @@ export function totalToRequest(account: AccountView): number {
   const outstanding = Math.max(0, requestedTotal - received);
   const ownShortfall = shortfall(account, unused);
   const isRunningOut = unused < Math.max(recentUse, refusedAmount);
-  if (isRunningOut && ownShortfall > outstanding) return received + ownShortfall;
+  if (isRunningOut && ownShortfall > outstanding) return Math.min(received + ownShortfall, Number.MAX_SAFE_INTEGER);
   // A node that kept requesting while it gives would pass the same rights back and forth.
   const shouldWithdraw = outstanding > 0 && ownShortfall <= 0;
   return shouldWithdraw ? received : requestedTotal;
