@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { BuiltIn } from '../../src/crdt/schema.js';
 import { finish } from '../../src/base/steps.js';
 import { Access } from '../../src/store/access.js';
@@ -27,6 +27,29 @@ function timed(): { db: Engine; pass: (ms: number) => void; setClock: (ms: numbe
   };
   return { db, pass, setClock };
 }
+
+describe('keys that cannot be removed yet', () => {
+  it('are examined less and less often while a member is unreachable', () => {
+    const { db, pass } = timed();
+    const horizon = vi.spyOn(db.replica.cluster, 'horizon').mockReturnValue(undefined);
+    db.increment('calls', 1, { ttl: 10 });
+    pass(MINUTE);
+    const calls = horizon.mock.calls.length;
+    horizon.mockRestore();
+    expect(calls).toBeLessThan(100);
+  });
+
+  it('are hidden in time while a large key is being removed', () => {
+    const { db, pass } = timed();
+    for (let i = 0; i < 10_000; i++) db.set('large').add(`${i}`);
+    db.expire('large', 10);
+    db.increment('small', 1, { ttl: 300 });
+    let changes = 0;
+    db.watch('counter', 'small', () => changes++);
+    pass(500);
+    expect(changes).toBe(1);
+  });
+});
 
 /** A write for each type that can expire. */
 const WRITES: Readonly<Partial<Record<BuiltIn, (db: Engine) => void>>> = {

@@ -94,6 +94,12 @@ export class Deadlines {
     this.#earliestUnit = Math.min(this.#earliestUnit, unit);
   }
 
+  /** Schedules a cell, also if it is scheduled for an earlier time. */
+  postpone(cell: number, time: number, now: number): void {
+    this.#segmentOf(cell)[cell & MASK] = NO_UNIT;
+    this.schedule(cell, time, now);
+  }
+
   /** Takes one cell that is due; NO_CELL if there is none. */
   take(now: number): number {
     while (this.#openUnit !== NO_UNIT || this.#openNext(now)) {

@@ -47,10 +47,11 @@ import type { Replica } from '../replica.js';
 const KEYS_PER_CALL = 1000;
 /**
  * A key that cannot be removed yet is examined again after this time, and then after an eighth of the time since it
- * expired.
+ * expired, up to MAX_RETRY_MS.
  */
 const FIRST_RETRY_MS = 250;
 const RETRY_SHARE_OF_AGE = 1 / 8;
+const MAX_RETRY_MS = 5000;
 /** A key whose removal was refused is examined again after this time. */
 const REFUSED_MS = 600_000;
 /** A node that is not responsible removes a key if the responsible one has not done so within this time. */
@@ -88,7 +89,7 @@ export class ExpiryCleanup {
     expiryIndex.updateClock(now);
     // The removals wait until large frames are merged. Readers see no expired key meanwhile, as they check the time.
     if (overlay !== undefined) return;
-    if (this.#removal !== undefined) return this.#continueInBackground();
+    if (this.#removal !== undefined) this.#continueInBackground();
     /** Computed once, and only if a key is due, because the computation visits all members. */
     let horizons: { readonly ofAll: Horizon | undefined; readonly ofLinked: Horizon | undefined } | undefined;
     for (let left = KEYS_PER_CALL; left > 0; left--) {
@@ -96,8 +97,9 @@ export class ExpiryCleanup {
       if (expiryCell === NO_CELL) return;
       if (!this.#hideKeyIfDue(expiryCell)) continue;
       horizons ??= { ofAll: cluster.horizon('all'), ofLinked: cluster.horizon('linked') };
-      this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll);
-      if (this.#removal !== undefined) break;
+      // While a large key is being removed, other keys are only hidden.
+      if (this.#removal !== undefined) expiryIndex.retryAfter(expiryCell, FIRST_RETRY_MS);
+      else this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll);
     }
     // More keys may be due.
     changes.requestStep();
@@ -129,7 +131,8 @@ export class ExpiryCleanup {
     const isPastEverywhere = this.#isPastEverywhere(expiresAt, horizon);
     if (!isPastEverywhere && ageMs > UNREACHABLE_AFTER_MS) this.#lastUnreachableAt = this.#now;
     const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs);
-    if (!mayRemove) return expiryIndex.retryAfter(expiryCell, Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE));
+    const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), MAX_RETRY_MS);
+    if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
     if (this.#isRegister(expiryCell)) {
       const { self } = this.#replica;
       return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));

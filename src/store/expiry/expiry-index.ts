@@ -219,7 +219,7 @@ export class ExpiryIndex {
   /** Lets `takeDue` return an expiry cell again after this many milliseconds. */
   retryAfter(expiryCell: number, ms: number): void {
     const now = this.clock.now();
-    this.#deadlines.schedule(expiryCell, now + ms, now);
+    this.#deadlines.postpone(expiryCell, now + ms, now);
   }
 
   /** Sets EXPIRES and EXPIRED of an expiry cell and its key. @param flags these two flags */
