@@ -14,8 +14,10 @@ import { checkKey } from '../base/key.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../base/known-options.js';
 import { finish } from '../base/steps.js';
 import { checkVersions, type Versions } from '../base/transaction-conditions.js';
+import { bounded } from '../crdt/bounded.js';
 import type { TypeName } from '../crdt/crdt.js';
 import type { Access } from './access.js';
+import { NO_CELL } from './cells.js';
 import { type AnyDocument, Collection, type CollectionOptions } from './collections/collection.js';
 import { dataTypeOf } from './data-type.js';
 import { HandleSource } from './handle-source.js';
@@ -88,6 +90,8 @@ export class Store extends HandleSource {
     if (type === undefined) {
       // Other regions may have a value that was evicted here.
       if (this.#access.replica.caches?.holds(key) === true) this.register(key).delete();
+      // A refused operation on a bounded counter stores its bounds, although the key does not exist.
+      if (this.#access.replica.cells.findKey(bounded.tag, key) !== NO_CELL) this.bounded(key).delete();
       return false;
     }
     const dataType = dataTypeOf(type);

@@ -9,10 +9,20 @@
 import { WATCHED } from './cells.js';
 import type { Replica } from './replica.js';
 
+interface Watcher {
+  readonly changed: () => void;
+  /** The position in the feed at which it started. */
+  readonly since: number;
+  /** The value of `Watch.#round` when it started. */
+  readonly round: number;
+}
+
 export class Watch {
   #replica: Replica;
-  /** Watched cell → watchers, each with the position in the feed at which it started. */
-  #watchers = new Map<number, Map<() => void, number>>();
+  /** By the watched cell. */
+  #watchers = new Map<number, Set<Watcher>>();
+  /** Counts the rounds in which watchers are called. A watcher that starts during a round is not called in it. */
+  #round = 0;
   /** The position in the feed up to which watchers were called. */
   #deliveredUpTo = 0;
   /** `actors.visibilityVersion` at the last delivery. That number changes when a node goes down or returns. */
@@ -27,13 +37,14 @@ export class Watch {
     const { cells } = this.#replica;
     let watchers = this.#watchers.get(cell);
     if (watchers === undefined) {
-      watchers = new Map();
+      watchers = new Set();
       this.#watchers.set(cell, watchers);
       cells.setFlag(cell, WATCHED, true);
     }
-    watchers.set(changed, this.#replica.changes.seal());
+    const watcher = { changed, since: this.#replica.changes.seal(), round: this.#round };
+    watchers.add(watcher);
     return () => {
-      watchers.delete(changed);
+      watchers.delete(watcher);
       if (watchers.size > 0 || this.#watchers.get(cell) !== watchers) return;
       this.#watchers.delete(cell);
       cells.setFlag(cell, WATCHED, false);
@@ -87,9 +98,10 @@ export class Watch {
   /** Calls the watchers. Errors: the first error of a watcher, thrown after all of them were called. */
   #callWatchers(changedKeys: ReadonlyMap<number, number>): void {
     const errors: unknown[] = [];
+    this.#round++;
     for (const [key, position] of changedKeys) {
-      for (const [changed, since] of this.#watchers.get(key) ?? []) {
-        if (position <= since) continue;
+      for (const { changed, since, round } of this.#watchers.get(key) ?? []) {
+        if (position <= since || round === this.#round) continue;
         try {
           changed();
         } catch (error) {

@@ -19,6 +19,15 @@ describe('a bounded counter on a single node', () => {
     expect([trunk.value(), trunk.available(), trunk.availableUp()]).toEqual([0, 0, 480]);
   });
 
+  it('can get other bounds after a delete, also if its only operation was refused', () => {
+    const db = store();
+    expect(code(() => db.bounded('trunk', { min: 0, max: 10 }).increment(20))).toBe('INSUFFICIENT_RIGHTS');
+    db.runBackgroundWork(1000);
+    db.delete('trunk');
+    db.bounded('trunk', { min: 0, max: 100 }).increment(20);
+    expect(db.bounded('trunk').value()).toBe(20);
+  });
+
   it('without an upper limit accepts increments up to the safe integers', () => {
     const account = store().bounded('account', { min: -500 });
     expect([account.value(), account.available(), account.availableUp()]).toEqual([-500, 0, Number.MAX_SAFE_INTEGER]);

@@ -134,3 +134,13 @@ describe('a stream', () => {
     expect(finish(steps)).toEqual([]);
   });
 });
+
+it('a query of a snapshot pauses while it reads the documents that have changed', () => {
+  const db = store();
+  const calls = db.collection('calls', { indexes: ['state'] });
+  repeat(MANY, (i) => calls.set(`${i}`, { state: 'queued' }));
+  const snapshot = db.snapshot().collection('calls');
+  repeat(MANY, (i) => calls.update(`${i}`, { state: 'up' }));
+  snapshot.find({ state: 'none' });
+  expect([...snapshot.findInSteps({ state: 'none' })].length).toBeGreaterThan(MANY / 10);
+});

@@ -116,3 +116,32 @@ describe('a watcher', () => {
     expect(values).toEqual([0, 3]);
   });
 });
+
+it('a function that watches a key twice is stopped once by each stop', () => {
+  const { db } = watched();
+  const changed = vi.fn<() => void>();
+  const stop = db.watch('counter', 'other', changed);
+  db.watch('counter', 'other', changed);
+  stop();
+  db.increment('other');
+  db.notifyWatchers();
+  expect(changed).toHaveBeenCalledOnce();
+});
+
+it('a watcher of a gauge that starts again in its callback is called once when a node goes down', () => {
+  const { lab, a, b } = pair();
+  a.store.gauge('busy').set(1);
+  lab.run(100);
+  b.store.watch('gauge', 'busy', () => undefined);
+  let calls = 0;
+  const watch = (): void => {
+    const stop = b.store.watch('gauge', 'busy', () => {
+      stop();
+      if (++calls < 10) watch();
+    });
+  };
+  watch();
+  b.store.replica.actors.nodes.setDown('a', true);
+  b.store.notifyWatchers();
+  expect(calls).toBe(1);
+});

@@ -6,7 +6,7 @@
  * Example: order 5 was open when the snapshot was opened, and has been paid since. A query of the open orders finds the
  * others through the index, and order 5 in the snapshot.
  *
- * Cost: that of the same query now, and some microseconds for each document that has changed since.
+ * Cost: that of the same query now, and some tens of microseconds for each document that has changed since.
  */
 import { type NoOptions, NO_OPTIONS, refuseOptions } from '../../base/known-options.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
@@ -31,6 +31,9 @@ import {
   type Query,
 } from './query.js';
 import { compareValues } from './value-order.js';
+
+/** Each changed document is copied from the snapshot, which takes much longer than reading a present one. */
+const COPIES_PER_STEP = 4;
 
 /** Use `snapshot.collection(name)`. */
 export class SnapshotCollection<T extends object = AnyDocument> {
@@ -79,7 +82,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     try {
       for (;;) {
         yield* catalogOf(this.#view.present).listIfSmall(this.name);
-        this.#view.noteChanges();
+        yield* this.#view.noteChangesInSteps();
         // Changed documents are dropped from this search's result, so its limit is raised by their number.
         const limit = checked.limit + this.#view.changes;
         const search = catalogOf(this.#view.present).search(this.name, { ...checked, limit });
@@ -120,7 +123,8 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   /** Adds the documents that have changed since, if they fulfilled the conditions then. */
   *#addChanged(found: Map<string, Fields>, { filters, order, after }: CheckedQuery, form: Form): Steps<void> {
     while (this.#view.present.replica.overlay !== undefined) yield LATER;
-    for (const key of this.#view.changedKeys(this.#prefix)) {
+    for (const [i, key] of (yield* this.#view.changedKeys(this.#prefix)).entries()) {
+      if (i % COPIES_PER_STEP === COPIES_PER_STEP - 1) yield;
       if (found.has(key)) continue;
       const access = yield* this.#view.accessInSteps(key);
       if (access.typeOf(key) !== map.name) continue;

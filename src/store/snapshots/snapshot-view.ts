@@ -135,10 +135,10 @@ export class SnapshotView {
    * The keys with a prefix that existed when the view was created, and have changed since. Also brings `hasChanged` up
    * to date, like `noteChanges`. Errors: SNAPSHOT_CLOSED.
    */
-  changedKeys(prefix: string): string[] {
+  changedKeys(prefix: string): Steps<string[]> {
     this.#images.checkOpen();
     this.present.replica.finishMerging();
-    return finish(this.#keys.changedKeys(prefix));
+    return this.#keys.changedKeys(prefix);
   }
 
   /** Like `keys`, in steps. */
@@ -150,6 +150,12 @@ export class SnapshotView {
   noteChanges(): void {
     this.#images.checkOpen();
     finish(this.#keys.noteChanges());
+  }
+
+  /** Like `noteChanges`, but misses the changes that are made during its pauses. */
+  noteChangesInSteps(): Steps<void> {
+    this.#images.checkOpen();
+    return this.#keys.noteChanges();
   }
 
   /** Whether the key has changed, as far as `noteChanges`, `changedKeys` or a listing has found. */
