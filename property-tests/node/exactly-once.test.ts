@@ -170,8 +170,9 @@ class World {
       client.send(true);
       client.close();
     }
-    // Sessions of crashed nodes are closed by others.
-    for (let i = 1; i <= 3; i++) {
+    // Sessions of crashed nodes are closed by others. In the worst case, a node first waits for the client and keeps its
+    // results, then closes the session, then removes it. Each of these timers fires in a round of its own.
+    for (let i = 1; i <= 4; i++) {
       for (const { node } of this.#running()) node.ahead = i * 2 * HOUR_MS;
       for (const { timers } of this.#running()) timers.pass(HOUR_MS);
       this.#pass(5000);
