@@ -189,11 +189,12 @@ it.each<[string, readonly Exchange[]]>([
     ],
   ],
   [
-    'an empty stream outlasts its last group',
+    'an empty stream outlasts its last group, and a copy through DUMP',
     [
       ['XGROUP CREATE jobs first $ MKSTREAM', 'OK'],
       ['XGROUP DESTROY jobs first', 1],
-      ['XGROUP CREATE jobs second $', 'OK'],
+      ["EVAL return(redis.call('RESTORE','copy',0,redis.call('DUMP','jobs'))) 0", 'OK'],
+      ['XGROUP CREATE copy second $', 'OK'],
     ],
   ],
   [

@@ -100,7 +100,8 @@ function* streamElements({ entries, last, deleted, removed, groups }: StreamCont
   }
   const lastEntryId = entries.at(-1)?.[0] ?? FIRST_ID;
   const historyFollowsFromEntries = last === lastEntryId && removed === 0;
-  if (!historyFollowsFromEntries) yield { last, deleted, removed };
+  // Without entries and groups, only its history lets the stream exist.
+  if (!historyFollowsFromEntries || entries.length + groups.length === 0) yield { last, deleted, removed };
   for (const { name, after, read, consumers } of groups) {
     const group = storedName(name);
     yield { group, after, read };
