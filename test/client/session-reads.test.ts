@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { SessionReads } from '../../src/client/session-reads.js';
 import { Op } from '../../src/protocol/methods.js';
+import { nextTurn } from '../next-turn.js';
 
 interface Request {
   readonly code: number;
@@ -22,11 +23,9 @@ function readsOf(): { reads: SessionReads; requests: Request[] } {
   return { reads, requests };
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-
 async function answer(request: Request | undefined, value?: string): Promise<void> {
   request?.resolve(value as never);
-  await turn();
+  await nextTurn();
 }
 
 describe("a session with read: 'session'", () => {
@@ -38,7 +37,7 @@ describe("a session with read: 'session'", () => {
     reads.noteCall();
     reads.endTurn();
     requests[1]?.reject(new Error('refused'));
-    await turn();
+    await nextTurn();
     reads.endTurn();
     expect(requests.map(({ code }) => code)).toEqual([Op.store.token, Op.store.token, Op.store.token]);
     reads.resume(true, []);

@@ -7,8 +7,8 @@ import { Op } from '../../src/protocol/methods.js';
 import { operationOf } from '../../src/protocol/operation-codec.js';
 import { type ClientMessageHandler, readClientMessage } from '../../src/protocol/request.js';
 import { atTheEnd } from '../node/nodes.js';
+import { nextTurn } from '../next-turn.js';
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 const DURABLE = { durable: 1 };
 
 class Client {
@@ -54,7 +54,7 @@ class Client {
     this.session.detach();
     this.session.attach({ send: (bytes) => void readClientMessage(bytes, handler as never), buffered: 0 });
     this.session.welcome({ node, region: node, incarnation: 1, done, isKnown, failures: [] });
-    await turn();
+    await nextTurn();
   }
 
   /** Resolves with the result of the write, or its error. */
@@ -70,7 +70,7 @@ describe('a write that waits for another region, while a later one is answered',
     await client.connect('a');
     const outcome = client.write(...write);
     void client.write('register', Op.register.set);
-    await turn();
+    await nextTurn();
     client.session.writesDone(2, 2);
     return [client, outcome];
   }
@@ -97,7 +97,7 @@ describe('a write that waits for another region, while a later one is answered',
   it('lets the node forget the errors of later writes', async () => {
     const [client] = await overtaken('counter', Op.counter.increment, DURABLE);
     void client.write('register', Op.register.set);
-    await turn();
+    await nextTurn();
     expect(client.acked).toBe(2);
   });
 
@@ -113,7 +113,7 @@ it('a repeated take does not resolve with the document of a node that has lost i
   const client = new Client();
   await client.connect('a');
   const taken = client.session.write(STORE_TARGET, operationOf(Op.store.take, [{ name: 'jobs' }]), DURABLE);
-  await turn();
+  await nextTurn();
   client.session.writeResult(1, { id: 'j1' });
   await client.connect('b');
   client.session.writesDone(1, 1);
@@ -124,7 +124,7 @@ it('shares are sent again until a node has answered behind them', async () => {
   const client = new Client();
   await client.connect('a');
   void client.write('gauge', Op.gauge.add);
-  await turn();
+  await nextTurn();
   client.session.writesDone(1, 1);
   await client.connect('b', 1);
   await client.connect('b', 1, true);
@@ -138,12 +138,12 @@ it("with read: 'session', the wait for a node continues after that node has ende
   const client = new Client({ read: 'session' });
   await client.connect('a');
   client.session.subscriptionValue(1, 'any');
-  await turn();
+  await nextTurn();
   client.session.readDone(client.lastRead, 'token');
-  await turn();
+  await nextTurn();
   await client.connect('b');
   client.session.readFailed(client.lastRead - 1, 'TIMEOUT', '');
-  await turn();
+  await nextTurn();
   expect(client.items.filter((item) => item === `read ${Op.store.waitFor}`)).toHaveLength(2);
 });
 

@@ -9,6 +9,7 @@ import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
 import { aClientAt } from '../client/wire.js';
+import { nextTurn } from '../next-turn.js';
 
 /** Longer than any test: a node that waits for it in vain fails the test. */
 const LONG_MS = 600_000;
@@ -31,8 +32,6 @@ async function fullFolder(): Promise<string> {
   atTheEnd(() => spy.mockRestore());
   return data;
 }
-
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** Returns a function that advances the monotonic clock of all nodes. Call this before the nodes are created. */
 function controlClock(): (ms: number) => void {
@@ -89,7 +88,7 @@ describe('a stopping node', () => {
     const writes: Promise<unknown>[] = [];
     while (!isStopped.signal.aborted) {
       writes.push(db.counter('calls').increment(1, { durable: 1 }));
-      await turn();
+      await nextTurn();
     }
     await Promise.all([closing, ...writes]);
     expect(eu.store.counter('calls').value()).toBe(1 + writes.length);
@@ -164,7 +163,7 @@ describe('a stopping node whose only other member has stopped before', () => {
     const us = await lastNode();
     const leaving = us.leave({ timeoutMs: STOP_MS / 2 });
     const closing = us.close();
-    await turn();
+    await nextTurn();
     skip(STOP_MS / 2);
     await expect(leaving).rejects.toMatchObject({ code: 'TIMEOUT' });
     expect(us.members()[1]?.state).not.toBe('alive');

@@ -1,14 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { UploadQueue } from '../../src/objects/upload-queue.js';
 import { atTheEnd } from '../node/nodes.js';
-
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+import { nextTurn } from '../next-turn.js';
 
 /** A queue whose keys that begin with "hot" change during each of their writes, at the times 1, 2, 3 and so on. */
 function withHotKeys(): UploadQueue {
   let time = 0;
   const write = async (key: string): Promise<void> => {
-    await turn();
+    await nextTurn();
     if (key.startsWith('hot')) queue.add(key, ++time);
   };
   const queue = new UploadQueue(write, () => undefined);
@@ -20,7 +19,7 @@ function withHotKeys(): UploadQueue {
 async function resolvesSoon(promise: Promise<void>): Promise<boolean> {
   let isResolved = false;
   promise.then(() => (isResolved = true)).catch(() => undefined);
-  for (let i = 0; i < 100; i++) await turn();
+  for (let i = 0; i < 100; i++) await nextTurn();
   return isResolved;
 }
 

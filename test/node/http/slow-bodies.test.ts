@@ -3,8 +3,7 @@ import { createConnection, type Socket } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
-
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+import { nextTurn } from '../../next-turn.js';
 
 /** Begins a request with a body of a megabyte, and stops the clock. Returns both ends of its connection. */
 async function begin(node: MerganserNode, line: string): Promise<[client: Socket, server: Socket]> {

@@ -2,7 +2,6 @@ import { cpSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
 import { joinBytes } from '../../../src/base/byte-array.js';
 import { MerganserError } from '../../../src/base/error.js';
@@ -12,6 +11,7 @@ import { LOCK_NAME } from '../../../src/node/storage/folder-lock.js';
 import { RecordEncoder } from '../../../src/node/storage/records.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { nextTurn } from '../../next-turn.js';
 
 async function backupOf(node: MerganserNode): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
