@@ -1,7 +1,6 @@
 /**
  * A bucket whose objects are in a backing store, such as S3 ("the store" in this file). This node reads objects from
- * the store that the cluster does not have, and writes changes there. objects.ts chooses how (`#writeObject` and
- * `#finishChange`):
+ * the store that the cluster does not have, and writes changes there. objects.ts chooses how:
  *
  *   the write                                         reaches the store             the client waits for the store
  *   usually                                           through upload-queue.ts       no
