@@ -1,6 +1,6 @@
 /**
  * Stops a server process gracefully when it receives a signal, when its terminal closes, or when its parent ends.
- * A second signal ends the process at once.
+ * A later signal that would stop it ends the process at once (see `SAME_SIGNAL_MS`).
  *
  * The handlers must be installed before the node starts, because the first process of a container ignores signals
  * without a handler.
@@ -9,7 +9,7 @@ import { isatty } from 'node:tty';
 import type { NodeLog } from '../node/log.js';
 
 /** Signals within this time count as one: Ctrl-C reaches all processes of a terminal, and npm sends it once more. */
-const SAME_SIGNAL_MS = 500;
+export const SAME_SIGNAL_MS = 500;
 const PARENT_CHECK_MS = 250;
 
 /**

@@ -11,6 +11,28 @@ import { aClosedNode, aToken, SECRET } from '../node/access/credentials.js';
 import { RawClient } from '../node/redis/raw-client.js';
 import { COMMAND, run } from './run.js';
 
+/** A connection to a new node. Like those of the command, it waits for a server that is down. */
+async function aServer(): Promise<Redis> {
+  const redis = new Redis(Number(new URL(urlOf(await aNode())).port), { maxRetriesPerRequest: null });
+  atTheEnd(() => redis.disconnect());
+  return redis;
+}
+
+async function twoServers(): Promise<{ source: Redis; target: Redis }> {
+  return { source: await aServer(), target: await aServer() };
+}
+
+/** A copier that has made its first copy, and the connection with which it receives notifications. */
+async function afterFirstCopy(source: Redis, target: Redis): Promise<{ copier: KeyCopier; subscriber: Redis }> {
+  const subscriber = source.duplicate({ lazyConnect: true });
+  vi.spyOn(source, 'duplicate').mockReturnValue(subscriber);
+  atTheEnd(() => subscriber.disconnect());
+  const copier = new KeyCopier(source, target);
+  await copier.watch();
+  await copier.copyAll();
+  return { copier, subscriber };
+}
+
 it('an import copies all keys, and follows changes until it is stopped', async () => {
   const [server, node] = [await aNode(), await aNode()];
   const [source, target] = [await RawClient.open(urlOf(server)), await RawClient.open(urlOf(node))];
@@ -40,7 +62,8 @@ it('an import copies all keys, and follows changes until it is stopped', async (
   await source.call('SELECT', '0');
   await source.call('DEL', 'a');
   await source.call('XREADGROUP', 'GROUP', 'bills', 'ann', 'STREAMS', 'events', '>');
-  program.kill('SIGINT');
+  // The terminal closes.
+  program.kill('SIGHUP');
   const [code] = (await once(program, 'close')) as [number];
   expect([code, output]).toEqual([0, expect.stringContaining('5 of 5 keys copied, and 2 that changed meanwhile')]);
   expect(await target.call('MGET', 'a', 'b')).toEqual([null, '2']);
@@ -70,18 +93,63 @@ it('an import continues after its connection broke, and copies the keys that hav
 });
 
 it('keys that are deleted during a copy do not count', async () => {
-  const [source, target] = [await aNode(), await aNode()].map((node) => {
-    const redis = new Redis(Number(new URL(urlOf(node)).port));
-    atTheEnd(() => redis.disconnect());
-    return redis;
-  }) as [Redis, Redis];
+  const { source, target } = await twoServers();
   await source.mset('a', '1', 'b', '2');
   const copier = new KeyCopier(source, target);
   const copied = copier.copyAll();
   // The source executes this after it has counted its keys, and before it lists them.
   await source.del('a');
   await copied;
-  expect(copier.progress).toEqual({ total: 1, copied: 1, followed: 0, pending: 0 });
+  expect(copier.progress).toEqual({ total: 1, visited: 1, copied: 1, followed: 0, pending: 0 });
+});
+
+it('a source without writes leaves the writes at the target alone', async () => {
+  const { source, target } = await twoServers();
+  await source.xadd('events', '1-1', 'call', 'began');
+  const { copier, subscriber } = await afterFirstCopy(source, target);
+  await target.xadd('events', '2-1', 'call', 'ended');
+  await target.set('session', 'renewed');
+  subscriber.emit('pmessageBuffer', '', Buffer.from('__keyspace@0__:session'), Buffer.from('expired'));
+  copier.stop();
+  const isComplete = await copier.follow();
+  expect([await target.xlen('events'), await target.get('session'), isComplete]).toEqual([2, 'renewed', true]);
+});
+
+it('a key that is copied in its last millisecond expires', async () => {
+  const { source, target } = await twoServers();
+  await source.set('lock', '1');
+  vi.spyOn(source, 'pttl').mockResolvedValue(0);
+  await new KeyCopier(source, target).copyAll();
+  expect(await target.pttl('lock')).not.toBe(-1);
+});
+
+it('a copy that has lost notifications ends as incomplete', async () => {
+  const { source, target } = await twoServers();
+  const { copier, subscriber } = await afterFirstCopy(source, target);
+  subscriber.disconnect();
+  await once(subscriber, 'close');
+  copier.stop();
+  expect(await copier.follow()).toBe(false);
+});
+
+it('a copy ends as incomplete if the source keeps changing', async () => {
+  // Each copy of a key to its own server is another change.
+  const server = await aServer();
+  await server.set('a', '1');
+  const { copier } = await afterFirstCopy(server, server);
+  const following = copier.follow();
+  copier.stop();
+  expect(await following).toBe(false);
+});
+
+it('a stopped copy does not wait for a source that is down', async () => {
+  const { source, target } = await twoServers();
+  const { copier } = await afterFirstCopy(source, target);
+  source.options.port = 1;
+  source.on('error', () => undefined).disconnect(true);
+  await once(source, 'reconnecting');
+  copier.stop();
+  expect([await copier.abandoned, await copier.close()]).toEqual([false, '']);
 });
 
 it('an import copies functions only when asked, and replaces none', async () => {
@@ -144,7 +212,7 @@ it('an export copies the keys that Redis can have, and names the others', async 
   const done = await run(['export', `redis://${new URL(urlOf(server)).host}`, '--once', '--at', urlOf(node)]);
   expect(done).toEqual({
     code: 1,
-    out: '2 of 2 keys copied, and 0 that changed meanwhile\n',
+    out: '1 of 2 keys copied, and 0 that changed meanwhile\n',
     err: expect.stringContaining('1 keys were not copied:\n  calls: ERR Redis has no form for a log') as string,
   });
   expect(server.store.register('a').get()).toBe('1');

@@ -1,15 +1,16 @@
 /**
  * `merganser import redis://…` and `merganser export redis://…`: copy the data of a running Redis server to a cluster,
  * and back. After the first copy, both commands keep copying changed keys (key-copier.ts) until the operator has
- * switched the clients and ends the command.
+ * stopped the writing clients and ends the command.
  */
 import { Redis, type RedisOptions } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
 import { bar, ProgressLine } from '../progress-line.js';
 import { DEFAULT_ADDRESS, tokenInEnvironment, trustedAuthorities, urlOf } from '../request.js';
+import { SAME_SIGNAL_MS } from '../shutdown.js';
 import { withoutSecrets } from '../without-secrets.js';
-import { isRefusal, KeyCopier } from './key-copier.js';
+import { isRefusal, KeyCopier, SETTING } from './key-copier.js';
 
 export interface RedisFlags {
   readonly at?: string;
@@ -23,6 +24,9 @@ const RETRY_MS = 500;
 const REFRESH_MS = 250;
 /** The most refused keys that the report lists. */
 const MAX_LISTED_KEYS = 10;
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+const INCOMPLETE =
+  'the copy is incomplete: it was interrupted, a connection broke, or clients still write to the source. Repeat it before clients write to the target\n';
 /** Ports if an address names none. */
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 
@@ -88,33 +92,57 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   const copier = new KeyCopier(source, target);
   const line = new ProgressLine(process.stderr);
   const refresh = setInterval(() => line.show(textOf(copier)), REFRESH_MS);
-  const stop = (): void => copier.stop();
-  try {
-    process.once('SIGINT', stop).once('SIGTERM', stop);
+  const removeHandlers = stopOnSignals(copier);
+  const transfer = async (): Promise<boolean> => {
     const isFollowing = !once && (await tryWatch(copier, withoutSecrets(from[0])));
     if (functions) await copyFunctions(copier);
-    const isComplete = await copier.copyAll();
+    if (!(await copier.copyAll())) return false;
+    if (!isFollowing) return true;
     line.clear();
-    if (!isComplete) process.exitCode = 1;
-    else if (isFollowing) {
-      process.stdout.write(
-        `${copier.progress.copied} keys copied; following changes. Switch the clients, then stop this with Ctrl-C\n`,
-      );
-      await copier.follow();
-    }
+    const next = reportRefused(copier)
+      ? 'The target lacks the refused keys: remove the cause, and repeat the copy'
+      : 'To switch: stop the clients that write, press Ctrl-C, and only then start them at the new address';
+    process.stdout.write(`${copier.progress.copied} keys copied; following changes. ${next}\n`);
+    return copier.follow();
+  };
+  try {
+    const isComplete = await Promise.race([transfer(), copier.abandoned]);
     line.clear();
-    report(copier);
+    const { copied, total, followed } = copier.progress;
+    process.stdout.write(`${copied} of ${total} keys copied, and ${followed} that changed meanwhile\n`);
+    if (!isComplete) process.stderr.write(INCOMPLETE);
+    if (reportRefused(copier) || !isComplete) process.exitCode = 1;
   } catch (error) {
     if (!isRefusal(error)) throw error;
     throw new MerganserError('NOT_ALLOWED', `a server refuses to copy: ${error.message}`);
   } finally {
     clearInterval(refresh);
     line.clear();
-    process.removeListener('SIGINT', stop).removeListener('SIGTERM', stop);
-    await copier.close();
+    const setting = await copier.close();
+    if (setting !== undefined)
+      process.stderr.write(
+        `the source may still send notifications; end that with CONFIG SET ${SETTING} "${setting}"\n`,
+      );
+    removeHandlers();
     source.disconnect();
     target.disconnect();
   }
+}
+
+/** The first signal ends the copy in order, and a later one abandons it. Returns a function that undoes this. */
+function stopOnSignals(copier: KeyCopier): () => void {
+  let stoppedAt: number | undefined;
+  const onSignal = (): void => {
+    if (stoppedAt === undefined) copier.stop();
+    else if (performance.now() - stoppedAt > SAME_SIGNAL_MS) copier.abandon();
+    stoppedAt ??= performance.now();
+  };
+  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
+  // After SIGHUP the terminal is gone, and a failed write would end the process.
+  process.stderr.on('error', () => undefined);
+  return () => {
+    for (const signal of STOP_SIGNALS) process.removeListener(signal, onSignal);
+  };
 }
 
 /** Opens a connection that reconnects by itself later. Errors: CONNECT_FAILED, NOT_AUTHENTICATED. */
@@ -160,18 +188,16 @@ async function tryWatch(copier: KeyCopier, address: string): Promise<boolean> {
   }
 }
 
-function textOf({ progress: { total, copied, followed, pending } }: KeyCopier): string {
-  if (copied < total) return `${bar(copied / total)}  ${copied} of ${total} keys`;
+function textOf({ progress: { total, visited, followed, pending } }: KeyCopier): string {
+  if (visited < total) return `${bar(visited / total)}  ${visited} of ${total} keys`;
   return `${followed} changed keys copied, ${pending} pending`;
 }
 
-function report({ progress, refused }: KeyCopier): void {
+/** Lists the refused keys. Returns whether there are any. */
+function reportRefused({ refused }: KeyCopier): boolean {
+  if (refused.size === 0) return false;
   const keys = [...refused].slice(0, MAX_LISTED_KEYS).map(([key, error]) => `  ${key}: ${error}\n`);
   const rest = refused.size > MAX_LISTED_KEYS ? `  and ${refused.size - MAX_LISTED_KEYS} others\n` : '';
-  process.stdout.write(
-    `${progress.copied} of ${progress.total} keys copied, and ${progress.followed} that changed meanwhile\n`,
-  );
-  if (refused.size === 0) return;
   process.stderr.write(`${refused.size} keys were not copied:\n${keys.join('')}${rest}`);
-  process.exitCode = 1;
+  return true;
 }

@@ -1,12 +1,15 @@
 /**
  * Copies all keys of one server with the Redis protocol to another one, and then each key that changes. Either can be a
- * Redis server or a node. A key is copied as a whole (DUMP and RESTORE), so repeating a copy does no harm, and a key
- * that changes often is copied once for many changes.
+ * Redis server or a node. A key is copied as a whole (DUMP and RESTORE), so a key that changes often is copied once
+ * for many changes. Each copy replaces what clients have written to that key at the target: they must not write there
+ * before the end.
  *
  * Changes are found through keyspace notifications. Notifications are lost while the connection is broken, so all keys
  * are then copied again. A key stays in the target if it is deleted without a notification: while the connection is
  * broken, or by FLUSHDB or FLUSHALL.
  */
+import { createHash } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 
@@ -14,20 +17,29 @@ import { MerganserError } from '../../base/error.js';
 const BATCH = 100;
 /** The first byte of a DUMP names its type. These are the three versions of the type stream. */
 const STREAM_FORMS: ReadonlySet<number | undefined> = new Set([15, 19, 21]);
-const SETTING = 'notify-keyspace-events';
+export const SETTING = 'notify-keyspace-events';
 /** The channel of a notification: the number of the database, followed by the key. */
 const CHANNEL = /^__keyspace@(\d+)__:/;
+/** Events that need no copy: the key expires at the target by itself, and a read of a missing key changes nothing. */
+const IGNORED_EVENTS: ReadonlySet<string> = new Set(['expired', 'keymiss']);
+/** How long `close` waits for the source. */
+const CLOSE_MS = 5_000;
 /** The encoding for keys in sets. It has one character per byte, because keys can be any bytes. */
 const KEY_ENCODING = 'latin1';
 
 export interface Progress {
   /** Number of keys in the source. During the copy, those that it had at the beginning. */
   readonly total: number;
+  /** Keys that the copy of all keys has dealt with, and those of them that were not refused. */
+  readonly visited: number;
   readonly copied: number;
   /** Changed keys that were copied afterwards, and those that still have to be. */
   readonly followed: number;
   readonly pending: number;
 }
+
+/** Key → the hash of its DUMP. */
+type Hashes = ReadonlyMap<string, string>;
 
 export class KeyCopier {
   readonly #source: Redis;
@@ -36,8 +48,8 @@ export class KeyCopier {
   readonly #subscriber: Redis;
   /** Database → changed keys. */
   readonly #changed = new Map<number, Set<string>>();
-  /** Database → the streams that were copied. */
-  readonly #streams = new Map<number, Set<string>>();
+  /** Database → stream → the hash of its last copy. */
+  readonly #streams = new Map<number, Map<string, string>>();
   /** The selected database. */
   #database = 0;
   /** Wakes `follow`, which waits for the next change. */
@@ -48,10 +60,15 @@ export class KeyCopier {
   #hasMissedChanges = false;
   #isStopping = false;
   #total = 0;
+  #visited = 0;
   #copied = 0;
   #followed = 0;
-  /** The keys that the target has refused, with its error. */
+  /** The keys that a server has refused, with its error. */
   readonly refused: Map<string, string> = new Map();
+  /** Gives up waiting for the servers. */
+  abandon: () => void = () => undefined;
+  /** Resolves after `abandon`. Commands wait until their server is back, so the other methods may then never end. */
+  readonly abandoned: Promise<false> = new Promise((resolve) => (this.abandon = () => resolve(false)));
 
   constructor(source: Redis, target: Redis) {
     this.#source = source;
@@ -63,7 +80,7 @@ export class KeyCopier {
 
   get progress(): Progress {
     const pending = [...this.#changed.values()].reduce((sum, keys) => sum + keys.size, 0);
-    return { total: this.#total, copied: this.#copied, followed: this.#followed, pending };
+    return { total: this.#total, visited: this.#visited, copied: this.#copied, followed: this.#followed, pending };
   }
 
   /** Begins to note changed keys. Errors: `ReplyError` if the source refuses to send notifications. */
@@ -74,11 +91,10 @@ export class KeyCopier {
     this.#previousSetting = setting;
     await this.#subscriber.connect();
     await this.#subscriber.psubscribe('__keyspace@*__:*');
-    this.#subscriber.on('pmessageBuffer', (_: unknown, channel: Buffer) =>
-      this.#noteChange(channel.toString(KEY_ENCODING)),
-    );
-    // From now on, `ready` means that the subscriber has connected again.
-    this.#subscriber.on('ready', () => {
+    this.#subscriber.on('pmessageBuffer', (_: unknown, channel: Buffer, event: Buffer) => {
+      if (!IGNORED_EVENTS.has(event.toString())) this.#noteChange(channel.toString(KEY_ENCODING));
+    });
+    this.#subscriber.on('close', () => {
       this.#hasMissedChanges = true;
       this.#notifyChange?.();
     });
@@ -106,6 +122,7 @@ export class KeyCopier {
    */
   async copyAll(): Promise<boolean> {
     this.#hasMissedChanges = false;
+    this.#visited = 0;
     this.#copied = 0;
     const info = await this.#source.info();
     const databases = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)];
@@ -120,58 +137,75 @@ export class KeyCopier {
       do {
         const [next, keys] = await this.#source.scanBuffer(cursor, 'COUNT', BATCH);
         if (this.#isStopping) return false;
-        await this.#copy(keys);
-        this.#copied += keys.length;
+        this.#copied += await this.#copy(keys);
+        this.#visited += keys.length;
         cursor = next.toString();
       } while (cursor !== '0');
     }
     // The first total also counted keys that were deleted or have expired meanwhile.
-    this.#total = this.#copied;
+    this.#total = this.#visited;
     return true;
   }
 
-  /** Copies the keys that have changed. */
-  async copyChanges(): Promise<void> {
-    for (const [database, keys] of this.#changed) {
-      this.#changed.delete(database);
-      for await (const count of this.#copyInBatches(database, keys)) this.#followed += count;
-    }
-  }
-
-  /** Copies these keys. Yields the number of keys after each batch. */
-  async *#copyInBatches(database: number, keys: ReadonlySet<string>): AsyncGenerator<number> {
-    await this.#select(database);
-    const names = Array.from(keys, (key) => Buffer.from(key, KEY_ENCODING));
-    for (let i = 0; i < names.length; i += BATCH) {
-      const batch = names.slice(i, i + BATCH);
-      await this.#copy(batch);
-      yield batch.length;
-    }
-  }
-
   /**
-   * Copies changes until `stop` is called, and then the last ones. Streams are copied again at the end, because no
-   * notification tells which entries the consumers of a group have received or acknowledged.
+   * Copies changes until `stop` is called, and then the last ones. Returns whether the target has them all: not if
+   * notifications were lost, or if clients still write to the source.
    */
-  async follow(): Promise<void> {
-    do {
-      await this.copyChanges();
-      if (this.#hasMissedChanges && !this.#isStopping) await this.copyAll();
-      else if (this.#changed.size === 0 && !this.#isStopping)
-        await new Promise<void>((resolve) => (this.#notifyChange = resolve));
-    } while (!this.#isStopping || this.#changed.size > 0);
-    for (const [database, keys] of this.#streams) for await (const _ of this.#copyInBatches(database, keys)) continue;
+  async follow(): Promise<boolean> {
+    while (!this.#isStopping) {
+      if (this.#hasMissedChanges) {
+        await this.#awaitNotifications();
+        if (!(await this.copyAll())) return false;
+      } else if (this.#changed.size > 0) await this.#copyChanges();
+      else await new Promise<void>((resolve) => (this.#notifyChange = resolve));
+    }
+    if (this.#hasMissedChanges) return false;
+    await this.#awaitNotifications();
+    await this.#copyChanges();
+    // No notification tells which entries the consumers of a group have received or acknowledged.
+    for (const [database, streams] of this.#streams)
+      for await (const _ of this.#copyInBatches(database, streams.keys(), streams)) continue;
+    await this.#awaitNotifications();
+    return !this.#hasMissedChanges && this.#changed.size === 0;
   }
 
+  /** Makes `copyAll` and `follow` end. From now on, a broken connection abandons the copy. */
   stop(): void {
     this.#isStopping = true;
     this.#notifyChange?.();
+    for (const connection of [this.#source, this.#target, this.#subscriber]) {
+      if (connection.status === 'reconnecting') this.abandon();
+      connection.once('close', this.abandon);
+    }
   }
 
-  /** Restores the setting of the source, and ends the subscription. */
-  async close(): Promise<void> {
-    if (this.#previousSetting !== undefined) await this.#source.config('SET', SETTING, this.#previousSetting);
+  /** Ends the subscription, and restores the setting of the source. Returns the value that it could not restore. */
+  async close(): Promise<string | undefined> {
     this.#subscriber.disconnect();
+    const setting = this.#previousSetting;
+    if (setting === undefined || this.#source.status !== 'ready') return setting;
+    const restored = this.#source.config('SET', SETTING, setting).then(() => undefined);
+    return Promise.race([restored.catch(() => setting), pause(CLOSE_MS, setting, { ref: false })]);
+  }
+
+  /** Resolves once the subscriber is connected, and has received the notifications that were sent so far. */
+  async #awaitNotifications(): Promise<void> {
+    await this.#subscriber.ping();
+  }
+
+  /** Copies the keys that have changed until now. */
+  async #copyChanges(): Promise<void> {
+    const changed = [...this.#changed];
+    this.#changed.clear();
+    for (const [database, keys] of changed)
+      for await (const count of this.#copyInBatches(database, keys)) this.#followed += count;
+  }
+
+  /** Copies these keys. Yields the number of copied keys after each batch. */
+  async *#copyInBatches(database: number, keys: Iterable<string>, skipped?: Hashes): AsyncGenerator<number> {
+    await this.#select(database);
+    const names = Array.from(keys, (key) => Buffer.from(key, KEY_ENCODING));
+    for (let i = 0; i < names.length; i += BATCH) yield await this.#copy(names.slice(i, i + BATCH), skipped);
   }
 
   async #select(database: number): Promise<void> {
@@ -179,26 +213,40 @@ export class KeyCopier {
     await Promise.all([this.#source.select(database), this.#target.select(database)]);
   }
 
-  async #copy(keys: readonly Buffer[]): Promise<void> {
-    await Promise.all(keys.map((key) => this.#copyKey(key)));
+  /** Returns the number of keys that were not refused. */
+  async #copy(keys: readonly Buffer[], skipped?: Hashes): Promise<number> {
+    const results = await Promise.all(keys.map((key) => this.#copyKey(key, skipped)));
+    return results.filter(Boolean).length;
   }
 
-  /** Copies a key with its expiry, or deletes it in the target if the source no longer has it. */
-  async #copyKey(key: Buffer): Promise<void> {
-    const name = key.toString();
-    this.refused.delete(name);
+  /**
+   * Copies a key with its expiry, or deletes it in the target if the source no longer has it. Returns false if a server
+   * refuses.
+   * @param skipped the values that need no copy
+   */
+  async #copyKey(key: Buffer, skipped?: Hashes): Promise<boolean> {
+    const name = key.toString(KEY_ENCODING);
+    const shownName = this.#database === 0 ? key.toString() : `${key.toString()} (database ${this.#database})`;
+    const streams = this.#streams.get(this.#database) ?? new Map<string, string>();
+    this.#streams.set(this.#database, streams);
     try {
-      const [ttl, value] = await Promise.all([this.#source.pttl(key), this.#source.dumpBuffer(key)]);
-      if ((value as Buffer | null) === null) await this.#target.del(key);
-      // PTTL is -1 for a key without an expiry, for which RESTORE expects 0.
-      else await this.#target.restore(key, Math.max(0, ttl), value, 'REPLACE');
-      if (STREAM_FORMS.has((value as Buffer | null)?.[0])) {
-        const streams = this.#streams.get(this.#database) ?? new Set();
-        this.#streams.set(this.#database, streams.add(key.toString(KEY_ENCODING)));
-      }
+      // PTTL comes second, so that it also reports (with -2) a key that has ended since the DUMP.
+      const [dump, ttl] = await Promise.all([this.#source.dumpBuffer(key), this.#source.pttl(key)]);
+      const value = ttl === -2 ? null : (dump as Buffer | null);
+      const hash = STREAM_FORMS.has(value?.[0]) ? createHash('sha256').update(dump).digest('base64') : undefined;
+      // A stream that is gone without a notification has expired, or was flushed.
+      if (skipped !== undefined && (value === null || skipped.get(name) === hash)) return true;
+      if (value === null) await this.#target.del(key);
+      // For "no expiry", PTTL has -1 and RESTORE 0. PTTL is 0 in the last millisecond of a key.
+      else await this.#target.restore(key, ttl === -1 ? 0 : Math.max(1, ttl), value, 'REPLACE');
+      if (hash === undefined) streams.delete(name);
+      else streams.set(name, hash);
+      this.refused.delete(shownName);
+      return true;
     } catch (error) {
       if (!isRefusal(error)) throw error;
-      this.refused.set(name, error.message);
+      this.refused.set(shownName, error.message);
+      return false;
     }
   }
 }
