@@ -17,6 +17,8 @@ export interface MembersFlags {
 }
 
 const POLL_MS = 200;
+/** Longer than all steps of a node that leaves. */
+const LEAVE_MS = 300_000;
 
 export async function members({ at = DEFAULT_ADDRESS, json = false }: MembersFlags): Promise<void> {
   const { members: all } = await readStatus(at);
@@ -62,8 +64,9 @@ export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = f
 }
 
 /**
- * Makes a node leave its cluster, and waits until its process has ended.
- * Errors: BAD_ARGUMENT; TIMEOUT if no other member received all data in time. The node then stays a member.
+ * Makes a node leave its cluster, and waits until it has confirmed that and no longer serves.
+ * Errors: BAD_ARGUMENT; TIMEOUT if no other member received all data in time, so that the node stays a member;
+ * CONNECT_FAILED if the outcome is unknown.
  */
 export async function leave({ at = DEFAULT_ADDRESS, yes, force = false }: MembersFlags): Promise<void> {
   const before = await readStatus(at);
@@ -71,27 +74,35 @@ export async function leave({ at = DEFAULT_ADDRESS, yes, force = false }: Member
   const lost = force ? ' Writes that no other member has will be lost.' : '';
   const consequence = `${node} in ${region} will hand over its data, disconnect ${clients.connections} clients and end its process for good.${lost}`;
   if (!(await confirm({ yes, consequence, question: 'Let it leave?' }))) return;
-  await postTo(before, at, '/v1/admin/leave', { force });
-  // The node leaves in the background. Its status shows the progress, or the problem TIMEOUT if it gives up.
-  let lastReason: string | undefined;
-  for (;;) {
-    const status = await statusUnlessGone(at);
-    if (status === undefined) break;
-    const failure = status.problems.find((problem) => problem.startsWith('TIMEOUT: '));
-    if (failure !== undefined) throw new MerganserError('TIMEOUT', failure.slice('TIMEOUT: '.length));
-    if (status.stopping !== undefined && status.stopping !== lastReason) process.stdout.write(`${status.stopping}\n`);
-    lastReason = status.stopping;
-    await pause(POLL_MS);
+  const done = new AbortController();
+  void showProgress(at, done.signal);
+  try {
+    // Only the answer proves that the data is safe. A node also falls silent if it stalls or crashes.
+    await postTo(before, at, '/v1/admin/leave', { force }, LEAVE_MS);
+  } catch (error) {
+    if (!(error instanceof MerganserError) || error.code !== 'CONNECT_FAILED') throw error;
+    const remedy = 'Keep its folder until merganser members at another node shows it as closed';
+    throw new MerganserError('CONNECT_FAILED', `it is unknown whether ${node} has left. ${remedy}. ${error.message}`);
+  } finally {
+    done.abort();
   }
+  while ((await statusIfAny(at))?.incarnation === before.incarnation) await pause(POLL_MS);
   process.stdout.write(`${node} has left the cluster for good\n`);
 }
 
-/** The status of a node; undefined if its process has ended. */
-async function statusUnlessGone(at: string): Promise<NodeStatus | undefined> {
-  try {
-    return await readStatus(at);
-  } catch (error) {
-    if (error instanceof MerganserError && error.code === 'CONNECT_FAILED') return undefined;
-    throw error;
+/** Prints each new reason why a leaving node waits, until the signal aborts. */
+async function showProgress(at: string, signal: AbortSignal): Promise<void> {
+  let lastReason: string | undefined;
+  for (;;) {
+    await pause(POLL_MS, undefined, { ref: false });
+    const reason = signal.aborted ? undefined : (await statusIfAny(at))?.stopping;
+    if (signal.aborted) return;
+    if (reason !== undefined && reason !== lastReason) process.stdout.write(`${reason}\n`);
+    lastReason = reason;
   }
+}
+
+/** The status of a node; undefined if it does not tell it, for whatever reason. */
+function statusIfAny(at: string): Promise<NodeStatus | undefined> {
+  return readStatus(at).catch(() => undefined);
 }

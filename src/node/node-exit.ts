@@ -196,8 +196,9 @@ export class NodeExit {
    * Leaves the cluster, and closes the node. Errors: BAD_ARGUMENT, SHUTTING_DOWN; TIMEOUT if no other member received
    * all data in time. The node then stays.
    * @param force whether to leave even if no other member has all data
+   * @param onLeft called once the node has handed over everything, while its listener is still open
    */
-  async leave(timeoutMs: number, force: boolean): Promise<void> {
+  async leave(timeoutMs: number, force: boolean, onLeft?: () => void): Promise<void> {
     const { admin, departure, driver, engine, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
@@ -220,6 +221,7 @@ export class NodeExit {
     this.#step();
     await waits.waitForPeers(timeoutMs);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
+    onLeft?.();
     await this.close();
     this.#options.ended?.({ reason: 'left', unsynced: replicator.membership.unsynced });
   }

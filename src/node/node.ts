@@ -363,7 +363,7 @@ export class MerganserNode {
       evict: (node, force) => admin.evict(node, force),
       carryOutEviction: (order) =>
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),
-      leave: (force) => this.#beginLeave(force),
+      leave: (force) => this.#leaveOnRequest(force),
       drain: () => this.#exit.drain(HAND_OVER_MS),
       waits: {
         waitForToken: (token, options) => waits.waitForToken(token, options),
@@ -426,12 +426,13 @@ export class MerganserNode {
     }
   }
 
-  /** Leaves in the background. The log and the status report the outcome. Errors: BAD_ARGUMENT, SHUTTING_DOWN. */
-  #beginLeave(force: boolean): void {
-    this.#exit.checkOpen();
-    this.#parts.admin.announceLeave();
-    this.#exit
-      .leave(HAND_OVER_MS, force)
-      .catch((error: unknown) => this.#log.error({ error: String(error) }, 'could not leave'));
+  /** Resolves before the node closes its listener, so that the request can be answered. Errors: those of `leave`. */
+  #leaveOnRequest(force: boolean): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#exit.leave(HAND_OVER_MS, force, resolve).catch((error: Error) => {
+        this.#log.error({ error: String(error) }, 'could not leave');
+        reject(error);
+      });
+    });
   }
 }

@@ -33,8 +33,8 @@ export interface AdminSource extends InvitationSource {
   evict(node: string, force: boolean): MemberStatus;
   /** Carries out an eviction that an operator has ordered at another node. Returns whether it changed anything. */
   carryOutEviction(order: EvictOrder): boolean;
-  /** Starts leaving; `/status` reports the outcome. Errors: BAD_ARGUMENT. */
-  leave(force: boolean): void;
+  /** Resolves once the node has left, just before it closes. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
+  leave(force: boolean): Promise<void>;
   /** Resolves once the node has handed over its data and clients. Errors: TIMEOUT, SHUTTING_DOWN. */
   drain(): Promise<void>;
   slowCommands(): SlowCommands;
@@ -93,18 +93,9 @@ export function adminApp(source: AdminSource): Hono {
   });
   app.post('/leave', withFields({ force: 'boolean?' }), async (c) => {
     const { force } = await readJsonBody(c);
-    return answerWithProblems(() => {
-      source.leave(force === true);
-      return c.json({ state: 'leaving' }, 202);
-    });
+    return answerAfter(source.leave(force === true), 'left');
   });
-  app.post('/drain', withFields({}), async () => {
-    const result = await source.drain().catch((error: unknown) => error);
-    return answerWithProblems(() => {
-      if (result instanceof Error) throw result;
-      return Response.json({ state: 'drained' });
-    });
-  });
+  app.post('/drain', withFields({}), () => answerAfter(source.drain(), 'drained'));
   app.get('/slowlog', withFields({}), (c) => c.json(source.slowCommands()));
   app.get('/failed-uploads', withFields({}), (c) => c.json(source.objects.failedUploads()));
   app.post('/discard', withFields({ bucket: 'string', key: 'string' }), async (c) => {
@@ -117,6 +108,15 @@ export function adminApp(source: AdminSource): Hono {
   app.route('/tokens', tokenApp(source));
   app.route('/invitations', invitationApp(source));
   return app;
+}
+
+/** Answers with the new state of the node once it is reached, or with the error. */
+async function answerAfter(change: Promise<void>, state: string): Promise<Response> {
+  const result = await change.catch((error: unknown) => error);
+  return answerWithProblems(() => {
+    if (result instanceof Error) throw result;
+    return Response.json({ state });
+  });
 }
 
 /**
