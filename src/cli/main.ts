@@ -151,12 +151,12 @@ service
   .action(async (flags: ServiceFlags) => (await import('./service.js')).uninstall(flags));
 program
   .command('stop')
-  .description('stop the service, once another node has all data')
+  .description('stop the service, once another node has all data or --stop-timeout has passed')
   .option(...NAME)
   .action(async (flags: ServiceFlags) => (await import('./service.js')).stop(flags));
 program
   .command('restart')
-  .description('restart the service, or start it after a stop; returns when the node serves')
+  .description('restart the service, or start it after a stop; waits up to 15 minutes until the node serves')
   .option(...NAME)
   .action(async (flags: ServiceFlags) => (await import('./service.js')).restart(flags));
 program

@@ -1,6 +1,7 @@
 /**
  * `merganser ready`: waits until a node serves clients. Service managers, containers and scripts use it between a start
- * and the next step. It needs no credentials. Exit status: 0 the node is ready, 1 it was not in time.
+ * and the next step. The node asks for no credentials, but the command reads the secret that merganser.toml names, to
+ * check the certificate. Exit status: 0 the node is ready, 1 it was not in time, or the process of its service has ended.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { timeOf } from './duration.js';
@@ -23,8 +24,19 @@ export async function ready({ at = DEFAULT_ADDRESS, timeout, quiet = false }: Re
     if (reason !== lastReason && !quiet) process.stderr.write(`${reason ?? 'ready'}\n`);
     if (reason === undefined) return;
     lastReason = reason;
-    if (performance.now() >= end) break;
+    if (performance.now() >= end || hasServiceEnded()) break;
     await pause(CHECK_MS);
   }
   process.exitCode = 1;
+}
+
+/** systemd names the process of a service in MAINPID, and waits for this command even after that process has ended. */
+function hasServiceEnded(): boolean {
+  const pid = Number(process.env.MAINPID);
+  try {
+    if (pid > 0) process.kill(pid, 0);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ESRCH';
+  }
 }

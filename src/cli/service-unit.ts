@@ -43,7 +43,7 @@ Type=exec
 User=${escape(user)}
 WorkingDirectory=${escape(dirname(file))}
 ExecStart=${commandLine([...command, 'start', '--config', file])}
-# "systemctl restart" returns when the node serves, or after this time.
+# "systemctl restart" returns when the node serves, when its process has ended, or after this time.
 ExecStartPost=-${commandLine([...command, 'ready', '--config', file, '--timeout', '15m', '--quiet'])}
 # "systemctl reload" reads the secret and the certificates again.
 ExecReload=kill -HUP $MAINPID
@@ -84,6 +84,11 @@ UMask=0077
 [Install]
 WantedBy=multi-user.target
 `;
+}
+
+/** The merganser.toml of a unit; undefined if `unitText` has not written the unit. */
+export function settingsFileOf(unit: string): string | undefined {
+  return /^Description=Merganser node of (.+)$/m.exec(unit)?.[1]?.replaceAll('%%', '%');
 }
 
 /**

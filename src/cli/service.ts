@@ -10,7 +10,7 @@
  */
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../base/error.js';
 import { backingFolders } from '../node/backing-address.js';
@@ -18,7 +18,7 @@ import { checkName } from '../node/config.js';
 import { PACKAGE_FOLDER } from '../node/package-folder.js';
 import { PRIVATE_FOLDER } from '../node/storage/disk.js';
 import { exists } from './files.js';
-import { unitText } from './service-unit.js';
+import { settingsFileOf, unitText } from './service-unit.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { refuseSharedFolder } from './settings/other-user.js';
 import { DEFAULT_FILE, readSettingsFile } from './settings/settings-file.js';
@@ -40,6 +40,8 @@ const ROOT_UID = 0;
 const UNIT_MODE = 0o644;
 /** The user of the service must be able to pass through the folders above its own, which belong to root. */
 const PARENT_MODE = 0o755;
+/** The entries of a data folder: those that a node creates, and that of an empty file system. */
+const DATA_ENTRY = /^(?:\d{6,}|lock|members|objects|spill|lost\+found)(?:\.|$)/;
 const PROGRAM = [process.execPath, join(PACKAGE_FOLDER, 'dist/cli/merganser.js')] as const;
 
 export async function install({ name = DEFAULT_NAME, config, print = false }: ServiceFlags): Promise<void> {
@@ -60,6 +62,7 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
     process.stdout.write(unit);
     return;
   }
+  await refuseOtherNode(name, file);
   // The first command changes nothing, and fails if the machine does not run systemd.
   system('systemctl', ['daemon-reload']);
   // Other programs can use the certificates and the existing backing stores too, so these keep their owners.
@@ -68,13 +71,15 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   await write(unitFile(name), unit);
   system('systemctl', ['daemon-reload']);
   system('systemctl', ['enable', '--now', name]);
+  checkStart(name);
   process.stdout.write(`the service ${name} runs as user ${user}, and starts after a reboot
   merganser status, logs, restart, stop      manage it
   merganser service uninstall                removes it, but not its data
 `);
 }
 
-export async function uninstall({ name = DEFAULT_NAME }: ServiceFlags): Promise<void> {
+export async function uninstall(flags: ServiceFlags): Promise<void> {
+  const name = await serviceOf(flags);
   const file = unitFile(name);
   if (!(await exists(file)))
     throw new MerganserError('SERVICE_FAILED', `there is no service ${name}: ${file} does not exist`);
@@ -84,20 +89,24 @@ export async function uninstall({ name = DEFAULT_NAME }: ServiceFlags): Promise<
   process.stdout.write(`removed the service ${name}; its settings and data remain\n`);
 }
 
-/** Stops the service. The node first hands over its data. */
-export function stop({ name = DEFAULT_NAME }: ServiceFlags): void {
+/** Stops the service. The node first hands over its data, for at most `--stop-timeout`. */
+export async function stop(flags: ServiceFlags): Promise<void> {
+  const name = await serviceOf(flags);
   system('systemctl', ['stop', name]);
   const restartCommand = `merganser restart${name === DEFAULT_NAME ? '' : ` --name ${name}`}`;
   process.stdout.write(`stopped the service ${name}; ${restartCommand} or a reboot starts it again\n`);
 }
 
-/** Restarts the service, or starts it if it is stopped. Returns when the node serves. */
-export function restart({ name = DEFAULT_NAME }: ServiceFlags): void {
+/** Restarts the service, or starts it if it is stopped. Errors: SERVICE_FAILED, also if the node does not serve. */
+export async function restart(flags: ServiceFlags): Promise<void> {
+  const name = await serviceOf(flags);
   system('systemctl', ['restart', name]);
+  checkStart(name);
 }
 
 /** Errors: SERVICE_FAILED, also if the service has never written a line. */
-export function logs({ name = DEFAULT_NAME, follow = false, lines = '100' }: ServiceFlags): void {
+export async function logs({ follow = false, lines = '100', ...flags }: ServiceFlags): Promise<void> {
+  const name = await serviceOf(flags);
   // Checks for a line first: without any, journalctl prints nothing, or waits for ever.
   const lastLine = capture('journalctl', ['--unit', name, '--lines', '1', '--output', 'cat', '--quiet']);
   if (lastLine.status === 0 && lastLine.stdout === '')
@@ -106,6 +115,41 @@ export function logs({ name = DEFAULT_NAME, follow = false, lines = '100' }: Ser
       `systemd shows no log of a service ${name}. Without a service, the output of merganser start is the log`,
     );
   system('journalctl', ['--unit', name, '--lines', lines, '--output', 'cat', ...(follow ? ['--follow'] : [])]);
+}
+
+/** The name of the service that a command acts on. Errors: those of `refuseOtherNode`, unless `--name` chooses it. */
+async function serviceOf({ name }: ServiceFlags): Promise<string> {
+  if (name === undefined && (await exists(DEFAULT_FILE))) await refuseOtherNode(DEFAULT_NAME, resolve(DEFAULT_FILE));
+  return name ?? DEFAULT_NAME;
+}
+
+/** Errors: BAD_ARGUMENT if the service runs another node than that of this merganser.toml. */
+async function refuseOtherNode(name: string, file: string): Promise<void> {
+  const installed = settingsFileOf(await readFile(unitFile(name), 'utf8').catch(() => ''));
+  if (installed === undefined) return;
+  const own = await realpath(file);
+  // If the file of the service is gone, its folder was moved, and the service has to be installed again.
+  const other = await realpath(installed).catch(({ code }: NodeJS.ErrnoException) =>
+    code === 'ENOENT' ? own : installed,
+  );
+  if (other === own) return;
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    `the service ${name} runs the node of ${installed}, not that of ${file}; name the service of this node with --name`,
+  );
+}
+
+/**
+ * Errors: SERVICE_FAILED if `merganser ready` has failed in the unit. systemd is told to ignore that, because it would
+ * otherwise end a node that still waits for its data.
+ */
+function checkStart(name: string): void {
+  const { stdout } = capture('systemctl', ['show', '--property', 'ExecStartPost', name]);
+  if (!/code=exited ; status=[1-9]/.test(stdout)) return;
+  throw new MerganserError(
+    'SERVICE_FAILED',
+    `the service ${name} was started, but its node did not become ready; merganser status and merganser logs show why`,
+  );
 }
 
 /** The path of a unit. systemd reads the same environment variable. */
@@ -136,13 +180,27 @@ function defined<T>(...values: readonly (T | undefined)[]): T[] {
 async function giveToService(paths: readonly string[], folders: readonly string[]): Promise<void> {
   const missing = folders.filter((folder) => !existsSync(folder));
   const given = new Set([...paths, ...missing]);
-  for (const path of given) refuseForeignFolder(path);
+  for (const path of given) {
+    refuseForeignFolder(path);
+    await refuseOtherFiles(path, given);
+  }
   createUser();
   for (const folder of missing) {
     await mkdir(dirname(folder), { recursive: true, mode: PARENT_MODE });
     await mkdir(folder, { recursive: true, mode: PRIVATE_FOLDER });
   }
   system('chown', ['--recursive', `${SYSTEM_USER}:`, ...given]);
+}
+
+/** Errors: BAD_CONFIG if the path is a folder with files that are not the node's, which must keep their owners. */
+async function refuseOtherFiles(path: string, given: ReadonlySet<string>): Promise<void> {
+  const entries = await readdir(path).catch(() => []);
+  const other = entries.find((entry) => !DATA_ENTRY.test(entry) && !given.has(join(path, entry)));
+  if (other === undefined) return;
+  throw new MerganserError(
+    'BAD_CONFIG',
+    `${path} contains ${other}, which is no file of a node, and the user ${SYSTEM_USER} would own it; choose a folder that only this node uses, such as ${join(path, 'merganser')}`,
+  );
 }
 
 /** A script that creates missing folders, and checks the access to all paths. Argument: the paths, as JSON. */

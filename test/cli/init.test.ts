@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
   chmod,
@@ -17,10 +17,13 @@ import {
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { readSettings } from '../../src/cli/settings/settings.js';
 import { writePrivately } from '../../src/cli/settings/write-settings.js';
+import { ready } from '../../src/cli/ready.js';
+import * as service from '../../src/cli/service.js';
 import { unitText } from '../../src/cli/service-unit.js';
+import { aNode } from '../node/nodes.js';
 import { COMMAND, giveTo, run, runAs } from './run.js';
 
 const ROOT = 0;
@@ -205,7 +208,9 @@ describe('merganser service', () => {
       'systemctl daemon-reload',
       'systemctl daemon-reload',
       'systemctl enable --now db',
+      'systemctl show --property ExecStartPost db',
       'systemctl restart db',
+      'systemctl show --property ExecStartPost db',
       'systemctl stop db',
       'journalctl --unit db --lines 1 --output cat --quiet',
       'journalctl --unit db --lines 5 --output cat --follow',
@@ -281,6 +286,51 @@ describe('merganser service', () => {
       expect((await runAs(ROOT, ['service', 'install'], env, folder)).err).toMatch(refusal);
     }
     expect(await calls()).not.toContainEqual(expect.stringContaining('chown'));
+  });
+
+  it('gives away the data folder of a node, but no folder with other files', async () => {
+    const { env, calls } = await recorder('id', 'chown', 'runuser');
+    const data = join(folder, 'data');
+    await aNode({ data });
+    await writeFile(config, 'data = "data"');
+    await mkdir(join(data, 'postgresql'));
+    expect((await runAs(ROOT, ['service', 'install'], env, folder)).err).toMatch(/^BAD_CONFIG .* contains postgresql/);
+    expect(await calls()).not.toContainEqual(expect.stringContaining('chown'));
+    await rm(join(data, 'postgresql'), { recursive: true });
+    expect(await runAs(ROOT, ['service', 'install'], env, folder)).toMatchObject({ code: 0, err: '' });
+  });
+
+  /** Lets commands in this process use the recorder, and the folder as their working directory. */
+  async function inFolder(): Promise<void> {
+    const { env } = await recorder('id', 'chown', 'runuser');
+    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+    const previous = process.cwd();
+    process.chdir(folder);
+    onTestFinished(() => {
+      process.chdir(previous);
+      vi.unstubAllEnvs();
+    });
+  }
+
+  it('does not act on the service of another node', async () => {
+    await inFolder();
+    const file = join(folder, '100%.toml');
+    for (const path of [file, config]) await writeFile(path, '');
+    const unit = unitText({ file, user: 'nobody', command: [], files: [], folders: [], ports: [], stopMs: 0 });
+    await writeFile(join(folder, 'merganser.service'), unit);
+    for (const command of [service.install, service.uninstall, service.restart, service.stop, service.logs])
+      await expect(command({})).rejects.toThrow(`the service merganser runs the node of ${file}`);
+    await expect(stat(join(folder, 'calls'))).rejects.toThrow('ENOENT');
+  });
+
+  it('reports a node that has not become ready, and does not wait for one that has ended', async () => {
+    await inFolder();
+    await writeFile(join(folder, 'systemctl'), '#!/bin/sh\n[ $1 != show ] || echo "{ code=exited ; status=1 }"\n');
+    await expect(service.restart({})).rejects.toThrow('its node did not become ready');
+    vi.stubEnv('MAINPID', String(spawnSync('true').pid));
+    await ready({ at: '127.0.0.1:1', quiet: true });
+    expect(process.exitCode).toBe(1);
+    process.exitCode = undefined;
   });
 
   it('refuses an owner without a name, for whom systemd would run the node as root', async () => {
