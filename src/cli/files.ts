@@ -3,15 +3,16 @@
  * name only when it is complete and on the disk, so a broken transfer leaves nothing that looks like a result. Pipes
  * and devices, such as `/dev/stdout`, are written directly.
  */
-import type { Stats } from 'node:fs';
+import { rmSync, type Stats } from 'node:fs';
 import { type FileHandle, lstat, open, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { MerganserError } from '../base/error.js';
-import { PRIVATE_FILE } from '../node/storage/disk.js';
+import { PRIVATE_FILE, syncFolder } from '../node/storage/disk.js';
 import { bar, type ProgressLine } from './progress-line.js';
 import { requestStream, readStatus } from './request.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { isOtherUser, pathToWrite } from './settings/other-user.js';
+import { onStopSignals } from './shutdown.js';
 import { writeError } from './write-error.js';
 import { bytes } from './table.js';
 
@@ -58,6 +59,11 @@ export async function download<T>(
   // Contacts the node first, so that a wrong address leaves nothing behind.
   await readStatus(node);
   const partial = join(dirname(target), `.${basename(target)}.${process.pid}.partial`);
+  const removeHandler = onStopSignals((signal) => {
+    rmSync(partial, { force: true });
+    removeHandler();
+    process.kill(process.pid, signal);
+  });
   try {
     // Always creates a new file (`x`), because an existing one could belong to another user.
     await onDisk(file, () => rm(partial, { force: true }));
@@ -66,6 +72,8 @@ export async function download<T>(
       const result = await copy({ node, path }, (chunk) => onDisk(file, () => out.writeFile(chunk)), inspect);
       await onDisk(file, () => out.sync());
       await onDisk(file, () => rename(partial, target));
+      // Some file systems cannot sync a folder, and a user may be allowed only to write to it.
+      await syncFolder(dirname(target)).catch(() => undefined);
       return result;
     } finally {
       await out.close();
@@ -74,6 +82,8 @@ export async function download<T>(
     // Removing the partial file fails if the path is wrong, but then the file was never created.
     await rm(partial, { force: true }).catch(() => undefined);
     throw error;
+  } finally {
+    removeHandler();
   }
 }
 

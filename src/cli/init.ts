@@ -17,16 +17,17 @@ import { ask, confirm } from './confirm.js';
 import { exists } from './files.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { isOtherUser, pathToWrite } from './settings/other-user.js';
+import { NO_DATA_FOLDER, SERVER_OPTIONS } from './settings/server-options.js';
 import { DEFAULT_FILE } from './settings/settings-file.js';
 import { type Flags, settingsIn } from './settings/settings.js';
 import { type SettingTexts, writePrivately, writeSettings } from './settings/write-settings.js';
 
 const SECRET_FILE = 'merganser.secret';
 const DATA_FOLDER = 'data';
-/** The answer that selects no folder or address. */
+/** The answer that selects no address. */
 const NONE = 'none';
-/** The address for all network interfaces. */
-export const ALL_INTERFACES = '0.0.0.0';
+/** The address for all network interfaces, with IPv4. */
+const ALL_INTERFACES = '0.0.0.0';
 
 export async function init(flags: Flags): Promise<void> {
   const file = String(flags.config ?? DEFAULT_FILE);
@@ -78,10 +79,10 @@ export async function writeNode(file: string, settings: SettingTexts, writtenBef
     written.push(relative('', secret.path));
   }
   await writeSettings(file, {
-    ...settings,
+    ...withPathsFrom(folder, settings),
     ...(isPublic && { advertise: settings.advertise ?? [addressOf(listen)] }),
     ...(secret !== undefined && { 'secret-file': [pathFrom(folder, secret.path)] }),
-    data: data === NONE ? undefined : [pathFrom(folder, data)],
+    data: data === NO_DATA_FOLDER ? undefined : [pathFrom(folder, data)],
   });
   process.stdout.write(`wrote ${written.join(' and ')}\n`);
   if (settings.region === undefined)
@@ -117,9 +118,17 @@ function addressOf({ host, port }: ListenAddress): string {
   return urlHost({ host: hostForOthers(host), port });
 }
 
+/** The settings, with all paths as a merganser.toml in this folder needs them. */
+function withPathsFrom(folder: string, settings: SettingTexts): SettingTexts {
+  const paths = SERVER_OPTIONS.filter(({ name, isPath }) => isPath === true && settings[name] !== undefined);
+  const converted = paths.map(({ name }) => [name, settings[name]?.map((path) => pathFrom(folder, path))] as const);
+  return { ...settings, ...Object.fromEntries(converted) };
+}
+
 /** A path as merganser.toml gets it: relative if it is within the folder, so that the folder can be moved. */
 function pathFrom(folder: string, path: string): string {
   const relativePath = relative(folder, resolve(path));
+  if (relativePath === NO_DATA_FOLDER) return `./${relativePath}`;
   return relativePath.startsWith('..') ? resolve(path) : relativePath;
 }
 
@@ -135,7 +144,7 @@ async function askForSettings(): Promise<Flags> {
   const [region = '', address = '', data = ''] = await ask([
     REGION_QUESTION,
     `Address at which other machines reach it, or ${NONE} if only this machine uses it [${host}]: `,
-    `Folder for its data, or ${NONE} to keep it in memory only [${DATA_FOLDER}]: `,
+    `Folder for its data, or ${NO_DATA_FOLDER} to keep it in memory only [${DATA_FOLDER}]: `,
   ]);
   return {
     region: region || DEFAULT_REGION,
@@ -147,5 +156,10 @@ async function askForSettings(): Promise<Flags> {
 /** The settings of a node that other machines reach at this address. @param address a host, with or without a port */
 function reachableAt(address: string): Flags {
   const { host, port } = parseListen(/:\d+$/.test(address) ? address : `${address}:${DEFAULT_PORT}`);
-  return { listen: `${ALL_INTERFACES}:${port}`, advertise: [addressOf({ host, port })] };
+  return { listen: listenAddressFor({ host, port }), advertise: [addressOf({ host, port })] };
+}
+
+/** The setting `listen` of a node that others reach at this address: all interfaces, with the same version of IP. */
+export function listenAddressFor({ host, port }: ListenAddress): string {
+  return urlHost({ host: host.includes(':') ? '::' : ALL_INTERFACES, port });
 }

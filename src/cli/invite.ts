@@ -13,7 +13,7 @@ import { parseListen, urlHost } from '../node/config.js';
 import { isLoopback } from '../node/reachability.js';
 import { ask } from './confirm.js';
 import { timeOf } from './duration.js';
-import { askForRegion, ALL_INTERFACES, mayWrite, printNextSteps, secretFileFor, writeNode } from './init.js';
+import { askForRegion, listenAddressFor, mayWrite, printNextSteps, secretFileFor, writeNode } from './init.js';
 import { acceptInvitation, DEFAULT_ADDRESS, post, urlOf } from './request.js';
 import { DEFAULT_FILE } from './settings/settings-file.js';
 import { type Flags, settingsIn } from './settings/settings.js';
@@ -96,6 +96,6 @@ async function addressesToward(address: string, configured: string | undefined):
   socket.destroy();
   // A second node on the same machine gets the next port.
   if (isLoopback(host)) return { listen: [configured ?? urlHost({ host, port: Number(port) + 1 })] };
-  const listen = configured ?? `${ALL_INTERFACES}:${DEFAULT_PORT}`;
+  const listen = configured ?? listenAddressFor({ host, port: DEFAULT_PORT });
   return { listen: [listen], advertise: [urlHost({ host, port: parseListen(listen).port })] };
 }

@@ -204,7 +204,9 @@ program
 
 program
   .command('verify')
-  .description('compare the data of a node and its peers now; exit status 1 if anything differs')
+  .description(
+    'compare the data of a node and its peers now; exit status 1 if anything differs, 2 if a peer was not compared',
+  )
   .option(...at('a node that compares with its peers', '; repeatable'), collect)
   .option('--repair', 'repair differences, also where the correct value is uncertain')
   .option(...YES)

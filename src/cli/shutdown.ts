@@ -11,6 +11,8 @@ import type { NodeLog } from '../node/log.js';
 /** Signals within this time count as one: Ctrl-C reaches all processes of a terminal, and npm sends it once more. */
 export const SAME_SIGNAL_MS = 500;
 const PARENT_CHECK_MS = 250;
+/** The signals with which an operator or a closed terminal ends a command. */
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
  * Installs the handlers.
@@ -48,6 +50,14 @@ export function onShutdown(stop: () => Promise<void>, log: NodeLog, reload: () =
   // Emitted when the program that started this process with a channel (IPC) has ended.
   process.once('disconnect', () => begin('disconnect'));
   if (isStartedByNpm(process.env)) watchParent(() => begin('the npm process that started the server has ended'));
+}
+
+/** Handles the signals that end a command other than the server. Returns a function that removes the handler. */
+export function onStopSignals(handler: (signal: NodeJS.Signals) => void): () => void {
+  for (const signal of STOP_SIGNALS) process.on(signal, handler);
+  return () => {
+    for (const signal of STOP_SIGNALS) process.removeListener(signal, handler);
+  };
 }
 
 function isOnTerminal(): boolean {

@@ -1,7 +1,7 @@
 /**
  * `merganser status`: shows the state of nodes and their peers, as a table or as JSON. With several `--at`, it also
- * compares their data. Nodes that do not answer are listed with the reason. Exit status: 0 healthy, 1 not healthy or
- * different, 2 at least one node does not answer.
+ * compares their data. Nodes that do not answer are listed with the reason. Exit status: 0 healthy, 1 not healthy, not
+ * serving or different, 2 at least one node does not answer.
  */
 import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
@@ -43,7 +43,7 @@ export async function status(flags: StatusFlags): Promise<void> {
     const verdict = missing.length > 0 ? `${comparison.text} (of those that answered)` : comparison.text;
     process.stdout.write(pages.join('\n') + (statuses.length < 2 ? '' : `\n${verdict}\n`));
   }
-  if (comparison.isDifferent || statuses.some(({ healthy }) => !healthy)) process.exitCode = 1;
+  if (comparison.isDifferent || statuses.some(({ healthy, ready }) => !healthy || !ready)) process.exitCode = 1;
   if (missing.length > 0) process.exitCode = 2;
 }
 

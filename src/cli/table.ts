@@ -10,7 +10,7 @@ const STYLE = /(\u001b\[(?:1|22|3[1-6]|39|90)m)/;
 export function table(head: readonly string[], cells: readonly (readonly string[])[]): string {
   const rows = cells.map((row) => row.map(printableCell));
   const width = (text: string): number => stripVTControlCharacters(text).length;
-  const widths = head.map((title, i) => Math.max(width(title), ...rows.map((row) => width(row[i] ?? ''))));
+  const widths = head.map((title, i) => rows.reduce((most, row) => Math.max(most, width(row[i] ?? '')), width(title)));
   const line = (row: readonly string[]): string =>
     widths
       .map((size, i) => pad(row[i] ?? '', size - width(row[i] ?? '')))

@@ -20,6 +20,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { beforeEach, expect, it, vi } from 'vitest';
+import { download } from '../../src/cli/files.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { COMMAND, giveTo, run, runAs } from './run.js';
@@ -49,6 +50,20 @@ it('backup writes a file that restore merges into another cluster', async () => 
   expect([merged.code, merged.err]).toEqual([0, '']);
   expect(other.store.size).toBe(5000);
   expect(await readdir(folder)).toEqual(['all.backup']);
+});
+
+it('a download that a signal ends leaves no file', async () => {
+  const source = { node: urlOf(await aNode()), path: '/status', force: false };
+  const kill = vi.spyOn(process, 'kill').mockReturnValue(true);
+  atTheEnd(() => kill.mockRestore());
+  let left: string[] | undefined;
+  const ended = download(join(folder, 'all.backup'), source, async () => {
+    process.emit('SIGHUP', 'SIGHUP');
+    left = await readdir(folder);
+    throw new Error('the process has ended');
+  });
+  await expect(ended).rejects.toThrow('the process has ended');
+  expect([left, kill.mock.calls]).toEqual([[], [[process.pid, 'SIGHUP']]]);
 });
 
 it('only the user of the node can read its data on disk, and a backup', async () => {

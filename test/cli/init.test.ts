@@ -20,6 +20,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { readSettings } from '../../src/cli/settings/settings.js';
 import { writePrivately } from '../../src/cli/settings/write-settings.js';
+import { listenAddressFor, writeNode } from '../../src/cli/init.js';
 import { ready } from '../../src/cli/ready.js';
 import * as service from '../../src/cli/service.js';
 import { unitText } from '../../src/cli/service-unit.js';
@@ -161,6 +162,17 @@ describe('merganser init', () => {
     expect([code, err]).toEqual([1, expect.stringContaining('--grace')]);
     await expect(stat(config)).rejects.toThrow('ENOENT');
   });
+});
+
+it('paths in new settings mean the same files in another folder', async () => {
+  await writeNode(config, { 'tls-cert': ['node.crt'], data: [join(folder, 'none')] });
+  const { tlsCert, data } = readSettings({ config }, {}).node;
+  expect([tlsCert, data]).toEqual([join(process.cwd(), 'node.crt'), join(folder, 'none')]);
+});
+
+it('a new node listens with the version of IP at which others reach it', () => {
+  const addresses = ['10.0.0.2', 'fd00::2'].map((host) => listenAddressFor({ host, port: 7400 }));
+  expect(addresses).toEqual(['0.0.0.0:7400', '[::]:7400']);
 });
 
 describe('merganser service', () => {

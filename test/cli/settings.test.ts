@@ -139,6 +139,22 @@ describe('merganser.toml', () => {
     expect(nodeOptions({}, { MERGANSER_CONFIG: config }).data).toBe(join(folder, 'data'));
   });
 
+  it('loses its secret file to a secret in the environment', async () => {
+    const { config } = await aFile('secret-file = "secret"');
+    const options = nodeOptions({ config }, { MERGANSER_SECRET: 'mgs_new' });
+    expect([[options.secret].flat(), options.secretFile]).toEqual([['mgs_new'], undefined]);
+  });
+
+  it('keeps the data in memory with none, as the flag and the variable do', async () => {
+    const { config } = await aFile('data = "none"');
+    for (const options of [
+      nodeOptions({ config }),
+      nodeOptions({ data: 'none' }),
+      nodeOptions({}, { MERGANSER_DATA: 'none' }),
+    ])
+      expect(options.data).toBeUndefined();
+  });
+
   it('can begin a path with the home folder, as flags and variables can', async () => {
     const data = join(homedir(), 'data');
     const { config } = await aFile('data = "~/data"', 'secret-file = "~secret"');

@@ -68,7 +68,8 @@ describe('before a restart', () => {
     await vi.waitFor(async () => expect((await run(['upgrade-check', '--at', urlOf(us)])).code).toBe(0), PATIENCE);
     await eu.drain();
     expect((await run(['ready', '--timeout', '0', '--at', urlOf(eu)])).err).toMatch(/^stopping: drained/);
-    expect((await run(['status', '--at', urlOf(eu)])).out).toMatch(/ in eu: stopping, drained: it serves no clients/);
+    const { code, out } = await run(['status', '--at', urlOf(eu)]);
+    expect([code, out]).toEqual([1, expect.stringMatching(/ in eu: stopping, drained: it serves no clients/)]);
     expect((await run(['upgrade-check', '--at', urlOf(eu)])).code).toBe(0);
     const { safe, obstacles } = JSON.parse((await run(['upgrade-check', '--json', '--at', urlOf(us)])).out) as {
       safe: boolean;

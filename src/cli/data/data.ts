@@ -202,10 +202,18 @@ async function show(read: DataRequest, flags: DataFlags): Promise<void> {
   else print(await answer.json(), flags);
 }
 
-/** Prints a value now and after every change. */
+/** Prints a value now and after every change, until the output fails, as it does after the end of `head`. */
 async function follow(read: DataRequest, flags: DataFlags): Promise<void> {
   const path = withParameters(read.path, flags);
-  for await (const value of readEvents(flags.at ?? DEFAULT_ADDRESS, path, flags.signal)) print(value, flags);
+  const output = new AbortController();
+  const onError = (): void => output.abort();
+  const signal = AbortSignal.any([output.signal, ...(flags.signal === undefined ? [] : [flags.signal])]);
+  process.stdout.once('error', onError);
+  try {
+    for await (const value of readEvents(flags.at ?? DEFAULT_ADDRESS, path, signal)) print(value, flags);
+  } finally {
+    process.stdout.removeListener('error', onError);
+  }
 }
 
 async function write(change: DataRequest, flags: DataFlags): Promise<void> {

@@ -8,7 +8,7 @@ import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
 import { bar, ProgressLine } from '../progress-line.js';
 import { DEFAULT_ADDRESS, tokenInEnvironment, trustedAuthorities, urlOf } from '../request.js';
-import { SAME_SIGNAL_MS } from '../shutdown.js';
+import { onStopSignals, SAME_SIGNAL_MS } from '../shutdown.js';
 import { withoutSecrets } from '../without-secrets.js';
 import { isRefusal, KeyCopier, SETTING } from './key-copier.js';
 
@@ -24,7 +24,6 @@ const RETRY_MS = 500;
 const REFRESH_MS = 250;
 /** The most refused keys that the report lists. */
 const MAX_LISTED_KEYS = 10;
-const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const INCOMPLETE =
   'the copy is incomplete: it was interrupted, a connection broke, or clients still write to the source. Repeat it before clients write to the target\n';
 /** Ports if an address names none. */
@@ -137,12 +136,9 @@ function stopOnSignals(copier: KeyCopier): () => void {
     else if (performance.now() - stoppedAt > SAME_SIGNAL_MS) copier.abandon();
     stoppedAt ??= performance.now();
   };
-  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
   // After SIGHUP the terminal is gone, and a failed write would end the process.
   process.stderr.on('error', () => undefined);
-  return () => {
-    for (const signal of STOP_SIGNALS) process.removeListener(signal, onSignal);
-  };
+  return onStopSignals(onSignal);
 }
 
 /** Opens a connection that reconnects by itself later. Errors: CONNECT_FAILED, NOT_AUTHENTICATED. */

@@ -61,6 +61,9 @@ export interface ServerOption {
   readonly read: (texts: readonly [string, ...string[]]) => ServerOptions;
 }
 
+/** The value of `data` that names no folder. */
+export const NO_DATA_FOLDER = 'none';
+
 export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
     name: 'region',
@@ -130,10 +133,10 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     name: 'data',
     value: '<dir>',
     isPath: true,
-    help: 'keep the data on disk, in a folder that only this node uses',
+    help: 'keep the data on disk, in a folder that only this node uses; none keeps it in memory only',
     details: 'See [durability.md](durability.md)',
     withoutValue: 'in memory only',
-    read: ([data]) => ({ data }),
+    read: ([data]) => (data === NO_DATA_FOLDER ? {} : { data }),
   },
   {
     name: 'fsync',

@@ -8,7 +8,7 @@ import { parse, TomlError, type TomlTable } from 'smol-toml';
 import { MerganserError } from '../../base/error.js';
 import { nearestTo } from '../../base/known-options.js';
 import { withHomeFolder } from './home-folder.js';
-import { SERVER_OPTIONS, type ServerOption } from './server-options.js';
+import { NO_DATA_FOLDER, SERVER_OPTIONS, type ServerOption } from './server-options.js';
 
 /** The file that is read without `--config`, if it is in the working directory. */
 export const DEFAULT_FILE = 'merganser.toml';
@@ -154,9 +154,15 @@ function unknownKey(key: string, source: string): MerganserError {
 }
 
 /** Converts a TOML value into texts, as flags would have them. @param folder the base of relative paths */
-function textsOf(value: unknown, { isRepeatable, isPath }: ServerOption, source: string, folder: string): string[] {
+function textsOf(
+  value: unknown,
+  { name, isRepeatable, isPath }: ServerOption,
+  source: string,
+  folder: string,
+): string[] {
   const values = isRepeatable === true && Array.isArray(value) ? (value as unknown[]) : [value];
   return values.map((item) => {
+    if (name === 'data' && item === NO_DATA_FOLDER) return item;
     if (typeof item === 'string') return isPath === true ? resolve(folder, withHomeFolder(item)) : item;
     if (typeof item === 'number' || typeof item === 'boolean') return String(item);
     const expected = isRepeatable === true ? 'a text, or an array of texts' : 'a text, a number, true or false';

@@ -97,8 +97,11 @@ export function combineSettings(
   environment: Environment,
   file: ReadonlyMap<string, FileSetting>,
 ): Setting[] {
+  // Two options set the secret. A node prefers `secret-file`, which must not let the file win against a variable.
+  const hasSecret = (environment[variable('secret')] ?? '') !== '';
+  const fromFile = new Map([...file].filter(([name]) => !hasSecret || name !== 'secret-file'));
   return SERVER_OPTIONS.map((option) => {
-    const setting = findSetting(option, flags, environment, file);
+    const setting = findSetting(option, flags, environment, fromFile);
     return { ...setting, option, texts: option.isPath === true ? setting.texts?.map(withHomeFolder) : setting.texts };
   });
 }

@@ -171,15 +171,20 @@ export class Folder implements Disk {
     }
   }
 
-  async sync(): Promise<void> {
-    // Not on Windows, which cannot open a folder, and makes names durable by itself.
-    if (process.platform === 'win32') return;
-    const folder = await open(this.path, 'r');
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
+  sync(): Promise<void> {
+    return syncFolder(this.path);
+  }
+}
+
+/** Makes the names in a folder durable. */
+export async function syncFolder(path: string): Promise<void> {
+  // Not on Windows, which cannot open a folder, and makes names durable by itself.
+  if (process.platform === 'win32') return;
+  const folder = await open(path, 'r');
+  try {
+    await folder.sync();
+  } finally {
+    await folder.close();
   }
 }
 

@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { watch } from '../../../src/cli/data/data.js';
 import { blocksOf } from '../../example-code.js';
 import { SECRET } from '../../node/access/credentials.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../../node/nodes.js';
@@ -21,6 +22,16 @@ it.each([
   for (const code of blocksOf('docs/command-line.md', 'sh'))
     outputs.push((await promisify(execFile)('sh', ['-c', merganser + code], { env })).stdout);
   expect(outputs).toEqual(blocksOf('docs/command-line.md', 'text'));
+});
+
+it('watch ends when its output is closed', async () => {
+  const node = await aNode();
+  node.store.increment('calls');
+  const write = vi
+    .spyOn(process.stdout, 'write')
+    .mockImplementation(() => process.stdout.emit('error', new Error('EPIPE')));
+  const watched = watch('calls', undefined, { at: urlOf(node) }).finally(() => write.mockRestore());
+  await expect(watched).resolves.toBeUndefined();
 });
 
 /** A node, and a function that runs commands on it. */
