@@ -187,7 +187,10 @@ function canonical(slots: Slots, head: number, w: Writer): void {
     const base = slots.find(head, baseKindOf(actor));
     writeActor(slots, actor, w);
     w.uint(slots.dot(slot));
-    w.int(slots.value(slot) - (base === NO_SLOT ? 0 : slots.value(base)));
+    const [sum, reset] = [slots.value(slot), base === NO_SLOT ? 0 : slots.value(base)];
+    // Both numbers are safe, but their difference need not be. Equal differences have equal texts.
+    if (Number.isSafeInteger(sum - reset)) w.int(sum - reset);
+    else w.string(`${BigInt(sum) - BigInt(reset)}`);
   }
 }
 

@@ -170,7 +170,7 @@ export function withCrashLosses(row: Row, bounds: Bounds): Row {
       ...account,
       publishedLimit: Math.min(account.publishedLimit, knownPosition),
       requested: 0,
-      lost: account.lost + possiblySpent,
+      lost: Math.min(account.lost + possiblySpent, Number.MAX_SAFE_INTEGER),
     });
   }
   return next;
@@ -178,7 +178,8 @@ export function withCrashLosses(row: Row, bounds: Bounds): Row {
 
 /** Counts `n` more rights as lost. */
 export function withLoss(row: Row, side: Side, n: number): Row {
-  return n === 0 ? row : withAccount(row, side, { ...row[side], lost: row[side].lost + n });
+  const lost = Math.min(row[side].lost + n, Number.MAX_SAFE_INTEGER);
+  return n === 0 ? row : withAccount(row, side, { ...row[side], lost });
 }
 
 /** Restores `n` lost rights after an operator established that they were not spent. */

@@ -55,3 +55,16 @@ describe('a digest', () => {
     expect(a.store.digest()).toBe(b.store.digest());
   });
 });
+
+it('has a digest for a counter whose sum since a reset is not a safe integer', () => {
+  const { lab, a, b } = pair();
+  const counter = a.store.counter('c');
+  counter.increment(-Number.MAX_SAFE_INTEGER);
+  counter.reset();
+  counter.increment(Number.MAX_SAFE_INTEGER);
+  b.store.increment('c', -Number.MAX_SAFE_INTEGER);
+  lab.run(100);
+  counter.increment();
+  lab.run(100);
+  expect(a.store.digest()).toBe(b.store.digest());
+});

@@ -223,3 +223,8 @@ it('requests a number of rights that can be encoded, also after the largest oper
   const account = { ...RESTING, position: 60, recentUse: 60, refusedAmount: Number.MAX_SAFE_INTEGER };
   expect(totalToRequest(account)).toBe(Number.MAX_SAFE_INTEGER);
 });
+
+it('publishes a limit that can be encoded, also if gifts have raised its rights beyond the safe integers', () => {
+  const account = { ...RESTING, position: Number.MAX_SAFE_INTEGER - 5, totalRights: 1.3e16 };
+  expect(limitToPublish(account)).toBe(Number.MAX_SAFE_INTEGER);
+});

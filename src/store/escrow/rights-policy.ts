@@ -85,7 +85,7 @@ export function limitToPublish(account: AccountView): number {
   const bestLead = bestLeadOf(account);
   const isTooShort = lead < refusedAmount || lead < bestLead / 2;
   const isTooLong = lead > 2 * bestLead + 1;
-  return isTooShort || isTooLong ? position + bestLead : publishedLimit;
+  return isTooShort || isTooLong ? Math.min(position + bestLead, Number.MAX_SAFE_INTEGER) : publishedLimit;
 }
 
 /** How far the published limit should be ahead of the position. */
