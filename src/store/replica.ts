@@ -139,6 +139,8 @@ export class Replica {
   readonly countersToRebalance: Set<number> = new Set();
   /** Called with cells that are about to be released: their state is gone, their names still exist. */
   readonly onDrop: Set<(dropped: ReadonlySet<number>) => void> = new Set();
+  /** Called if the open transaction is rolled back, to undo changes outside of cells. Emptied when it ends. */
+  readonly onRollback: (() => void)[] = [];
   /** Called with each cell under a reserved name that was created or has changed. */
   readonly onReservedChange: Set<(cell: number) => void> = new Set();
   /**

@@ -37,7 +37,8 @@ export class UndoLog {
   }
 
   commit(): void {
-    const { slots } = this.#replica;
+    const { slots, onRollback } = this.#replica;
+    if (onRollback.length > 0) onRollback.length = 0;
     for (const [cell, copy] of this.#saved) if (copy !== NO_SLOT) this.#replica.type(cell).free(slots, copy);
   }
 
@@ -56,5 +57,6 @@ export class UndoLog {
       changes.touch(cell);
     }
     vv.set(self, this.#dot);
+    for (const undo of this.#replica.onRollback.splice(0)) undo();
   }
 }

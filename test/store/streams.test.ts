@@ -119,3 +119,27 @@ it('a group delivers entries that arrive late from another region', () => {
   expect(here.group('g').pending()).toEqual(there.group('g').pending());
   expect(here.group('g').pending()).toHaveLength(4);
 });
+
+it('a group delivers the entries of a read that was rolled back', () => {
+  const db = store();
+  for (const value of [1, 2]) db.stream('s').add(value);
+  const group = db.stream('s').group('g');
+  group.startAfter();
+  const readAndFail = (): never => {
+    group.read('ann', 1);
+    throw new Error('the work has failed');
+  };
+  expect(() => db.transaction(readAndFail)).toThrow('the work has failed');
+  expect(group.read('ann', 9).map(({ value }) => value)).toEqual([1, 2]);
+});
+
+it('a group skips no entry if one region has removed an identifier that another one has used too', () => {
+  const { lab, a, b } = pair();
+  for (const id of ['1-1', '2-1']) b.store.stream('s').add('of b', { id });
+  b.store.stream('s').trim(1);
+  a.store.stream('s').add('of a', { id: '1-1' });
+  lab.run(100);
+  const group = a.store.stream('s').group('g');
+  group.startAfter();
+  expect(group.read('ann', 9).map(({ id }) => id)).toEqual(['1-1', '2-1']);
+});

@@ -17,8 +17,9 @@ import { checkElement } from '../../base/element.js';
 import { ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
 import { type LazyValue, toStorable, type Value } from '../../base/value.js';
-import { hasDotsBeyond, joinDotsInto } from '../../crdt/chain.js';
+import { REMOVED } from '../../crdt/observed-remove.js';
 import * as registers from '../../crdt/register.js';
+import { isActorKind, NO_SLOT, type Slots } from '../../crdt/slots.js';
 import { FIRST_ID, idOfSortKey, isAfter, isId, sortKeyOf } from '../../crdt/stream-id.js';
 import { stream } from '../../crdt/stream.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
@@ -124,13 +125,18 @@ export abstract class StreamCells extends OrderedValues {
       if (entries.length === limit) break;
       rank++;
       const head = cells.head(cell);
-      const isNew = hasDotsBeyond(slots, head, covered);
-      if (!isNew) continue;
-      // Marks the entry as received: raises `covered` to the dot of the entry.
-      joinDotsInto(slots, head, covered);
+      if (!this.isNew(cell, covered)) continue;
+      // Marks the entry as received.
+      for (const slot of writesIn(slots, head)) covered.raise(slots.actor(slot), slots.dot(slot));
       entries.push({ id: idOfSortKey(cells.name(cell)), value: this.valueIn(cell) as LazyValue });
     }
     return { entries, rank, isAtEnd: rank >= end };
+  }
+
+  /** Whether an entry has a write that a reader has not received. */
+  protected isNew(cell: number, covered: VersionVector): boolean {
+    const { cells, slots } = this.access.replica;
+    return writesIn(slots, cells.head(cell)).some((slot) => slots.dot(slot) > covered.get(slots.actor(slot)));
   }
 
   /** Removes the cells with ranks in [from, to). */
@@ -179,4 +185,15 @@ export function laterOf(id: string, other: string): string {
 export function checkId(id: string): string {
   if (isId(checkElement(id))) return id;
   throw wrongArgument('id must be like 1700000000000-5', id);
+}
+
+/**
+ * The slots of an entry that have a value. If two regions have used the same identifier, the entry can also have the
+ * slot of a removal, whose dot may be later than entries that a reader has not received.
+ */
+function writesIn(slots: Slots, head: number): number[] {
+  const writes: number[] = [];
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (isActorKind(slots.actor(slot)) && slots.value(slot) !== REMOVED) writes.push(slot);
+  return writes;
 }

@@ -23,7 +23,6 @@ import { MerganserError } from '../../base/error.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { finish, forEachInSteps, listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable, type Value } from '../../base/value.js';
-import { hasDotsBeyond } from '../../crdt/chain.js';
 import { FIRST_ID, idOfSortKey, isAfter, LAST_ID, sortKeyOf } from '../../crdt/stream-id.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
@@ -245,15 +244,13 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** The undelivered entries up to the largest delivered identifier. They have arrived late from other regions. */
   *lateInSteps(): Steps<string[]> {
     const { since, start, last, delivered } = this.#requireProgress();
-    const { cells, slots } = this.access.replica;
+    const { cells } = this.access.replica;
     const end = this.countBefore(sortKeyOf(last), true);
     const examined = this.#bookmark(since)?.rank ?? 0;
     const from = Math.max(examined, this.countBefore(sortKeyOf(start), true));
     if (from >= end) return [];
     const idIfLate = (cell: number): string | undefined =>
-      this.isLive(cell) && hasDotsBeyond(slots, cells.head(cell), delivered.covered)
-        ? idOfSortKey(cells.name(cell))
-        : undefined;
+      this.isLive(cell) && this.isNew(cell, delivered.covered) ? idOfSortKey(cells.name(cell)) : undefined;
     return yield* listInSteps(this.listInSteps(this.cellsIn(from, end), idIfLate));
   }
 
@@ -343,6 +340,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
       const cursor = writeCursor(delivered, this.key, actors);
       this.writeValue(this.#groupCellName, toStorable([since, start, last, progress.read ?? null, cursor]));
     }
+    if (this.access.guard.isInTransaction) this.access.replica.onRollback.push(() => (bookmark.rank = 0));
     bookmark.rank = rank;
     return { delivered: added, isAtEnd };
   }
