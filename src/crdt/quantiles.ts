@@ -155,7 +155,8 @@ export function histogram(slots: Slots, head: number): [value: number, times: nu
   // Minimum and maximum are known exactly, all other values by their buckets.
   for (const value of [total.min, total.max]) addTo(keyOf(value), -1);
   const between = [...counts].filter(([, n]) => n > 0).sort(([a], [b]) => a - b);
-  return [[total.min, 1], ...between.map(([key, n]): [number, number] => [valueOf(key), n]), [total.max, 1]];
+  const valueIn = (key: number): number => Math.min(total.max, Math.max(total.min, valueOf(key)));
+  return [[total.min, 1], ...between.map(([key, n]): [number, number] => [valueIn(key), n]), [total.max, 1]];
 }
 
 export const quantiles: Crdt = generational(14, 'quantiles', content);

@@ -27,6 +27,7 @@ import { isSteps, listInSteps, mapInSteps, sortInSteps, type Steps } from '../..
 import { compareText } from '../../base/text-order.js';
 import * as logs from '../../crdt/log.js';
 import * as quantileSketches from '../../crdt/quantiles.js';
+import { FIRST_ID } from '../../crdt/stream-id.js';
 import * as uniques from '../../crdt/unique.js';
 import * as windows from '../../crdt/window.js';
 import type { Access } from '../access.js';
@@ -64,13 +65,23 @@ export function wholeValue<Handle>(
 /** For values that are a list of elements, each of which takes one write. */
 const LIST: ElementFormat = { parse: listOf, show: (elements) => elements, writesFor: () => 1 };
 
+/** Like `headOf`, but also for a key that was deleted, has expired or has another type by now. */
+function anyHeadOf({ replica: { cells } }: Access, tag: number, key: string): number {
+  return cells.head(cells.findKey(tag, key));
+}
+
 /** The head of a key's state; 0 if there is none. */
 function headOf(access: Access, tag: number, key: string): number {
   return access.replica.cells.head(access.readableCell(tag, key));
 }
 
+function differ(given: number | undefined, stored: number | undefined): boolean {
+  return given !== undefined && stored !== undefined && given !== stored;
+}
+
 export const counterFormat: KeyFormat<Counter> = {
   setting: 'scale',
+  hasOtherSetting: ({ key, scale = 0 }, access) => differ(scale, new Register<number>(access, scaleName(key)).get()),
   optionsFor: ({ scale }) => ({ scale }),
   read(counter, access) {
     const scale = new Register<number>(access, scaleName(counter.key)).get();
@@ -123,7 +134,8 @@ export const streamFormat: KeyFormat<Stream> = {
       toLazyJson(entry.value),
     ]);
     const { last, deleted, removed } = stream.history();
-    if (removed > 0) value.push({ last, deleted, removed });
+    const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
+    if (!isImplied) value.push({ last, deleted, removed });
     for (const name of stream.groups()) {
       const group = stream.group(name);
       const after = yield* group.settledInSteps();
@@ -171,6 +183,8 @@ function writeStreamElement(stream: Stream, element: unknown): void {
 /** A list of pairs: the time of an entry, and its value. */
 export const logFormat: KeyFormat<Log> = {
   setting: 'cap',
+  hasOtherSetting: ({ key, cap }, access) =>
+    differ(cap, logs.capOf(access.replica.slots, anyHeadOf(access, logs.log.tag, key))),
   optionsFor: ({ cap }) => ({ cap }),
   elements: LIST,
   *read(log, access) {
@@ -195,6 +209,8 @@ export const logFormat: KeyFormat<Log> = {
 /** A list of pairs: the start of a bucket, and its sum. */
 export const windowFormat: KeyFormat<Window> = {
   setting: 'keep',
+  hasOtherSetting: ({ key, keep }, access) =>
+    differ(keep, windows.keepOf(access.replica.slots, anyHeadOf(access, windows.window.tag, key))),
   // `write` uses only the key of this handle. A bucket as wide as `keep` is valid for every retention.
   optionsFor: ({ keep }) => ({ keep, bucket: keep }),
   elements: LIST,
@@ -237,7 +253,7 @@ export const sortedFormat: KeyFormat<Sorted> = {
 };
 
 export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
-  presence.members().map(({ member }) => member),
+  presence.page(undefined, Number.POSITIVE_INFINITY).map(({ member }) => member),
 );
 
 export const docFormat: KeyFormat<Doc> = {

@@ -29,6 +29,11 @@ export type Content = Omit<PlainKey, 'key' | 'type'>;
 export interface KeyFormat<Handle = unknown> {
   /** The field of `PlainKey` that this type uses besides the value. */
   readonly setting?: 'scale' | 'cap' | 'keep';
+  /**
+   * Whether the key has a setting that differs from that of `plain`. A setting outlives the deletion of its key, so an
+   * import cannot change it.
+   */
+  hasOtherSetting?(plain: PlainKey, access: Access): boolean;
   /** The options with which the handle for `write` is opened; none by default. */
   optionsFor?(plain: PlainKey): object;
   /** How a large value is split into several objects. Absent if the value is never split. */

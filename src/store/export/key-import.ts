@@ -21,7 +21,7 @@ import type { Access } from '../access.js';
 import { checkCapacity } from '../capacity.js';
 import { isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
 import { ContainerHandle } from '../handles/container.js';
-import { isImportable, plainWrites } from './plain-key.js';
+import { checkSetting, isImportable, plainWrites } from './plain-key.js';
 import type { PlainKey } from './key-format.js';
 import type { Store } from '../store.js';
 
@@ -119,6 +119,7 @@ export class KeyImport {
   }
 
   *#write(plain: PlainKey, isFirst: boolean): Steps<void> {
+    checkSetting(this.#access, plain);
     // An existing key is replaced only after all of the new one has arrived and was checked.
     if (isFirst && this.#store.type(plain.key) !== undefined) this.#replacement = [];
     const replacement = this.#replacement;
@@ -182,7 +183,10 @@ export class KeyImport {
     });
   }
 
-  /** Replaces a large key. Checks everything before the first change, so that the key does not remain half replaced. */
+  /**
+   * Replaces a large key. Its parts were checked one by one; only ids of a stream that fall between two parts can still
+   * fail.
+   */
   *#replaceInSteps(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
     const { guard, replica } = this.#access;
     checkCapacity(replica.cells, writes.length * MAX_TRANSACTION_CHANGES);

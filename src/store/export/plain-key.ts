@@ -9,6 +9,8 @@
  * A key with many elements takes several objects, each of which is encoded or written in one step of some milliseconds.
  * All but the last have `more`.
  */
+import { describeValue } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { checkKnown } from '../../base/known-options.js';
 import { MAX_TRANSACTION_WRITES } from '../../base/limits.js';
@@ -39,6 +41,14 @@ export function* readPlainKey(access: Access, key: string): Steps<Iterable<Plain
 /** Whether keys of the type can be imported. Errors: BAD_ARGUMENT for an unknown type. */
 export function isImportable(type: string): boolean {
   return dataTypeOf(type).format?.write !== undefined;
+}
+
+/** Errors: CONFIG_CONFLICT if the key has, or had, another setting than `plain`, such as another `cap`. */
+export function checkSetting(access: Access, plain: PlainKey): void {
+  const { format } = dataTypeOf(plain.type);
+  if (format?.hasOtherSetting?.(plain, access) !== true) return;
+  const cause = `${describeValue(plain.key)} has another ${format.setting}, which an import cannot change`;
+  throw new MerganserError('CONFIG_CONFLICT', `${cause}; import it under another name`);
 }
 
 /**

@@ -419,3 +419,32 @@ it('an import ends before its next line once the node has refused it for lack of
   await expect(importing).rejects.toThrow('too large');
   expect(db.counter('calls').value()).toBe(0);
 });
+
+it('a key stays as it is if its replacement has another setting', async () => {
+  const db = store();
+  for (let i = 0; i < 1500; i++) db.log('log', { cap: 2000 }).append(i);
+  db.counter('money', { scale: 2 }).increment(1.5);
+  db.window('window', { keep: 3_600_000 }).add();
+  const before = await exported(db);
+  for (const text of [
+    (await exported(db, 'log')).replaceAll('"cap":2000', '"cap":5000'),
+    '{"key":"money","type":"counter","value":5}\n',
+    (await exported(db, 'window')).replace('"keep":3600000', '"keep":86400000'),
+  ]) {
+    const importing = importKeys(db, bytesOf(text), { replace: true, dryRun: false });
+    await expect(importing).rejects.toMatchObject({ code: 'CONFIG_CONFLICT' });
+  }
+  expect(await exported(db)).toBe(before);
+});
+
+it('an export has the exact maximum of quantiles, the last id of a stream, and all members of a presence', async () => {
+  const [db, copy] = [store(), store('b')];
+  db.quantiles('latency').add(100, 3);
+  db.stream('events').add(1, { id: '1-1' });
+  db.stream('events').setHistory('9-9', '0-0', 0);
+  for (let i = 0; i < 1200; i++) db.presence('room').join(`${i}`);
+  await importKeys(copy, bytesOf(await exported(db)), MERGE);
+  const { value: members } = JSON.parse(await exported(db, 'room')) as { value: string[] };
+  const shown = [copy.quantiles('latency').summary()?.max, copy.stream('events').history().last, members.length];
+  expect(shown).toEqual([100, '9-9', 1200]);
+});
