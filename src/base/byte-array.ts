@@ -18,8 +18,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 
 /** Joins byte arrays. A single one is returned itself, without a copy. */
 export function joinBytes(pieces: readonly Uint8Array[]): Uint8Array {
-  const [only] = pieces;
-  if (only !== undefined && pieces.length === 1) return only;
+  if (pieces.length === 1) return pieces[0] as Uint8Array;
   const joined = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
   for (const piece of pieces) {

@@ -44,7 +44,7 @@ export const ERRORS = {
     'A message does not follow the protocol, or a peer claims writes that were never made or sent. The connection is closed. No part of a frame was applied; the operations of a batch before the error were.',
   MESSAGE_TOO_LARGE: 'A message is over its limit in bytes. Send smaller batches, or raise the limit on both sides.',
   UNKNOWN_TYPE:
-    'A node does not know a data type that the cluster uses, or that is about to be used; the message names both. Register the type in every process before its node is created, or upgrade that node, and restart it.',
+    'A node does not know a data type that the cluster uses, or that is about to be used; the message names both. Register the type in every process before its node is created, or upgrade that node, and restart it. A client that uses a type which its own node lacks ends with this error.',
   UNSUPPORTED_VERSION:
     'The two sides speak different versions of the protocol. Upgrade the side with the lower version. Adjacent releases interoperate.',
   WRONG_CLUSTER: 'The other side belongs to another cluster. Check --cluster and --join on both sides.',

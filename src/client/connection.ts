@@ -36,7 +36,7 @@ export interface ConnectionEvents {
  */
 type State = 'new' | 'dialling' | 'greeted' | 'accepted' | 'pausing' | 'stopped';
 
-/** If a node closes the connection with one of these errors, the client ends: every other node would do the same. */
+/** If a node closes the connection with one of these errors, the client ends: the next attempt would meet it again. */
 const FATAL_CODES: ReadonlySet<string> = new Set([
   'UNSUPPORTED_VERSION',
   'SESSION_TAKEN',
@@ -86,7 +86,7 @@ export class Connection {
   #furthestState: 'none' | 'greeted' | 'accepted' = 'none';
   /** Number of attempts since a node last accepted the session. */
   #failures = 0;
-  /** Whether a connection has ended before its welcome. Its HELLO may still arrive, and displace a later connection. */
+  /** Whether a connection has ended before its welcome. If it has sent HELLO, that may still displace a later one. */
   #hasAbandonedHello = false;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #roomTimer: ReturnType<typeof setTimeout> | undefined;
@@ -159,7 +159,8 @@ export class Connection {
   /** Records the error with which the node closes the connection. */
   refused(error: MerganserError): void {
     this.#problem = `${error.code}: ${error.message}`;
-    if (error.code === 'SESSION_TAKEN' && this.#hasAbandonedHello) return;
+    // Only once, because two clones of a process would otherwise displace each other for ever.
+    if (error.code === 'SESSION_TAKEN' && this.#hasAbandonedHello) return void (this.#hasAbandonedHello = false);
     // If the option `token` is a function, it may return a valid token next time.
     const isTokenRefusedForGood = error.code === 'NOT_AUTHENTICATED' && typeof this.#settings.token !== 'function';
     if (isTokenRefusedForGood || FATAL_CODES.has(error.code)) this.#fail(error);

@@ -258,7 +258,7 @@ export class Database extends KeyWrites {
    */
   async close(options: CallOptions | number = CLOSE_MS): Promise<void> {
     if (typeof options === 'number' && !(options >= 0))
-      throw wrongArgument('close accepts a positive number of milliseconds', options);
+      throw wrongArgument('timeout must be a positive number of milliseconds', options);
     const { timeout = CLOSE_MS, signal } =
       typeof options === 'number' ? { timeout: options } : (withCallerErrors(() => checkCallOptions(options)) ?? {});
     if (this.#state === 'closed') return;

@@ -67,7 +67,7 @@ export class SessionReads {
     this.#tokens = [...notCovered, await this.#sender.request<string>(Op.store.token, [])];
   }
 
-  /** Forgets the token of a planned move, which has ended or was given up. */
+  /** Forgets the token of a planned move, which has ended or was given up. Does nothing with `read: 'session'`. */
   endMove(): void {
     if (!this.isAlwaysOn) this.#tokens = [];
   }

@@ -351,7 +351,10 @@ export class Session implements NodeMessageHandler {
     this.#state = 'paused';
     // `isEnough` scans all calls after each answer. It is also true once the pause has ended, which stops these scans.
     const isEnough = (): boolean => this.#state !== 'paused' || !this.#unanswered().some(({ sent }) => sent);
-    const allAnswered = tokenRead.then(() => this.#whenAnswered(isEnough));
+    // The token can arrive after the move was given up.
+    const allAnswered = tokenRead.then(() =>
+      this.#state === 'paused' ? this.#whenAnswered(isEnough) : this.#sessionReads.endMove(),
+    );
     return isFulfilledWithin({ timeout: ms }, allAnswered);
   }
 
@@ -375,7 +378,7 @@ export class Session implements NodeMessageHandler {
     this.#nodeProcess = undefined;
     this.#highestAnswered = 0;
     const inDoubt = this.#writes.all().filter(({ sent, operation }) => sent && !isShare(operation.code));
-    const message = 'the nodes have ended the session while there was no connection';
+    const message = 'the nodes have ended the session; the write may be done';
     this.#drop(inDoubt, new MerganserError('SESSION_EXPIRED', message));
     for (const write of this.#writes.all())
       if (write.operation.code === Op.counter.increment) this.#sums.noteCalled(write);

@@ -206,7 +206,7 @@ export class Replicator {
   /**
    * Drops the tombstones (*ghosts*) that no node needs any more. Must be called after watchers were notified, because
    * dropped cells can no longer be reported to them.
-   * @param journaled covers the removals that may be dropped: those that the journal has, if this node has one
+   * @param journaled covers the removals that may be dropped: those that watchers and the journal have received
    */
   collectGhosts(now: number, journaled: VersionVector = this.#store.replica.vv): void {
     this.#ghostCollection.collect(now, journaled);

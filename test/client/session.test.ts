@@ -147,13 +147,14 @@ it("with read: 'session', the wait for a node continues after that node has ende
   expect(client.items.filter((item) => item === `read ${Op.store.waitFor}`)).toHaveLength(2);
 });
 
-it('a move that was given up does not make reads wait at a later node', async () => {
+it.each([false, true])('a move that was given up does not make reads wait later (late token: %s)', async (isLate) => {
   const client = new Client();
   await client.connect('a');
   const paused = client.session.pause(Infinity);
+  if (isLate) client.session.unpause();
   client.session.readDone(client.lastRead, 'token');
   await paused;
-  client.session.unpause();
+  if (!isLate) client.session.unpause();
   await client.connect('b');
   expect(client.items).toEqual([]);
 });

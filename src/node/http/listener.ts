@@ -92,9 +92,9 @@ export class Listener {
   #handlers: ListenerHandlers | undefined;
   /** Answers HTTP requests. Replaced when the node begins and ends to serve. */
   #answer: RequestListener = (_, response) => this.#refuseAsUnavailable(response);
-  /** Resolves once the address is free; undefined until `retire`. */
   /** The connections that have requested a WebSocket. The HTTP server no longer closes them. */
   readonly #upgraded = new Set<Duplex>();
+  /** Resolves once the address is free; undefined until `retire`. */
   #closed: Promise<void> | undefined;
 
   private constructor(server: Server, newConnections: NewConnections, host: string, rules: ListenerRules) {

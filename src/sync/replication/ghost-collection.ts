@@ -34,7 +34,7 @@ export class GhostCollection {
     this.#options = options;
   }
 
-  /** Inspects the next portion. @param journaled the version vector up to which the journal has encoded all removals */
+  /** Inspects the next portion. @param journaled covers the removals that watchers and the journal have received */
   collect(now: number, journaled: VersionVector): void {
     const replica = this.#replica;
     const { heartbeatMs, maxGhosts } = this.#options;
