@@ -13,6 +13,7 @@ import type { Engine } from '../../src/store/engine.js';
 import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';
+import { runs } from '../runs.js';
 
 const IDS = ['a', 'b', 'c', 'a:b', 'd/1', 'd/2', 'ü', '𝄞'];
 /** Indexes recognise a changed field by the first four bytes of its name, which two of these share. */
@@ -288,6 +289,6 @@ test('queries find what a scan over all documents finds', () => {
     fc.property(fc.integer(), (seed) => {
       expect(new World(Random.seeded(seed)).run()).toEqual([]);
     }),
-    { numRuns: 60 },
+    runs(60),
   );
 });
