@@ -283,6 +283,7 @@ export class NodeParts {
       now: Date.now,
       saved: () => this.#waitUntilSaved(),
       hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
+      isReady: () => this.readiness.isReady,
       caughtUp: () => freshWait.wait(),
       uploadFailed: (bucket, key, { code, message }) =>
         log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
@@ -380,7 +381,9 @@ export class NodeParts {
         log.info({ node, region, release: RELEASE }, 'ready');
         for (const problem of this.reachabilityProblems()) log.warn({}, problem);
         this.driver.changeMembership((_, now) => membership.announceServing(now));
-        // Renews the access tokens in a later turn, because this callback runs at the end of a step of the driver.
+        // These tasks begin in a later turn, because this callback runs at the end of a step of the driver.
+        const areAllMembersUp = this.#runningMembers().length === [...membership.members.others()].length;
+        realTimers.after(0, () => this.internalErrors.watch(this.objects.resume(areAllMembersUp)));
         realTimers.after(0, () => this.internalErrors.run(() => this.access.renewTokens()));
       },
     });

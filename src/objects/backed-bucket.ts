@@ -19,7 +19,12 @@
  * Other programs may write to the store, so a backed record is compared with the store again when it gets old (see
  * `find`). Backed records are only a cache, and are deleted when there are too many (known-objects.ts).
  *
- * Invariant: a change record is deleted only when the store certainly has the change, or an operator discards it.
+ * Invariant: a change record is deleted only when the store certainly has the change or one that has replaced it, or
+ * an operator discards it.
+ *
+ * Uploads have no condition, so only one node at a time should write a key: the uploader of the newest change. A node
+ * aborts its upload when it learns that this is no longer its task. A node that is cut off cannot learn that, and may
+ * overwrite a later version (docs/objects.md, "Limits of the order of uploads").
  */
 import { hash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -66,6 +71,8 @@ interface Storage {
   /** Allows the eviction of the bytes of blobs. */
   release(this: void, blobs: readonly Blob[]): void;
   readonly cluster: Cluster;
+  /** Whether the node has received the records of its cluster since its start. */
+  readonly isReady: () => boolean;
   uploadFailed(this: void, bucket: string, key: string, error: MerganserError): void;
   /** The most backed records of this bucket. */
   readonly maxKnown: number;
@@ -85,6 +92,8 @@ export class BackedBucket {
   readonly #queue: UploadQueue;
   /** By key: the change that the last upload has tried in vain to write. */
   readonly #failedChanges = new Map<string, ChangeRecord>();
+  /** By key: aborts the upload that is under way. */
+  readonly #uploads = new Map<string, AbortController>();
   readonly #known: KnownObjects;
   /** Comparisons that have not finished. Concurrent readers share them. */
   readonly #checks = new Map<string, Check>();
@@ -147,11 +156,20 @@ export class BackedBucket {
     this.#queue.stop();
   }
 
-  /** Must be called when the change record of an object was written or deleted. */
-  noteChange(key: string): void {
+  /**
+   * Must be called when the change record of an object was written or deleted. Until the node is ready, it queues only
+   * new changes: a record from its disk may be one that the cluster has long uploaded and replaced.
+   * @param isNew whether this process has just made the change
+   */
+  noteChange(key: string, isNew = false): void {
+    const isReady = this.#storage.isReady();
     this.#outdateCheck(key);
     const change = this.#changeOf(key);
-    if (change !== undefined && this.#isUploader(key, change)) this.#queue.add(key, change.modified);
+    if (change === undefined || !this.#isUploader(key, change)) this.#uploads.get(key)?.abort();
+    else if (isNew || isReady) this.#queue.add(key, change.modified);
+    // The change is uploaded. A backed record without an uploader comes from a read, which may have been earlier.
+    if (change === undefined && isReady && this.#backedRecordOf(key)?.uploader === undefined)
+      this.#storage.records.forgetBacked(this.#options.bucket, key);
     const listeners = this.#changeListeners;
     this.#changeListeners = [];
     for (const resume of listeners) resume();
@@ -161,8 +179,13 @@ export class BackedBucket {
   noteBackedRecord(key: string): void {
     const record = this.#backedRecordOf(key);
     if (record === undefined) return this.#known.delete(key);
+    const { records, release } = this.#storage;
     this.#known.add(key);
-    this.#storage.release(record.blobs);
+    const concurrent = records.backed(this.#options.bucket, key).values();
+    release(concurrent.flatMap(({ blobs }) => blobs));
+    // Nodes have seen different versions, and the later record can describe the earlier version. Only the store knows.
+    if (concurrent.some(({ backedEtag }) => backedEtag !== record.backedEtag))
+      records.forgetBacked(this.#options.bucket, key);
   }
 
   /** Errors: BAD_KEY if the store would never accept an object with this key. */
@@ -195,7 +218,7 @@ export class BackedBucket {
 
   /**
    * The node that writes the next change of an object to the store. If a previous change still waits and its uploader
-   * is up, it is that node, because the store must receive the changes in order. Otherwise it is this node.
+   * is up, it is that node, which then sends the two in order. Otherwise it is this node.
    */
   uploaderAfter(previous: ChangeRecord | undefined): string {
     const { cluster } = this.#storage;
@@ -220,7 +243,10 @@ export class BackedBucket {
       if (change === undefined) return;
       if (this.#isUploader(key, change)) {
         if (!this.#queue.has(key)) this.#queue.add(key, change.modified);
-        return this.#queue.uploadAndWait(key);
+        await this.#queue.uploadAndWait(key);
+        // The queue also drops a key that has passed to another node.
+        if (this.#isUploader(key, this.#changeOf(key) ?? change)) return;
+        continue;
       }
       // Another node writes the change, and then deletes the change record.
       const changed = new Promise<void>((resolve) => this.#changeListeners.push(resolve));
@@ -363,7 +389,7 @@ export class BackedBucket {
     const { records } = this.#storage;
     const { bucket } = this.#options;
     // A record that has arrived from another node meanwhile may be newer than the answer of the store.
-    if (found === undefined && known === undefined) return;
+    if (!isDeepStrictEqual(this.#backedRecordOf(key), known)) return;
     if (found === undefined) records.forgetBacked(bucket, key);
     else if (found === known) this.#known.use(key).checkedAt = Date.now();
     // Without memory for the record, each reader asks the store.
@@ -430,9 +456,12 @@ export class BackedBucket {
   async readStored(key: string, maxBytes: number): Promise<StoredObject | undefined | 'changed'> {
     if (this.#changeOf(key) !== undefined) return 'changed';
     const read = { key, isOutdated: false };
+    const etag = this.#backedRecordOf(key)?.backedEtag;
     this.#reads.add(read);
     try {
       const found = await readWhole(this.#options.backing, key, maxBytes, this.#closed.signal);
+      // A direct write at another node has no change record.
+      read.isOutdated ||= (this.#backedRecordOf(key)?.backedEtag ?? etag) !== etag;
       return read.isOutdated || this.#changeOf(key) !== undefined ? 'changed' : found;
     } finally {
       this.#reads.delete(read);
@@ -454,12 +483,27 @@ export class BackedBucket {
    * Writes an object to the store if the condition holds there. First waits until the store has all earlier changes of
    * the object. Errors: VERSION_CHANGED, BACKING_STORE_FAILED.
    */
-  async writeIf(key: string, record: ObjectRecord, condition: Condition): Promise<void> {
+  async writeIf(key: string, record: ObjectRecord, { ifMatch, ifNoneMatch }: Condition): Promise<void> {
     await this.uploadAndWait(key);
-    await this.#send(key, record, condition, this.#closed.signal);
+    const known = this.#backedRecordOf(key);
+    // Clients know the ETag of the record, and the store compares its own.
+    const inStore = (etag: string): string => (etag === known?.etag ? known.backedEtag : etag);
+    const condition = {
+      ...(ifMatch && { ifMatch: ifMatch.map(inStore) }),
+      ...(ifNoneMatch && { ifNoneMatch: ifNoneMatch.map(inStore) }),
+    };
+    try {
+      this.#finishUpload(key, record, await this.#send(key, record, condition, this.#closed.signal));
+    } catch (error) {
+      // The client reads the object next, and must not receive a version that another program has replaced.
+      if (known !== undefined && error instanceof MerganserError && error.code === 'VERSION_CHANGED')
+        await this.#check(key, known, 'describe').catch(() => undefined);
+      throw error;
+    }
   }
 
-  async #send(key: string, record: ObjectRecord, condition: Condition, signal: AbortSignal): Promise<void> {
+  /** Writes an object to the store, and returns its backed record. */
+  async #send(key: string, record: ObjectRecord, condition: Condition, signal: AbortSignal): Promise<BackedRecord> {
     const { backing } = this.#options;
     const { read } = this.#storage;
     const parts = record.blobs.map((blob): BackedPart => ({
@@ -467,13 +511,12 @@ export class BackedBucket {
       md5: blob.md5 ?? '',
       read: () => read(record, blob, signal),
     }));
-    let backedEtag: string;
     try {
-      backedEtag = await backing.write(key, parts, { ...condition, headers: record.headers, signal });
+      const backedEtag = await backing.write(key, parts, { ...condition, headers: record.headers, signal });
+      return { ...record, backedEtag, checked: Date.now() };
     } catch (error) {
       throw describeFailure(error);
     }
-    this.#finishUpload(key, record, { ...record, backedEtag, checked: Date.now() });
   }
 
   /**
@@ -493,19 +536,34 @@ export class BackedBucket {
     release(stored?.blobs ?? []);
   }
 
-  /** Writes a change that the store lacks. */
-  async #upload(key: string, signal: AbortSignal): Promise<void> {
+  /** Writes a change that the store lacks, if that is still the task of this node. */
+  async #upload(key: string, stopped: AbortSignal): Promise<void> {
     const change = this.#changeOf(key);
+    if (change === undefined || !this.#isUploader(key, change)) return void this.#failedChanges.delete(key);
+    const { records } = this.#storage;
+    // A fenced node could not delete the record, and would send the same version again and again.
+    if (records.isFenced) throw new MerganserError('SHUTTING_DOWN', 'this node accepts no writes, and uploads nothing');
+    const upload = new AbortController();
+    const { signal } = upload;
+    const removeAbortListener = onAbort(stopped, () => upload.abort(stopped.reason));
+    this.#uploads.set(key, upload);
     try {
-      if (change !== undefined && isDeletion(change)) {
-        await this.#options.backing.delete(key, signal);
-        this.#finishUpload(key, change);
-      } else if (change !== undefined) await this.#send(key, change, {}, signal);
-      this.#failedChanges.delete(key);
+      let stored: BackedRecord | undefined;
+      if (isDeletion(change)) await this.#options.backing.delete(key, signal);
+      else stored = await this.#send(key, change, {}, signal);
+      signal.throwIfAborted();
+      this.#finishUpload(key, change, stored);
+      return void this.#failedChanges.delete(key);
     } catch (error) {
-      this.#failedChanges.set(key, change as ChangeRecord);
-      throw error;
+      this.#failedChanges.set(key, change);
+      if (!signal.aborted || stopped.aborted) throw error;
+    } finally {
+      removeAbortListener();
+      this.#uploads.delete(key);
     }
+    // `noteChange` has aborted the request, but the store may have performed it. So the next reader asks the store.
+    records.forgetBacked(this.#options.bucket, key);
+    return this.#upload(key, stopped);
   }
 }
 

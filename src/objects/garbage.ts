@@ -2,9 +2,9 @@
  * Finds the blobs (the bytes of objects) on this node to which no record refers, and deletes them after an hour. Until
  * then, requests that began earlier can still read them.
  *
- * When room is short, such a blob may be evicted sooner. If its record has gone, because the object was replaced or
- * deleted, that may happen at once. If it never had a record, only after ten minutes, because the bytes of an object
- * arrive before its record. A blob that a client is still sending to this node is never evicted.
+ * When room is short, such a blob may be evicted sooner. If this process has seen its record, that may happen as soon
+ * as the record has gone. Otherwise only after ten minutes, because the bytes of an object arrive before its record;
+ * `releaseInherited` shortens this after a restart. A blob that a client is still sending here is never evicted.
  *
  * Cost: for each search some 60 bytes for each blob of this node, and a microsecond for each slice, while others are
  * served.
@@ -16,6 +16,9 @@ import { Turn } from './turn.js';
 const EVICT_AFTER_MS = 600_000;
 const DELETE_AFTER_MS = 3_600_000;
 
+/** Reads all records, and calls `note` for each blob to which one refers. */
+type Search = (note: (blob: Blob) => void) => Promise<void>;
+
 export class Garbage {
   readonly #slices: Slices;
   /** Blobs that this node receives from clients. */
@@ -24,9 +27,12 @@ export class Garbage {
   #unreferenced = new Set<string>();
   /** Blobs without a record, with the time when a search first found that. */
   readonly #unreferencedSince = new Map<string, number>();
+  /** Blobs that an earlier process has left on the disk, and of which this one has seen no record or further slice. */
+  readonly #inherited = new Set<string>();
 
   constructor(slices: Slices) {
     this.#slices = slices;
+    for (const name of slices.names()) this.#inherited.add(blobIdOf(name));
   }
 
   /** Protects a new blob until the returned function is called. The blob must have its record by then. */
@@ -34,15 +40,30 @@ export class Garbage {
     this.#arriving.add(id);
     return () => {
       this.#arriving.delete(id);
-      // A running search may have passed the place of the new record before it was written.
-      this.#unreferenced.delete(id);
+      this.noteUse(id);
     };
   }
 
-  /** Must be called when another node has sent a slice, because the record of the blob follows after the last one. */
-  noteArrival(name: string): void {
-    this.#unreferenced.delete(blobIdOf(name));
-    this.#unreferencedSince.delete(blobIdOf(name));
+  /**
+   * Must be called when a blob gets a record, whose place a running search may have passed. Also when another node has
+   * sent a slice, because the record follows after the last one.
+   */
+  noteUse(id: string): void {
+    this.#unreferenced.delete(id);
+    this.#unreferencedSince.delete(id);
+    this.#inherited.delete(id);
+  }
+
+  /** Allows the eviction of the blobs from before the start that have no record. The node must have all records. */
+  async releaseInherited(search: Search): Promise<void> {
+    if (this.#inherited.size === 0) return;
+    await search(({ id }) => this.#inherited.delete(id));
+    const turn = new Turn();
+    for (const name of this.#slices.names()) {
+      if (this.#inherited.has(blobIdOf(name))) this.#slices.release(name);
+      if (turn.isOver) await turn.next();
+    }
+    this.#inherited.clear();
   }
 
   /** Deletes blobs at once. */
@@ -52,10 +73,9 @@ export class Garbage {
 
   /**
    * Must be called regularly.
-   * @param search reads all records, and calls `note` for each blob to which one refers
    * @param now milliseconds of a monotonic clock
    */
-  async collect(search: (note: (blob: Blob) => void) => Promise<void>, now: number): Promise<void> {
+  async collect(search: Search, now: number): Promise<void> {
     const turn = new Turn();
     // Mark: begins with all blobs of this node, and removes those that have a record.
     this.#unreferenced = new Set();
@@ -63,7 +83,7 @@ export class Garbage {
       this.#unreferenced.add(blobIdOf(name));
       if (turn.isOver) await turn.next();
     }
-    await search(({ id }) => this.#unreferenced.delete(id));
+    await search(({ id }) => this.noteUse(id));
     for (const id of this.#unreferencedSince.keys())
       if (!this.#unreferenced.has(id)) this.#unreferencedSince.delete(id);
     // Sweep: deletes the slices of the remaining blobs, or allows their eviction.

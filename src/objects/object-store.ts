@@ -144,8 +144,11 @@ export interface Uploads {
   ): Promise<Part>;
   /** The key that an upload writes, and the headers with which it was created. */
   describe(bucket: string, id: string): Promise<Pick<ObjectInfo, 'key' | 'headers'>>;
-  /** The parts that have arrived, sorted by number. */
-  parts(bucket: string, id: string): Promise<readonly Part[]>;
+  /**
+   * The parts that have arrived, sorted by number.
+   * @param expected if one of these is missing, the node first waits for the parts that other nodes have received
+   */
+  parts(bucket: string, id: string, expected?: readonly Pick<Part, 'number' | 'etag'>[]): Promise<readonly Part[]>;
   /**
    * Joins parts to the object, and deletes the others. Errors: BAD_ARGUMENT if a part has not arrived, or was replaced.
    *
@@ -157,6 +160,11 @@ export interface Uploads {
     parts: readonly Pick<Part, 'number' | 'etag'>[],
     options: CompleteOptions,
   ): Promise<ObjectInfo>;
+  /**
+   * Waits as `complete` does until an object is saved. A failed `complete` may have ended the upload and written the
+   * object; call this before such an object counts as a success.
+   */
+  confirm(bucket: string, key: string): Promise<void>;
   abort(bucket: string, id: string): Promise<void>;
 }
 

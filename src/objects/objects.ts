@@ -43,6 +43,7 @@ import { type BackedRecord, type ChangeRecord, type ObjectRecord, type RecordKin
 import type { ArrivingSlice } from './slices/arriving-slice.js';
 import {
   type Blob,
+  blobIdOf,
   isSliceName,
   newBlobId,
   seal,
@@ -82,6 +83,8 @@ export interface ObjectsOptions {
   readonly saved: () => Promise<boolean>;
   /** Whether the cluster has other nodes, including those that are down. */
   readonly hasMembers: () => boolean;
+  /** Whether the node has received the records of its cluster since its start. */
+  readonly isReady: () => boolean;
   /** Resolves once this node has the records that the reachable nodes have now, or after a timeout. */
   readonly caughtUp: () => Promise<void>;
   /** Receives the changes that could not be written to a backing store. upload-queue.ts says how often. */
@@ -114,6 +117,8 @@ export class Objects implements ObjectStore {
   readonly #receiving = new Map<string, Promise<void>>();
   /** The bodies that clients send now. */
   readonly #arriving = new Set<Upload>();
+  /** By `BUCKET/KEY`: the blobs of the objects that have changed since the start, which a later record cannot tell. */
+  readonly #followed = new Map<string, readonly Blob[]>();
   #hits = 0;
   #misses = 0;
 
@@ -135,8 +140,10 @@ export class Objects implements ObjectStore {
     this.uploads = new PartUploads(this.#records, {
       now: options.now,
       saved: options.saved,
+      caughtUp: options.caughtUp,
+      finishChange: (bucket, key) => this.#finishChange(bucket, key, undefined),
       checkTarget: (bucket, key) => this.#checkTarget(bucket, key),
-      blobsOf: (bucket, key) => this.#objectRecord(bucket, key)?.blobs ?? [],
+      releaseUnused: (bucket, key, blobs) => this.#releaseUnused(bucket, key, blobs),
       storeBody: (bucket, body, bodyOptions, writeRecord) => this.#storeBody(bucket, body, bodyOptions, writeRecord),
       writeObject: (bucket, key, record, writeOptions) => this.#writeObject(bucket, key, record, writeOptions),
       release: (blobs) => this.#release(blobs),
@@ -149,6 +156,7 @@ export class Objects implements ObjectStore {
       fetch: (blob: Blob, source: BlobSource) => this.#fetches.begin(blob, source),
       release: (blobs: readonly Blob[]) => this.#release(blobs),
       cluster: this.#cluster,
+      isReady: options.isReady,
       uploadFailed,
       maxKnown: Math.ceil(options.maxCached / (options.backed?.length ?? 1)),
     };
@@ -167,10 +175,24 @@ export class Objects implements ObjectStore {
     return this.#options.cluster ?? ALONE;
   }
 
-  /** Continues to write changes to the backing stores. Call it once the node has its data. */
+  /** Begins to follow the records. Call it once the node has read its disk. */
   async start(): Promise<void> {
     this.#records.watchObjects((kind, bucket, key) => this.#recordChanged(kind, bucket, key), this.#stopped.signal);
     for (const backed of this.#backed.values()) await backed.start();
+  }
+
+  /**
+   * Continues the uploads from before the start, and frees the room of objects that are gone. Call it when the node
+   * has become ready.
+   * @param areAllMembersUp if not, records may still be missing
+   */
+  async resume(areAllMembersUp: boolean): Promise<void> {
+    await this.#takeOver();
+    if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlob(note));
+  }
+
+  async #takeOver(): Promise<void> {
+    for (const backed of this.#backed.values()) await backed.takeOver();
   }
 
   /** Called after this node or another one has written or deleted a record. */
@@ -180,12 +202,38 @@ export class Objects implements ObjectStore {
     if (kind === 'upload' || kind === 'part') return this.uploads.noteRecord(bucket, key);
     if (kind === 'backed') return backed?.noteBackedRecord(key);
     backed?.noteChange(key);
-    const record = this.#objectRecord(bucket, key);
-    if (record === undefined) return;
-    if (backed === undefined) for (const blob of record.blobs) this.#keepIfOwner(blob);
-    // `keep` notes that the slices had a record. So garbage.ts can release them soon if the object is replaced before
-    // the backing store has it.
-    else for (const name of record.blobs.flatMap(sliceNamesOf)) this.#slices.keep(name);
+    const blobs = this.#objectRecord(bucket, key)?.blobs ?? [];
+    for (const blob of blobs) {
+      this.#garbage.noteUse(blob.id);
+      if (backed === undefined) this.#keepIfOwner(blob);
+      // `keep` notes that the slices had a record, so that `releaseSlice` leaves them alone.
+      else for (const name of sliceNamesOf(blob)) this.#slices.keep(name);
+    }
+    this.#followBlobs(bucket, key, blobs);
+  }
+
+  /** Notes the blobs of an object that take room here, and allows the eviction of those of its previous version. */
+  #followBlobs(bucket: string, key: string, blobs: readonly Blob[]): void {
+    const name = `${bucket}/${key}`;
+    const previous = this.#followed.get(name);
+    const isHere = (blob: Blob): boolean => this.#slices.has(sliceName(blob.id, 0)) || this.#copies.isOwner(blob);
+    if (blobs.some((blob) => blob.size > 0 && isHere(blob))) this.#followed.set(name, blobs.map(withoutDetails));
+    else this.#followed.delete(name);
+    if (previous !== undefined) this.#releaseUnused(bucket, key, previous);
+  }
+
+  /** Allows the eviction of those blobs to which no version of an object refers, once the records are saved. */
+  #releaseUnused(bucket: string, key: string, blobs: readonly Blob[]): void {
+    const release = (): void => {
+      const versions = this.#records.object(bucket, key).values();
+      const used = new Set(versions.flatMap((one) => (isDeletion(one) ? [] : one.blobs.map(({ id }) => id))));
+      this.#release(blobs.filter(({ id }) => !used.has(id)));
+    };
+    // A crash could bring the records back until their change is saved. After an error, garbage.ts finds the blobs.
+    this.#options
+      .saved()
+      .then(release)
+      .catch(() => undefined);
   }
 
   /** The record of an object that was written to the cluster; undefined if there is none, or it marks a deletion. */
@@ -195,15 +243,16 @@ export class Objects implements ObjectStore {
   }
 
   /**
-   * Ends slow uploads that take too much room, takes over the uploads of nodes that were lost since the last call, and
+   * Ends slow uploads that take too much room, takes over uploads if nodes have come or gone since the last call, and
    * saves the documents that have changed. Call it every second, while this node has all records.
    */
   async follow(): Promise<void> {
     await endSlowUploads(this.#arriving, this.#slices.roomBytes);
     const names = this.#cluster.others().map(({ name }) => name);
-    const wasNodeLost = this.#otherNames.some((name) => !names.includes(name));
+    // A new node also changes who succeeds a lost one.
+    const haveNodesChanged = String(names) !== String(this.#otherNames);
     this.#otherNames = names;
-    if (wasNodeLost) for (const backed of this.#backed.values()) await backed.takeOver();
+    if (haveNodesChanged) await this.#takeOver();
     await this.collections.follow();
   }
 
@@ -287,12 +336,12 @@ export class Objects implements ObjectStore {
     const search = (note: (blob: Blob) => void): Promise<void> =>
       this.#records.eachBlob((blob, isBacked) => {
         note(blob);
-        // After a restart, the node does not know yet which slices it may evict.
+        // A slice can arrive from another node, and be kept, after the backed record has released its blob.
         if (isBacked) this.#release([blob]);
         else this.#keepIfOwner(blob);
       });
     await this.#garbage.collect(search, now);
-    for (const backed of this.#backed.values()) await backed.takeOver();
+    await this.#takeOver();
     for (const { name } of await this.#listBuckets()) await this.uploads.abortAbandoned(name);
     await this.uploads.deleteStrayParts();
     await this.#copying;
@@ -316,7 +365,7 @@ export class Objects implements ObjectStore {
     const bytes = isSliceName(name) ? unseal(name, sealed) : undefined;
     if (bytes === undefined)
       throw new MerganserError('BAD_ARGUMENT', 'the slice does not have its name or its checksum');
-    this.#garbage.noteArrival(name);
+    this.#garbage.noteUse(blobIdOf(name));
     const written = this.#slices.write(name, bytes, 'kept');
     this.#keeping.add(written);
     await written.finally(() => this.#keeping.delete(written));
@@ -366,11 +415,18 @@ export class Objects implements ObjectStore {
     this.#checkBucket(name);
     if (this.#backed.has(name))
       throw new MerganserError('BAD_ARGUMENT', `the bucket ${name} has a backing store; remove it from --objects`);
-    if (await this.#records.hasObjects(name))
-      throw new MerganserError('BUCKET_NOT_EMPTY', `the bucket ${name} contains objects`);
+    const hasObjects = (): Promise<boolean> => this.#options.caughtUp().then(() => this.#records.hasObjects(name));
+    const notEmpty = new MerganserError('BUCKET_NOT_EMPTY', `the bucket ${name} contains objects`);
+    if (await hasObjects()) throw notEmpty;
     for (const { id } of await this.uploads.list(name)) await this.uploads.abort(name, id);
-    this.#records.bucket(name).delete();
+    const register = this.#records.bucket(name);
+    const record = register.get();
+    register.delete();
+    // Each node accepts objects until it has the deletion. If one did, the bucket comes back.
+    const isRestored = record !== undefined && (await hasObjects());
+    if (isRestored) register.set(record);
     await this.#options.saved();
+    if (isRestored) throw notEmpty;
   }
 
   /** Errors: NOT_FOUND. */
@@ -499,14 +555,20 @@ export class Objects implements ObjectStore {
     const name = sliceName(blob.id, index);
     // The reads for uploads to a backing store do not count for the hit rate.
     const isClient = findSource !== undefined;
-    // Tries again if the slice has arrived while the disk was asked for it.
-    do {
-      const bytes = await this.#slices.read(name);
-      if (bytes !== undefined) {
-        if (isClient) this.#hits++;
-        return bytes;
-      }
-    } while (this.#slices.has(name));
+    let diskFailure: Error | undefined;
+    try {
+      // Tries again if the slice has arrived while the disk was asked for it.
+      do {
+        const bytes = await this.#slices.read(name);
+        if (bytes !== undefined) {
+          if (isClient) this.#hits++;
+          return bytes;
+        }
+      } while (this.#slices.has(name));
+    } catch (error) {
+      // Another node or the backing store may have the slice.
+      diskFailure = error as Error;
+    }
     if (isClient) this.#misses++;
     let source = findSource?.();
     const arriving = source && this.#fetches.join(blob, index);
@@ -516,6 +578,7 @@ export class Objects implements ObjectStore {
     // The backing store may have received the object meanwhile.
     source ??= findSource?.();
     if (source !== undefined) return this.#fetches.slice(blob, index, source);
+    if (diskFailure !== undefined) throw diskFailure;
     const size = `${record.size} bytes and the ETag ${record.etag}`;
     throw new MerganserError('OBJECT_UNAVAILABLE', `no reachable node has all bytes of the object with ${size}`);
   }
@@ -542,19 +605,19 @@ export class Objects implements ObjectStore {
     // Merges the backing store's listing with the changes that it lacks. Skips pages that deletions have left empty.
     for (let { after } = options; ;) {
       const rest = { ...options, after };
-      const [changed, stored] = await Promise.all([this.#listRecords(bucket, rest), backed.list(rest)]);
-      const remaining = stored.objects.filter(({ key }) => {
-        const change = this.#records.object(bucket, key).get();
-        return change === undefined || !isDeletion(change);
-      });
+      // The records come first: the store then has each change whose record was gone already.
+      const deleted = new Set<string>();
+      const changed = await this.#listRecords(bucket, rest, deleted);
+      const stored = await backed.list(rest);
+      const remaining = stored.objects.filter(({ key }) => !deleted.has(key));
       const page = mergePages(changed, { ...stored, objects: remaining }, options.limit);
       if (page.next === undefined || page.objects.length + page.prefixes.length > 0) return page;
       after = page.next;
     }
   }
 
-  /** Lists the objects that have a record, except deletions. */
-  async #listRecords(bucket: string, options: ListOptions): Promise<ObjectPage> {
+  /** Lists the objects that have a record. @param deleted receives the keys of the deletions within the page */
+  async #listRecords(bucket: string, options: ListOptions, deleted?: Set<string>): Promise<ObjectPage> {
     const infos = new Map<string, ObjectInfo>();
     const { names, hasMore } = await listNames(options, async (after, limit) => {
       const found: string[] = [];
@@ -562,10 +625,13 @@ export class Objects implements ObjectStore {
         const wanted = limit - found.length;
         const keys = await this.#records.objectKeys(bucket, options.prefix, from, wanted);
         for (const key of keys) {
-          const record = this.#objectRecord(bucket, key);
+          const record = this.#records.object(bucket, key).get();
           if (record === undefined) continue;
-          found.push(key);
-          infos.set(key, infoOf(key, record));
+          if (isDeletion(record)) deleted?.add(key);
+          else {
+            found.push(key);
+            infos.set(key, infoOf(key, record));
+          }
         }
         if (keys.length < wanted || found.length === limit) return found;
         from = keys.at(-1) as string;
@@ -744,7 +810,7 @@ export class Objects implements ObjectStore {
     const isRecordUnsaved = !(await this.#options.saved()) && this.#options.hasMembers();
     if (previous !== undefined && !isDeletion(previous)) this.#release(previous.blobs);
     const backed = this.#backed.get(bucket);
-    backed?.noteChange(key);
+    backed?.noteChange(key, true);
     if (backed !== undefined && (backed.isWriteThrough || isRecordUnsaved)) await backed.uploadAndWait(key);
   }
 
@@ -763,6 +829,11 @@ export class Objects implements ObjectStore {
   #release(blobs: readonly Blob[]): void {
     for (const name of blobs.flatMap(sliceNamesOf)) this.#slices.release(name);
   }
+}
+
+/** The fields that name the slices of a blob. */
+function withoutDetails({ id, size }: Blob): Blob {
+  return { id, size };
 }
 
 function infoOf(key: string, { size, etag, modified, headers }: ObjectRecord): ObjectInfo {

@@ -35,6 +35,9 @@ const MAX_DETAILED_PARTS = 3500;
 /** The id of an upload begins with its time in milliseconds, in this many hexadecimal digits. */
 const TIME_DIGITS = 12;
 
+/** A part as a client names it. */
+type NamedPart = Pick<Part, 'number' | 'etag'>;
+
 /** How the record of an object is written. */
 export interface WriteOptions {
   readonly condition: Condition;
@@ -49,10 +52,14 @@ interface Storage {
   readonly now: () => number;
   /** Resolves once the records written so far would survive a crash of this process. */
   readonly saved: () => Promise<unknown>;
+  /** Resolves once this node has the records that the reachable nodes have now, or after a timeout. */
+  readonly caughtUp: () => Promise<void>;
+  /** Resolves once the present version of an object may be acknowledged. */
+  finishChange(bucket: string, key: string): Promise<void>;
   /** Errors: NOT_FOUND if there is no such bucket; BAD_KEY if its backing store refuses the key. */
   checkTarget(bucket: string, key?: string): void;
-  /** The blobs to which the record of an object refers. */
-  blobsOf(bucket: string, key: string): readonly Blob[];
+  /** Allows the eviction of former parts, except those of the object: another node may have completed the upload. */
+  releaseUnused(bucket: string, key: string, blobs: readonly Blob[]): void;
   /** Stores a body as a new blob. @param writeRecord writes a record that refers to the blob */
   storeBody<T>(
     bucket: string,
@@ -108,7 +115,7 @@ export class PartUploads implements Uploads {
     body: AsyncIterable<Uint8Array>,
     options: BodyOptions,
   ): Promise<Part> {
-    this.#requireUpload(bucket, id);
+    await this.#findUpload(bucket, id);
     return this.#storage.storeBody(bucket, body, options, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#storage.now(), headers: options.headers, blob };
       return this.#writePart(bucket, id, number, { ...record, ...(areBytesUnsaved && { isAtRisk: true }) });
@@ -131,19 +138,19 @@ export class PartUploads implements Uploads {
     return partOf(number, record);
   }
 
-  async parts(bucket: string, id: string): Promise<readonly Part[]> {
-    return (await this.#arrived(bucket, id)).map(([number, record]) => partOf(number, record));
+  async parts(bucket: string, id: string, expected?: readonly NamedPart[]): Promise<readonly Part[]> {
+    return (await this.#arrived(bucket, id, expected)).map(([number, record]) => partOf(number, record));
   }
 
   async complete(
     bucket: string,
     id: string,
-    chosen: readonly Pick<Part, 'number' | 'etag'>[],
+    chosen: readonly NamedPart[],
     options: CompleteOptions,
   ): Promise<ObjectInfo> {
-    const { key, headers: created } = this.#requireUpload(bucket, id);
+    const { key, headers: created } = await this.#findUpload(bucket, id);
     const { headers = created, partChecksums, ...condition } = options;
-    const all = await this.#arrived(bucket, id);
+    const all = await this.#arrived(bucket, id, chosen);
     const parts = chosen.map(({ number, etag }) => {
       const record = this.#records.part(bucket, id, number).get();
       if (record?.etag !== etag)
@@ -169,6 +176,10 @@ export class PartUploads implements Uploads {
     return info;
   }
 
+  confirm(bucket: string, key: string): Promise<void> {
+    return this.#storage.finishChange(bucket, key);
+  }
+
   async abort(bucket: string, id: string): Promise<void> {
     const all = await this.#arrived(bucket, id);
     this.#deleteRecords(bucket, id, all);
@@ -186,7 +197,7 @@ export class PartUploads implements Uploads {
     let followed = this.#followed.get(`${bucket}/${id}`);
     if (upload === undefined) {
       this.#followed.delete(`${bucket}/${id}`);
-      if (followed !== undefined) this.#releaseUnused(bucket, followed.key, [...followed.blobs.values()]);
+      if (followed !== undefined) this.#storage.releaseUnused(bucket, followed.key, [...followed.blobs.values()]);
       return;
     }
     const blob = number === undefined ? undefined : this.#records.part(bucket, id, Number(number)).get()?.blob;
@@ -195,20 +206,7 @@ export class PartUploads implements Uploads {
     this.#followed.set(`${bucket}/${id}`, followed);
     const previous = followed.blobs.get(Number(number));
     followed.blobs.set(Number(number), blob);
-    if (previous !== undefined && previous.id !== blob.id) this.#releaseUnused(bucket, upload.key, [previous]);
-  }
-
-  /** Releases the blobs of former parts, except those of the object: another node may have completed the upload. */
-  #releaseUnused(bucket: string, key: string, blobs: readonly Blob[]): void {
-    const release = (): void => {
-      const used = new Set(this.#storage.blobsOf(bucket, key).map(({ id }) => id));
-      this.#storage.release(blobs.filter(({ id }) => !used.has(id)));
-    };
-    // A crash could bring the records back until their change is saved. After an error, garbage.ts finds the blobs.
-    this.#storage
-      .saved()
-      .then(release)
-      .catch(() => undefined);
+    if (previous !== undefined && previous.id !== blob.id) this.#storage.releaseUnused(bucket, upload.key, [previous]);
   }
 
   /** Deletes the records of parts that one node has received while another one ended their upload. */
@@ -233,8 +231,19 @@ export class PartUploads implements Uploads {
   }
 
   async describe(bucket: string, id: string): Promise<Pick<ObjectInfo, 'key' | 'headers'>> {
-    const { key, headers } = this.#requireUpload(bucket, id);
+    const { key, headers } = await this.#findUpload(bucket, id);
     return { key, headers };
+  }
+
+  /**
+   * The record of an upload. If it or an expected part is missing, first waits for the records of the other nodes,
+   * because the client may have sent its earlier requests there. Errors: NOT_FOUND.
+   */
+  async #findUpload(bucket: string, id: string, expected: readonly NamedPart[] = []): Promise<UploadRecord> {
+    const isHere = ({ number, etag }: NamedPart): boolean =>
+      this.#records.part(bucket, id, number).get()?.etag === etag;
+    if (this.#records.upload(bucket, id).get() === undefined || !expected.every(isHere)) await this.#storage.caughtUp();
+    return this.#requireUpload(bucket, id);
   }
 
   /** Errors: NOT_FOUND. */
@@ -246,8 +255,8 @@ export class PartUploads implements Uploads {
   }
 
   /** The records of the parts that have arrived, by number. Errors: NOT_FOUND. */
-  async #arrived(bucket: string, id: string): Promise<[number, PartRecord][]> {
-    this.#requireUpload(bucket, id);
+  async #arrived(bucket: string, id: string, expected?: readonly NamedPart[]): Promise<[number, PartRecord][]> {
+    await this.#findUpload(bucket, id, expected);
     const numbers = await this.#records.partNumbers(bucket, id);
     return numbers.flatMap((number): [number, PartRecord][] => {
       const record = this.#records.part(bucket, id, number).get();

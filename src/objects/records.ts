@@ -26,6 +26,8 @@ import { Turn } from './turn.js';
 const ROOT = 'obj';
 /** The number of names that `eachBlob` reads at once. */
 const PAGE = 500;
+/** The kinds of records that refer to blobs. A blob passes from one kind only to a later one. */
+const KINDS_WITH_BLOBS = ['part', 'object', 'backed'] as const;
 /** The numbers of parts, up to 10,000, are padded to this length, so that their names sort by number. */
 const PART_DIGITS = 5;
 
@@ -84,6 +86,11 @@ export class Records {
 
   constructor(store: Engine) {
     this.#store = store;
+  }
+
+  /** Whether the node refuses all writes, because it is stopping or was evicted. */
+  get isFenced(): boolean {
+    return this.#store.isFenced;
   }
 
   bucket(bucket: string): Register<{ readonly created: number }> {
@@ -207,16 +214,20 @@ export class Records {
 
   /**
    * Calls `visit` with each blob to which a record refers, and whether a backing store has it. Clients are served in
-   * between. Cost: some microseconds per record.
+   * between. A blob that passes to another record meanwhile is not missed, because that record is read later. Cost:
+   * some microseconds per record.
    */
   async eachBlob(visit: (blob: Blob, isBacked: boolean) => void): Promise<void> {
+    for (const kind of KINDS_WITH_BLOBS) await this.#eachBlobOf(kind, (blob) => visit(blob, kind === 'backed'));
+  }
+
+  async #eachBlobOf(kind: RecordKind, visit: (blob: Blob) => void): Promise<void> {
     const turn = new Turn();
     for (let after = ''; ;) {
-      const names = await turn.run(this.#store.reservedNamesInSteps(`${ROOT}/`, after, PAGE));
+      const names = await turn.run(this.#store.reservedNamesInSteps(`${ROOT}/${kind}/`, after, PAGE));
       for (const name of names) {
         const { blobs = [], blob } = this.#store.reservedRegister<AnyRecord>(name).get() ?? {};
-        const isBacked = name.startsWith(`${ROOT}/backed/`);
-        for (const referenced of blob === undefined ? blobs : [blob]) visit(referenced, isBacked);
+        for (const referenced of blob === undefined ? blobs : [blob]) visit(referenced);
         if (turn.isOver) await turn.next();
       }
       if (names.length < PAGE) return;

@@ -3,8 +3,9 @@
  * it.
  *
  * The queue holds only keys. After a restart, it is filled again from the records of the changes that the store lacks
- * (records.ts). Each key is written by one task at a time, always in its present version. A key that changes meanwhile
- * goes to the end of the queue. A failed write is repeated, at longer and longer intervals.
+ * (records.ts). A queue runs one write of a key at a time, always of its present version; direct writes and the queues
+ * of other nodes do not wait for it. A key that changes meanwhile goes to the end of the queue. A failed write is
+ * repeated, at longer and longer intervals.
  *
  * Example: `a` is written, replaced and deleted while the store cannot be reached. When the store is back, the queue
  * deletes `a` there, and sends none of the versions.

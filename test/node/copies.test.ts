@@ -17,7 +17,7 @@ import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { Slices } from '../../src/objects/slices/slices.js';
 import { bytesOf, inChunks, never, plain, readAll, testFolder } from '../objects/an-object-store.js';
 import { aToken, SECRET } from './access/credentials.js';
-import { aCluster, aNode, atTheEnd, urlOf } from './nodes.js';
+import { aCluster, aNode, atTheEnd, holdMessages, urlOf } from './nodes.js';
 
 async function put(node: MerganserNode, key: string, bytes: Buffer): Promise<void> {
   await node.objects.buckets.create('box');
@@ -63,18 +63,6 @@ async function aFolderStore(): Promise<[NodeOptions, (key: string) => Promise<Bu
 function withoutWriteBehind(): void {
   const spy = vi.spyOn(BackedBucket.prototype, 'noteChange').mockReturnValue();
   atTheEnd(() => spy.mockRestore());
-}
-
-/** Keeps the messages of other nodes from a node, until the returned function is called. */
-function holdMessages(driver: Driver): () => void {
-  const held: [number, Uint8Array][] = [];
-  const spy = vi
-    .spyOn(driver, 'received')
-    .mockImplementation((link, bytes) => void held.push([link, Uint8Array.from(bytes)]));
-  return () => {
-    spy.mockRestore();
-    for (const [link, bytes] of held) driver.received(link, bytes);
-  };
 }
 
 describe('a node without a disk, whose bytes no other node of its region takes', () => {

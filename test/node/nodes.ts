@@ -1,6 +1,7 @@
 /** Creates nodes and clients on loopback with free ports, and closes them after the test. */
 import { afterEach, vi } from 'vitest';
 import { connect, type ConnectOptions, type Database } from '../../src/client/index.js';
+import type { Driver } from '../../src/node/driver.js';
 import { createNode, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Rights } from '../../src/store/escrow/rights.js';
 
@@ -47,4 +48,16 @@ export function withoutOwnWrites(): void {
 export function urlOf(node: MerganserNode): string {
   if (node.url === undefined) throw new Error('the node has no listener');
   return node.url;
+}
+
+/** Keeps the messages of other nodes from a node, until the returned function is called. */
+export function holdMessages(driver: Driver): () => void {
+  const held: [number, Uint8Array][] = [];
+  const spy = vi
+    .spyOn(driver, 'received')
+    .mockImplementation((link, bytes) => void held.push([link, Uint8Array.from(bytes)]));
+  return () => {
+    spy.mockRestore();
+    for (const [link, bytes] of held) driver.received(link, bytes);
+  };
 }

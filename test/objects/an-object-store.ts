@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { BackedBucketOptions } from '../../src/objects/backed-bucket.js';
 import type { PutOptions } from '../../src/objects/object-store.js';
-import { Objects } from '../../src/objects/objects.js';
+import { Objects, type ObjectsOptions } from '../../src/objects/objects.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
 import { Slices } from '../../src/objects/slices/slices.js';
 import { Engine } from '../../src/store/engine.js';
@@ -13,7 +13,7 @@ import { Engine } from '../../src/store/engine.js';
 export const never: AbortSignal = new AbortController().signal;
 export const plain: PutOptions = { headers: {}, signal: never };
 
-export interface Storage {
+export interface Storage extends Partial<Pick<ObjectsOptions, 'cluster' | 'isReady' | 'caughtUp'>> {
   readonly store?: Engine;
   /** Undefined for a storage in memory. */
   readonly folder?: string;
@@ -33,11 +33,13 @@ export async function objectStore({
   maxCached = 1000,
   now = Date.now,
   backed = [],
+  isReady = () => true,
+  ...others
 }: Storage = {}): Promise<Objects> {
   const disk = folder === undefined ? undefined : await DiskTier.open(folder, diskBytes, maxCached);
   const slices = new Slices({ disk, memoryBytes, maxCached });
   const alone = { saved: () => Promise.resolve(false), hasMembers: () => false, caughtUp: () => Promise.resolve() };
-  const objects = new Objects({ store, copies: 1, slices, backed, maxCached, now, ...alone });
+  const objects = new Objects({ store, copies: 1, slices, backed, maxCached, now, isReady, ...alone, ...others });
   await objects.buckets.create('box');
   return objects;
 }

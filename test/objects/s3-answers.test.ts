@@ -174,3 +174,14 @@ describe('a backing store in S3', () => {
     expect(headers.authorization).toMatch(/\/20990101\/.*;x-amz-security-token,/);
   });
 });
+
+it('a listing continues after a page without names, unless the server repeats that page', async () => {
+  const server = await aServer();
+  const page = (xml: string): Answer => answerWith(200, {}, `<ListBucketResult>${xml}</ListBucketResult>`);
+  const empty = page('<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>');
+  const options = { prefix: '', delimiter: '', after: '', limit: 1 };
+  server.answers = [empty, page('<IsTruncated>false</IsTruncated><Contents><Key>a</Key></Contents>'), empty];
+  expect(await server.store.list(options, never)).toMatchObject({ objects: [{ key: 'a' }] });
+  expect(server.requests[1]!.url).toContain('continuation-token=t');
+  await expect(server.store.list(options, never)).rejects.toThrow('does not advance');
+});

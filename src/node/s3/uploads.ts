@@ -94,7 +94,11 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
   let info: ObjectInfo | undefined;
   try {
     const created = await checkUpload(exchange);
-    const parts = checkParts(named as readonly Xml[], await store.uploads.parts(bucket, uploadId));
+    const expected = (named as readonly Xml[]).map(({ PartNumber, ETag }) => ({
+      number: Number(textOf(PartNumber)),
+      etag: etagsIn(textOf(ETag))[0] as string,
+    }));
+    const parts = checkParts(named as readonly Xml[], await store.uploads.parts(bucket, uploadId, expected));
     checkSize(exchange, parts);
     const headers = await withJoinedChecksum(created, parts, request.headers);
     const [header] = Object.keys(checksumsIn(headers));
@@ -104,10 +108,11 @@ export async function completeUpload(exchange: Exchange): Promise<void> {
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'NOT_FOUND') throw error;
     // The upload is gone. If the object consists of these parts, the client is repeating a request whose answer was
-    // lost, and it succeeds again. That needs `read`, because the outcome confirms a guess of the content.
+    // lost or an error, and it can succeed. That needs `read`, because the outcome confirms a guess of the content.
     if (!permissions.allows('read', permissionKey(bucket, key))) throw error;
     info = (await store.open(bucket, key, 'describe'))?.info;
     if (info?.etag !== joinedEtag(named as readonly Xml[])) throw error;
+    await store.uploads.confirm(bucket, key);
   }
   const location = `http://${request.headers.host}${(request.url as string).split('?')[0]}`;
   await sendXml(response, 'CompleteMultipartUploadResult', {

@@ -4,15 +4,19 @@
  *
  *     the bytes of the object | its description as JSON | the length of the description (four bytes, little-endian)
  *
+ * A process checks the condition of a write and replaces the file in one step. Between processes, only "if the object
+ * does not exist" is safe, and only if the file system has hard links.
+ *
  * Cost: a listing reads the names of all files, and the descriptions of those that it returns.
  */
 import { createHash, randomUUID } from 'node:crypto';
-import { type FileHandle, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { type FileHandle, link, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { checkCondition } from '../condition.js';
-import type { ListOptions, ObjectPage } from '../object-store.js';
-import { PRIVATE_FILE, PRIVATE_FOLDER } from '../slices/disk-tier.js';
+import { InOrder } from '../in-order.js';
+import type { Condition, ListOptions, ObjectPage } from '../object-store.js';
+import { ignoreMissing, PRIVATE_FILE, PRIVATE_FOLDER, syncFolder } from '../slices/disk-tier.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
 import { describeParts, joinParts, listKeys } from './kit.js';
 
@@ -24,13 +28,15 @@ const NAME_CHARACTERS = 200;
 
 export class FolderBacking implements BackingStore {
   readonly #folder: string;
+  /** The changes of files, by key. */
+  readonly #changes = new InOrder();
 
   constructor(folder: string) {
     this.#folder = folder;
   }
 
   async info(key: string): Promise<BackedInfo | undefined> {
-    const file = await openIfExists(this.#pathOf(key));
+    const file = await open(this.#pathOf(key), 'r').catch(ignoreMissing);
     if (file === undefined) return undefined;
     try {
       return await infoIn(file);
@@ -80,19 +86,42 @@ export class FolderBacking implements BackingStore {
       length.writeUInt32LE(description.length);
       await file.writeFile(Buffer.concat([description, length]));
       await file.datasync();
-      checkCondition(key, await this.info(key), condition);
-      await rename(unfinished, path);
+      await this.#changes.run(key, () => this.#publish(key, unfinished, condition, signal));
+      await this.#syncFoldersOf(path);
       return info.etag;
-    } catch (error) {
-      await rm(unfinished, { force: true });
-      throw error;
     } finally {
       await file.close();
+      await rm(unfinished, { force: true });
     }
   }
 
+  /** Makes a finished file the object, if the condition holds. Errors: VERSION_CHANGED. */
+  async #publish(key: string, file: string, condition: Condition, signal: AbortSignal): Promise<void> {
+    const path = this.#pathOf(key);
+    // Unlike `rename`, `link` fails if another process has created the file. The check below then refuses the write.
+    if (condition.ifMatch === undefined && condition.ifNoneMatch?.includes('*') === true) {
+      try {
+        return await link(file, path);
+      } catch {
+        // The file system may also lack hard links.
+      }
+    }
+    checkCondition(key, await this.info(key), condition);
+    signal.throwIfAborted();
+    await rename(file, path);
+  }
+
   async delete(key: string): Promise<void> {
-    await rm(this.#pathOf(key), { force: true });
+    const path = this.#pathOf(key);
+    await this.#changes.run(key, () => rm(path, { force: true }));
+    await this.#syncFoldersOf(path).catch(ignoreMissing);
+  }
+
+  /** Makes the name of a file, or its removal, survive a loss of power. */
+  async #syncFoldersOf(path: string): Promise<void> {
+    const folder = dirname(path);
+    await syncFolder(folder);
+    if (folder.length > this.#folder.length) await this.#syncFoldersOf(folder);
   }
 
   async list(options: ListOptions): Promise<ObjectPage> {
@@ -127,15 +156,6 @@ async function infoIn(file: FileHandle): Promise<BackedInfo> {
   const length = (await readAt(file, size - LENGTH_BYTES, LENGTH_BYTES)).readUInt32LE();
   const descriptionStart = size - LENGTH_BYTES - length;
   return JSON.parse((await readAt(file, descriptionStart, length)).toString()) as BackedInfo;
-}
-
-async function openIfExists(path: string): Promise<FileHandle | undefined> {
-  try {
-    return await open(path, 'r');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
-  }
 }
 
 async function readAt(file: FileHandle, position: number, length: number): Promise<Buffer> {

@@ -10,6 +10,8 @@ import {
   GetObjectCommand,
   HeadObjectCommand,
   ListObjectsV2Command,
+  type ListObjectsV2CommandInput,
+  type ListObjectsV2CommandOutput,
   PutObjectCommand,
   S3Client,
   type S3ServiceException,
@@ -308,17 +310,16 @@ export class S3Backing implements BackingStore {
   async list({ prefix, delimiter, after, limit }: ListOptions, signal: AbortSignal): Promise<ObjectPage> {
     // If the last page ended with a common prefix such as `a/`, the next one begins after all keys in `a/`.
     const StartAfter = isCommonPrefix(after, prefix, delimiter) ? after + LAST_CHARACTER : after;
-    const request = new ListObjectsV2Command({
+    const parameters = {
       Bucket: this.#bucket,
       Prefix: prefix,
       ...(delimiter !== '' && { Delimiter: delimiter }),
       ...(after !== '' && { StartAfter }),
       MaxKeys: limit,
       // XML cannot contain all characters.
-      EncodingType: 'url',
-    });
-    const answer = await withKnownErrors(() => this.#client.send(request, { abortSignal: signal }));
-    if ((answer.IsTruncated ?? answer.Name) === undefined) throw new Error('its answer is no listing');
+      EncodingType: 'url' as const,
+    };
+    const answer = await withKnownErrors(() => this.#pageWithNames(parameters, signal));
     // Some servers ignore the requested encoding.
     const decoded = answer.EncodingType === 'url' ? decodeKey : String;
     const objects = (answer.Contents ?? []).map(({ Key = '', Size = 0, ETag, LastModified }): ObjectInfo => ({
@@ -331,6 +332,19 @@ export class S3Backing implements BackingStore {
     const prefixes = (answer.CommonPrefixes ?? []).map(({ Prefix = '' }) => decoded(Prefix));
     const last = [objects.at(-1)?.key ?? '', prefixes.at(-1) ?? ''].sort(compareNames).at(-1);
     return { objects, prefixes, ...(answer.IsTruncated === true && last !== undefined && { next: last }) };
+  }
+
+  /** Skips pages without a name, unless the listing ends there. S3 sends those, for example over many delete markers. */
+  async #pageWithNames(first: ListObjectsV2CommandInput, signal: AbortSignal): Promise<ListObjectsV2CommandOutput> {
+    for (let parameters = first; ;) {
+      const answer = await this.#client.send(new ListObjectsV2Command(parameters), { abortSignal: signal });
+      const { IsTruncated, Contents = [], CommonPrefixes = [], NextContinuationToken: token } = answer;
+      if ((IsTruncated ?? answer.Name) === undefined) throw new Error('its answer is no listing');
+      if (IsTruncated !== true || Contents.length + CommonPrefixes.length > 0) return answer;
+      if (token === undefined || token === parameters.ContinuationToken)
+        throw new Error('its listing does not advance');
+      parameters = { ...first, ContinuationToken: token };
+    }
   }
 }
 

@@ -3,17 +3,23 @@
  * named after the first two characters of its name. A file gets its name only when it is complete, so a crash leaves no
  * torn slices. When room is short, slices are evicted, except kept ones (slice-table.ts).
  *
- * Cost: two system calls more than a plain file. A durable write also waits for the disk.
+ * Room is also short if the file system has less than a reserve left, which the journal of the node needs.
+ *
+ * Cost: three system calls more than a plain file. A durable write also waits for the disk.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
+import { InOrder } from '../in-order.js';
 import { CHECKSUM_BYTES, checksumOf, isSliceName, type Retention, unseal } from './slice.js';
 import { SliceTable } from './slice-table.js';
 
 /** The end of the names of files that are being written. */
 const UNFINISHED = '.new';
+/** Evictable slices leave this share of the file system free, or MAX_RESERVE_BYTES if that is less. */
+const RESERVE_SHARE = 0.1;
+const MAX_RESERVE_BYTES = 2 ** 30;
 /** Only the user of the process has access, as to the other files of a node. */
 export const PRIVATE_FILE = 0o600;
 export const PRIVATE_FOLDER = 0o700;
@@ -24,8 +30,8 @@ export class DiskTier {
   readonly #slices: SliceTable<undefined>;
   /** The size of the slices that are being written, which are not in the table yet. */
   #writingBytes = 0;
-  /** By slice: its last queued write or deletion. The changes of one slice are made one after the other. */
-  readonly #changes = new Map<string, Promise<unknown>>();
+  /** The writes and deletions, by slice. */
+  readonly #changes = new InOrder();
   /** Folders that survive a loss of power. */
   readonly #durableFolders = new Set<string>();
 
@@ -107,7 +113,7 @@ export class DiskTier {
     // An object in a restored backup can claim to have any slices.
     if (!isSliceName(name)) throw new MerganserError('DISK_FAILED', 'the name of a slice is malformed');
     const isKept = retention !== 'cached';
-    return this.#inOrder(name, async () => {
+    return this.#changes.run(name, async () => {
       // The bytes of a slice never change, so an existing file is not written again.
       const isNew = !this.#slices.has(name);
       if (isNew && !(await this.#writeNew(name, bytes, isKept))) return false;
@@ -128,12 +134,17 @@ export class DiskTier {
         throw new MerganserError('DISK_FAILED', message);
       }
       const path = this.#pathOf(name);
+      // A kept slice may use the reserve.
+      if (!(await this.#freeReserve()) && !isKept) return false;
       await onDisk('write', path, async () => {
         await mkdir(dirname(path), { recursive: true, mode: PRIVATE_FOLDER });
         const file = await open(path + UNFINISHED, 'w', PRIVATE_FILE);
         try {
           await file.writeFile(bytes);
           await file.writeFile(checksumOf(name, bytes));
+        } catch (error) {
+          await rm(path + UNFINISHED, { force: true });
+          throw error;
         } finally {
           await file.close();
         }
@@ -169,7 +180,7 @@ export class DiskTier {
   /** Deletes the file of a slice that is no longer in the table, unless the slice is written again before. */
   #remove(name: string): Promise<void> {
     const path = this.#pathOf(name);
-    return this.#inOrder(name, async () => {
+    return this.#changes.run(name, async () => {
       if (!this.#slices.has(name)) await onDisk('delete', path, () => rm(path, { force: true }));
     });
   }
@@ -184,15 +195,17 @@ export class DiskTier {
     return true;
   }
 
-  /** Runs a change of a slice after all earlier changes of that slice have ended, also if they failed. */
-  async #inOrder<T>(name: string, change: () => Promise<T>): Promise<T> {
-    const earlier = this.#changes.get(name) ?? Promise.resolve();
-    const changed = earlier.then(change, change);
-    this.#changes.set(name, changed);
-    try {
-      return await changed;
-    } finally {
-      if (this.#changes.get(name) === changed) this.#changes.delete(name);
+  /** Evicts slices until the file system has its reserve, and room for all that are being written. False if it has not. */
+  async #freeReserve(): Promise<boolean> {
+    for (;;) {
+      // The folder does not exist before the first write, and some file systems report no size.
+      const space = await statfs(this.#folder).catch(() => undefined);
+      if (space === undefined || space.blocks === 0) return true;
+      const reserve = Math.min(MAX_RESERVE_BYTES, space.blocks * space.bsize * RESERVE_SHARE);
+      if (space.bavail * space.bsize >= reserve + this.#writingBytes) return true;
+      const evicted = this.#slices.evict();
+      if (evicted === undefined) return false;
+      await this.#remove(evicted);
     }
   }
 
@@ -202,7 +215,7 @@ export class DiskTier {
 }
 
 /** Makes the names in a folder durable. Windows does so by itself, and cannot open folders. */
-async function syncFolder(folder: string): Promise<void> {
+export async function syncFolder(folder: string): Promise<void> {
   if (process.platform === 'win32') return;
   const handle = await open(folder, 'r');
   try {
@@ -212,7 +225,7 @@ async function syncFolder(folder: string): Promise<void> {
   }
 }
 
-function ignoreMissing(error: NodeJS.ErrnoException): undefined {
+export function ignoreMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT') throw error;
 }
 

@@ -32,6 +32,7 @@ import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { withJoinedChecksum } from '../../../src/node/s3/joined-checksum.js';
 import { XmlReader } from '../../../src/node/s3/xml.js';
+import { FolderBacking } from '../../../src/objects/backing/folder.js';
 import { Objects as StoredObjects } from '../../../src/objects/objects.js';
 import { testFolder } from '../../objects/an-object-store.js';
 import { aNode } from '../nodes.js';
@@ -484,4 +485,20 @@ it('refuses a damaged continuation token, and ignores an empty replacement of a 
   await s3.send(new PutObjectCommand({ Bucket, Key: 'a', Body: '', ContentType: 'text/plain' }));
   const head = new HeadObjectCommand({ Bucket, Key: 'a', ResponseContentType: '' });
   expect(await s3.send(head)).toMatchObject({ ContentType: 'text/plain' });
+});
+
+it('a repeated completion succeeds only once a write-through store has the object', async () => {
+  const store = new FolderBacking(await testFolder());
+  const write = vi.spyOn(store, 'write').mockRejectedValue(new Error('down'));
+  const node = await aNode({ objects: [`test://${Bucket}?write=through`], backingStores: { test: () => store } });
+  const s3 = anS3Client(node);
+  const target = { Bucket, Key: 'k' };
+  const upload = { ...target, UploadId: (await s3.send(new CreateMultipartUploadCommand(target))).UploadId };
+  const { ETag } = await s3.send(new UploadPartCommand({ ...upload, PartNumber: 1, Body: 'x' }));
+  const complete = (): Promise<unknown> =>
+    s3.send(new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts: [{ PartNumber: 1, ETag }] } }));
+  for (let n = 0; n < 2; n++) await expect(complete()).rejects.toThrow('down');
+  write.mockRestore();
+  await complete();
+  expect(await store.info('k')).toMatchObject({ size: 1 });
 });

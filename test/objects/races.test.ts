@@ -1,0 +1,276 @@
+/** Requests, uploads and records of other nodes that overlap. Most tests write those records themselves. */
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { MerganserError } from '../../src/base/error.js';
+import { Driver } from '../../src/node/driver.js';
+import { FolderBacking } from '../../src/objects/backing/folder.js';
+import { ALONE } from '../../src/objects/copies.js';
+import type { Objects } from '../../src/objects/objects.js';
+import { type ObjectRecord, Records } from '../../src/objects/records.js';
+import { DiskTier } from '../../src/objects/slices/disk-tier.js';
+import { newBlobId, seal, sliceName } from '../../src/objects/slices/slice.js';
+import { Engine } from '../../src/store/engine.js';
+import { aNode, holdMessages, urlOf } from '../node/nodes.js';
+import { inChunks, md5, objectStore, plain, read, type Storage, testFolder } from './an-object-store.js';
+
+const EVERYTHING = { prefix: '', delimiter: '', after: '', limit: 100 };
+const WITH_B = { ...ALONE, self: 'a', others: () => [{ name: 'b', isNear: true }] };
+
+/** A folder as the backing store of `box`. */
+class Store extends FolderBacking {
+  put(key: string, text: string, condition = {}): Promise<string> {
+    const bytes = Buffer.from(text);
+    const part = { size: bytes.length, md5: md5(bytes), read: () => inChunks(bytes) };
+    return this.write(key, [part], { ...plain, ...condition });
+  }
+
+  /** Holds back the next answer of a method. Resolves with a function that lets it go. */
+  holdNext(method: 'info' | 'read' | 'list'): Promise<() => void> {
+    return new Promise((held) => {
+      vi.spyOn(this as Store, method).mockImplementationOnce((async (...args: unknown[]) => {
+        const answer: unknown = await Reflect.apply(Reflect.get(Store.prototype, method), this, args);
+        await new Promise<void>((resume) => held(resume));
+        return answer;
+      }) as never);
+    });
+  }
+}
+
+async function aStore(): Promise<Store> {
+  return new Store(join(await testFolder(), 'box'));
+}
+
+async function started(storage: Storage = {}, backing?: Store): Promise<[Objects, Records, Engine]> {
+  const { store = new Engine({ node: 'a', incarnation: 1, clock: Date.now }) } = storage;
+  const backed = backing === undefined ? [] : [{ bucket: 'box', backing, isWriteThrough: false, freshMs: 60_000 }];
+  const objects = await objectStore({ ...storage, store, backed });
+  onTestFinished(() => objects.stop());
+  await objects.start();
+  return [objects, new Records(store), store];
+}
+
+function put(objects: Pick<Objects, 'put'>, key: string, text: string, condition = {}): Promise<unknown> {
+  return objects.put('box', key, inChunks(Buffer.from(text)), { ...plain, ...condition });
+}
+
+/** Sends the bytes of an object as another node does, and returns its record. */
+async function sendBytes(objects: Objects, size: number): Promise<ObjectRecord> {
+  const id = newBlobId();
+  await objects.keepSlice(sliceName(id, 0), Buffer.concat(seal(sliceName(id, 0), Buffer.alloc(size))));
+  return { size, etag: id, modified: 0, headers: {}, blobs: [{ id, size }] };
+}
+
+/** Resolves after the turn in which a node reacts to the records that have changed. */
+function reported(): Promise<void> {
+  return new Promise((resolve) => queueMicrotask(() => setImmediate(resolve)));
+}
+
+function uploaded(objects: Objects): Promise<unknown> {
+  return vi.waitUntil(() => objects.status.uploads['box']!.waiting === 0, { interval: 1, timeout: 60_000 });
+}
+
+describe('an upload', () => {
+  it('from before a restart waits until the node has the records of its cluster', async () => {
+    const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
+    for (const key of ['done', 'open']) new Records(store).object('box', key).set({ isDeleted: true, modified: 0 });
+    const backing = await aStore();
+    for (const key of ['done', 'open']) await backing.put(key, 'x');
+    let isReady = false;
+    const [objects, records] = await started({ store, isReady: () => isReady }, backing);
+    expect(objects.status.uploads['box']).toMatchObject({ waiting: 0 });
+    records.object('box', 'done').delete();
+    isReady = true;
+    await objects.resume(true);
+    await uploaded(objects);
+    expect((await backing.list(EVERYTHING)).objects).toMatchObject([{ key: 'done' }]);
+  });
+
+  it('ends when the change of another node has replaced its own', async () => {
+    const backing = await aStore();
+    const [objects, records] = await started({ cluster: WITH_B }, backing);
+    const holding = backing.holdNext('info');
+    await put(objects, 'k', 'slow');
+    const resume = await holding;
+    records.object('box', 'k').set({ isDeleted: true, modified: 0, uploader: 'b' });
+    await reported();
+    resume();
+    await uploaded(objects);
+    expect(await backing.info('k')).toBeUndefined();
+    expect(records.object('box', 'k').get()).toMatchObject({ uploader: 'b' });
+  });
+
+  it('is not sent by a node that could not delete its record', async () => {
+    const backing = await aStore();
+    const [objects, , store] = await started({}, backing);
+    await put(objects, 'k', 'old');
+    store.fence(new MerganserError('SHUTTING_DOWN', 'evicted'));
+    await vi.waitUntil(() => objects.failedUploads().length > 0);
+    expect(await backing.info('k')).toBeUndefined();
+  });
+});
+
+describe('a bucket with a backing store', () => {
+  it('lists no object whose deletion is uploaded during the listing', async () => {
+    const backing = await aStore();
+    await backing.put('k', 'x');
+    const [objects, records] = await started({ cluster: WITH_B }, backing);
+    records.object('box', 'k').set({ isDeleted: true, modified: 0, uploader: 'b' });
+    const holding = backing.holdNext('list');
+    const page = objects.list('box', EVERYTHING);
+    const resume = await holding;
+    records.object('box', 'k').delete();
+    resume();
+    expect((await page).objects).toEqual([]);
+  });
+
+  it('accepts the ETag that it has served, and serves the present one after a refusal', async () => {
+    const backing = await aStore();
+    const [objects] = await started({}, backing);
+    const { id } = await objects.uploads.create('box', 'k', {});
+    const part = await objects.uploads.putPart('box', id, 1, inChunks(Buffer.from('one')), plain);
+    const { etag } = await objects.uploads.complete('box', id, [part], {});
+    await put(objects, 'k', 'two', { ifMatch: [etag] });
+    await backing.put('k', 'three');
+    const refused = put(objects, 'k', 'four', { ifMatch: [md5(Buffer.from('two'))] });
+    await expect(refused).rejects.toMatchObject({ code: 'VERSION_CHANGED' });
+    expect(String(await read(objects, 'k'))).toBe('three');
+  });
+
+  it('keeps the backed record that another node has written during a read', async () => {
+    const backing = await aStore();
+    await backing.put('k', 'old');
+    const [objects, records] = await started({}, backing);
+    const holding = backing.holdNext('info');
+    const slow = objects.open('box', 'k', 'describe');
+    const resume = await holding;
+    records.backed('box', 'k').set({ ...(await sendBytes(objects, 1)), backedEtag: 'new', checked: Date.now() });
+    resume();
+    await slow;
+    expect(records.backed('box', 'k').get()).toMatchObject({ backedEtag: 'new' });
+  });
+
+  it('forgets what one node has read while another one replaced or deleted it', async () => {
+    const backing = await aStore();
+    const options = { objects: ['test://box?write=through'], backingStores: { test: () => backing } };
+    const us = await aNode({ ...options, region: 'us', data: await testFolder() });
+    const drivers = vi.spyOn(Driver.prototype, 'start');
+    onTestFinished(() => drivers.mockRestore());
+    const eu = await aNode({ ...options, region: 'eu', join: [urlOf(us)] });
+    await Promise.all([us.ready(), eu.ready()]);
+    const deliver = holdMessages(drivers.mock.contexts[0] as Driver);
+    for (const key of ['deleted', 'replaced']) {
+      await backing.put(key, 'old');
+      const holding = backing.holdNext('info');
+      const slow = eu.objects.open('box', key, 'describe');
+      const resume = await holding;
+      await (key === 'deleted' ? us.objects.delete('box', key) : put(us.objects, key, 'newer', { ifMatch: ['*'] }));
+      resume();
+      await slow;
+    }
+    deliver();
+    await eu.waitFor(us.store.token(), { timeoutMs: 60_000 });
+    await reported();
+    const sizeOf = async (key: string): Promise<unknown> => (await eu.objects.open('box', key, 'describe'))?.info.size;
+    expect([await sizeOf('deleted'), await sizeOf('replaced')]).toEqual([undefined, 5]);
+  });
+
+  it('reads from the store what its disk fails to read', async () => {
+    const [objects] = await started({ folder: await testFolder(), memoryBytes: 0 }, await aStore());
+    await put(objects, 'k', 'text', { ifNoneMatch: ['*'] });
+    const failing = vi.spyOn(DiskTier.prototype, 'read').mockRejectedValue(new MerganserError('DISK_FAILED', 'EIO'));
+    onTestFinished(() => failing.mockRestore());
+    expect(String(await read(objects, 'k'))).toBe('text');
+  });
+});
+
+describe('a folder', () => {
+  it('accepts one of several writes with the same condition', async () => {
+    const folder = await testFolder();
+    const [one, other] = [new Store(folder), new Store(folder)];
+    const accepted = async (stores: Store[], text: string, condition: object): Promise<number> => {
+      const results = await Promise.allSettled(stores.map((store) => store.put('k', text, condition)));
+      return results.filter(({ status }) => status === 'fulfilled').length;
+    };
+    expect(await accepted([one, other, one, other], 'a', { ifNoneMatch: ['*'] })).toBe(1);
+    expect(await accepted([one, one, one, one], 'b', { ifMatch: [md5(Buffer.from('a'))] })).toBe(1);
+  });
+});
+
+describe('the room for objects', () => {
+  const full = { code: 'OUT_OF_MEMORY' };
+
+  it.each(['part', 'copy'])('keeps a %s that gets its object behind a search for garbage', async (kind) => {
+    const [objects, records, store] = await started({ memoryBytes: 1000 });
+    for (let n = 0; n < 600; n++) await put(objects, `m${n}`, '');
+    const object = await sendBytes(objects, 600);
+    if (kind === 'part') records.part('box', 'id', 1).set({ ...object, blob: object.blobs[0]! });
+    const names = store.reservedNamesInSteps.bind(store);
+    const sweep = new EventTarget();
+    vi.spyOn(store, 'reservedNamesInSteps').mockImplementation(function* (prefix, after, limit) {
+      // The search has passed the place of `a`.
+      if (after !== '') sweep.dispatchEvent(new Event('passed'));
+      return yield* names(prefix, after, limit);
+    });
+    const passed = once(sweep, 'passed');
+    // Each page takes a turn, in which the change is reported.
+    let now = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => (now += 100));
+    onTestFinished(() => clock.mockRestore());
+    const search = objects.maintain(0);
+    await passed;
+    records.object('box', 'a').set(object);
+    records.part('box', 'id', 1).delete();
+    await search;
+    await expect(put(objects, 'b', 'x'.repeat(600))).rejects.toMatchObject(full);
+  });
+
+  it('is free again when another node has replaced or deleted an object', async () => {
+    const [objects, records] = await started({ memoryBytes: 1000 });
+    for (let n = 0; n < 4; n++) {
+      records.object('box', 'k').set(await sendBytes(objects, 400));
+      await reported();
+    }
+    await expect(put(objects, 'b', 'x'.repeat(1000))).rejects.toMatchObject(full);
+    records.object('box', 'k').delete();
+    await reported();
+    await put(objects, 'b', 'x'.repeat(1000));
+  });
+
+  it('is free of deleted objects after a restart, unless a member is down', async () => {
+    const storage = { folder: await testFolder(), diskBytes: 1000 };
+    const [before, , store] = await started(storage);
+    for (const key of ['kept', 'deleted']) await put(before, key, 'x'.repeat(500));
+    await before.delete('box', 'deleted');
+    const [objects] = await started({ ...storage, store });
+    await objects.resume(false);
+    await expect(put(objects, 'a', 'x')).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await objects.resume(true);
+    await put(objects, 'a', 'x'.repeat(500));
+    await expect(put(objects, 'b', 'x')).rejects.toMatchObject({ code: 'DISK_FAILED' });
+  });
+});
+
+describe('a request that needs the records of other nodes', () => {
+  it.each([1, 2])('deletes no bucket whose object arrives with wait %i', async (wait) => {
+    let waits = 0;
+    const caughtUp = async (): Promise<void> => {
+      if (++waits === wait) records.object('box', 'k').set(await sendBytes(objects, 1));
+    };
+    const [objects, records] = await started({ caughtUp });
+    await expect(objects.buckets.delete('box')).rejects.toMatchObject({ code: 'BUCKET_NOT_EMPTY' });
+    expect(await read(objects, 'k')).toHaveLength(1);
+  });
+
+  it('waits for an upload and a part that another node has received', async () => {
+    const caughtUp = vi.fn<() => Promise<void>>();
+    const [objects, records] = await started({ caughtUp });
+    caughtUp.mockImplementationOnce(async () => records.upload('box', 'id').set({ key: 'k', created: 0, headers: {} }));
+    const first = await objects.uploads.putPart('box', 'id', 1, inChunks(Buffer.from('a')), plain);
+    const second = await sendBytes(objects, 1);
+    caughtUp.mockImplementationOnce(async () =>
+      records.part('box', 'id', 2).set({ ...second, blob: second.blobs[0]! }),
+    );
+    expect(await objects.uploads.parts('box', 'id', [first, { number: 2, etag: second.etag }])).toHaveLength(2);
+  });
+});
