@@ -15,6 +15,8 @@ export class WriteGuard {
   readonly #replica: Replica;
   /** The saved states of the open transaction. */
   #undoLog: UndoLog | undefined;
+  /** The first error of a part of the open transaction that had already written. */
+  #failedPart: { readonly error: unknown } | undefined;
   /** The error with which every write is refused, for good or for a while. */
   #fence: MerganserError | undefined;
   #isFencedForGood = false;
@@ -40,14 +42,18 @@ export class WriteGuard {
     return this.#undoLog?.size ?? 0;
   }
 
-  /** Undoes all writes of `work` if it throws. Within an open transaction, that transaction undoes them. */
+  /**
+   * Undoes all writes of `work` if it throws. Within an open transaction, that transaction undoes them: it fails with the
+   * same error, even if it has caught it.
+   */
   atomically<T>(work: () => T): T {
-    if (this.#undoLog !== undefined) return work();
+    if (this.#undoLog !== undefined) return this.#runAsPart(work);
     const undoLog = new UndoLog(this.#replica);
     this.#undoLog = undoLog;
     this.#updateIsActive();
     try {
       const result = work();
+      if (this.#failedPart !== undefined) throw this.#failedPart.error;
       undoLog.commit();
       return result;
     } catch (error) {
@@ -55,7 +61,20 @@ export class WriteGuard {
       throw error;
     } finally {
       this.#undoLog = undefined;
+      this.#failedPart = undefined;
       this.#updateIsActive();
+    }
+  }
+
+  /** A part has no undo log of its own, because each part would then copy large states again. */
+  #runAsPart<T>(work: () => T): T {
+    const { vv, self } = this.#replica;
+    const dot = vv.get(self);
+    try {
+      return work();
+    } catch (error) {
+      if (vv.get(self) !== dot) this.#failedPart ??= { error };
+      throw error;
     }
   }
 

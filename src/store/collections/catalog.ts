@@ -14,6 +14,9 @@
  * the first query of `orders` scans a million cells. Then the state of one order changes, and the next query updates
  * this document in the indexes that have the field `state`.
  *
+ * A scan completes the collections and indexes that existed when it began. Later ones wait for the next scan: if they
+ * restarted this one, it might never end.
+ *
  * An indexed array has one entry per element. Those of a long array are added over several steps, and the index must
  * not be read meanwhile.
  *
@@ -21,7 +24,7 @@
  *
  *   method             caller                        work
  *   `run`              the node, in each step        a millisecond or two of changes, or of the scan
- *   `catchUp`          a query in steps, repeatedly  a millisecond or two of changes
+ *   `catchUp`          a query in steps              all changes, in steps
  *   `search`           every query                   all remaining changes, and the scan if little of it is left
  *   `listIfSmall`      a query that cannot wait      the scan, unless it finds many documents
  *   `build`            `buildIndexes`                everything
@@ -53,6 +56,8 @@ const COLLECTION_PREFIX_WORD = 0x6c6f6300;
 const CELLS_PER_STEP = 1024;
 /** A query completes the indexes itself if at most this many cells are left to scan. */
 const CELLS_PER_QUERY = 32 * CELLS_PER_STEP;
+/** A query in steps gives up pausing after so many steps that have not reduced the backlog of changes. */
+const MAX_STEPS_IN_VAIN = 4096;
 /** The index entries of so many changed cells are loaded together. For fewer than the minimum it does not pay. */
 const CELLS_PER_PREFETCH = 128;
 const MIN_PREFETCHED_CELLS = 16;
@@ -76,6 +81,10 @@ export class Catalog {
   #toExamineAgain = new Set<number>();
   /** The next cell to scan for new collections and indexes; NO_SCAN if none is new. */
   #nextCell = NO_SCAN;
+  /** The collections that the running scan completes, with their indexes at its start. */
+  #scanned: (readonly [ListedCollection, readonly ValueIndex[]])[] = [];
+  /** Number of changed cells that the last `notify` has left unexamined. */
+  #backlogAtNotify = 0;
   readonly #changedPolicies = new Set<string>();
   /** Indexes that have begun to add or remove the elements of a long array. */
   readonly #unfinished = new Set<ValueIndex>();
@@ -135,8 +144,27 @@ export class Catalog {
     if (this.#forQuery(name, true).hasUnbuiltIndex) this.#finishScan();
   }
 
+  /** Waits until a collection is listed, and does the work in steps that `search` would do at once. */
+  *catchUp(name: string): Steps<void> {
+    let backlog = Number.POSITIVE_INFINITY;
+    for (let inVain = 0; inVain < MAX_STEPS_IN_VAIN;) {
+      while (this.#access.replica.overlay !== undefined || !this.#ensureListing(name)) yield LATER;
+      const hasMoreWork = this.#continueArrays() || this.#examineChanges(this.#cellsToReduce(backlog));
+      if (!hasMoreWork && !this.isIndexingArrays) return;
+      const { left } = this.#changedCells;
+      if (left >= backlog) inVain++;
+      backlog = left;
+      yield;
+    }
+  }
+
+  /** How many changed cells a step must examine to leave fewer than an earlier step has, despite the writes since. */
+  #cellsToReduce(backlog: number): number {
+    return CELLS_PER_STEP + Math.min(Math.max(0, this.#changedCells.left - backlog), CELLS_PER_QUERY);
+  }
+
   /** Begins to list the documents of a collection, unless that was done. Returns whether all of them are listed. */
-  ensureListing(name: string): boolean {
+  #ensureListing(name: string): boolean {
     const collection = this.#use(name);
     this.#finishScanIfShort();
     return collection.isComplete;
@@ -148,8 +176,11 @@ export class Catalog {
    */
   policyOf(name: string): StoredPolicy {
     const collection = this.#useIfRoom(name);
-    if (collection?.isComplete === false) this.#finishScanIfShort();
-    return collection?.policy ?? readPolicy(this.#access, name);
+    // A large frame that is not merged yet may contain a new policy.
+    if (collection === undefined || this.#access.replica.overlay !== undefined) return readPolicy(this.#access, name);
+    if (this.#changedPolicies.size > 0 && this.#changedPolicies.delete(name)) this.#usePolicy(collection);
+    if (!collection.isComplete) this.#finishScanIfShort();
+    return collection.policy;
   }
 
   /** Begins to list the documents of a collection, unless that was done. Errors: those of `makeRoom`. */
@@ -172,7 +203,7 @@ export class Catalog {
     // The first collection can skip all earlier changes, because the scan of all cells finds their documents.
     if (this.#collections.isEmpty) this.#changedCells = new ChangesReader(changes, changes.seal());
     const collection = this.#collections.add(name);
-    this.#nextCell = FIRST_CELL;
+    this.#requestScan();
     this.#usePolicy(collection);
     changes.requestStep();
     return collection;
@@ -223,7 +254,9 @@ export class Catalog {
   notify(): void {
     const live = this.#collections.where(({ hasLiveQueries }) => hasLiveQueries);
     if (live.length === 0 || this.#access.replica.overlay !== undefined) return;
-    this.run();
+    // Live queries must not fall further and further behind if each step writes more than `run` usually examines.
+    this.run(this.#backlogAtNotify > CELLS_PER_QUERY ? this.#cellsToReduce(this.#backlogAtNotify) : CELLS_PER_STEP);
+    this.#backlogAtNotify = this.#changedCells.left;
     const errors: unknown[] = [];
     for (const collection of live) {
       try {
@@ -243,6 +276,12 @@ export class Catalog {
     return this.#nextCell !== NO_SCAN || this.#changedPolicies.size > 0 || isMerging;
   }
 
+  /** Whether the collection may have an index that is not complete. */
+  isBuildingIndexOf(name: string): boolean {
+    const mayGetPolicy = this.#changedPolicies.has(name) || this.#access.replica.overlay !== undefined;
+    return mayGetPolicy || this.#collections.named(name)?.hasUnbuiltIndex === true;
+  }
+
   /** Whether so much has changed that a query would take long. */
   get isBehind(): boolean {
     return !this.#collections.isEmpty && this.#changedCells.left > CELLS_PER_QUERY;
@@ -253,20 +292,16 @@ export class Catalog {
     return this.#unfinished.size > 0;
   }
 
-  /** Does a part of the work that the next query would have to do. Returns whether more may be left. */
-  catchUp(): boolean {
-    return this.#continueArrays() || this.#examineChanges(CELLS_PER_STEP) || this.isIndexingArrays;
-  }
-
   /** Does a part of the work that is left. Must be called in each step. */
-  run(): void {
+  run(maxChangedCells: number = CELLS_PER_STEP): void {
     const { replica } = this.#access;
     if (replica.overlay !== undefined || (this.#collections.isEmpty && this.#changedPolicies.size === 0)) return;
     this.#readPolicies();
-    // Long arrays must not hold up the changes of other documents.
+    // Each kind of work gets its part, so that none of them holds up the others.
     this.#continueArrays();
-    const hasMoreWork = this.#examineChanges(CELLS_PER_STEP) || this.#scanCells(CELLS_PER_STEP);
-    if (hasMoreWork || this.isIndexingArrays) replica.changes.requestStep();
+    const hasMoreChanges = this.#examineChanges(maxChangedCells);
+    this.#scanCells(CELLS_PER_STEP);
+    if (hasMoreChanges || this.#nextCell !== NO_SCAN || this.isIndexingArrays) replica.changes.requestStep();
   }
 
   #bringUpToDate(): void {
@@ -280,7 +315,7 @@ export class Catalog {
 
   /** Completes new collections and indexes, however long that takes. */
   #finishScan(): void {
-    this.#scanCells(Number.POSITIVE_INFINITY);
+    while (this.#nextCell !== NO_SCAN) this.#scanCells(Number.POSITIVE_INFINITY);
     this.#finishArrays();
   }
 
@@ -301,7 +336,8 @@ export class Catalog {
   /** Completes new collections and indexes, if there are any, and if that takes only a few milliseconds. */
   #finishScanIfShort(): void {
     const { cells, overlay } = this.#access.replica;
-    if (overlay === undefined && cells.end - this.#nextCell <= CELLS_PER_QUERY)
+    if (overlay !== undefined) return;
+    while (this.#nextCell !== NO_SCAN && cells.end - this.#nextCell <= CELLS_PER_QUERY)
       this.#scanCells(Number.POSITIVE_INFINITY);
   }
 
@@ -337,8 +373,7 @@ export class Catalog {
       const known = collection.allIndexes.find(
         ({ fields }) => indexId(fields.map(({ name }) => name)) === indexId(names),
       );
-      // A new index needs a scan of all cells.
-      if (known === undefined) this.#nextCell = FIRST_CELL;
+      if (known === undefined) this.#requestScan();
       return known ?? new ValueIndex(names.map(parseField));
     });
     collection.indexes = collection.indexes.filter((index) => collection.allIndexes.includes(index));
@@ -419,13 +454,20 @@ export class Catalog {
       index.prefetch(documents);
   }
 
-  /** Scans cells for new collections and indexes. Returns whether more are left. */
-  #scanCells(maxCells: number): boolean {
-    if (this.#nextCell === NO_SCAN) return false;
+  /** Begins a scan. If one is running, `#endScan` begins the next. */
+  #requestScan(): void {
+    if (this.#nextCell === NO_SCAN) this.#nextCell = FIRST_CELL;
+  }
+
+  /** Scans cells for new collections and indexes. */
+  #scanCells(maxCells: number): void {
+    if (this.#nextCell === NO_SCAN) return;
+    if (this.#nextCell === FIRST_CELL)
+      this.#scanned = this.#collections.where(({ needsScan }) => needsScan).map((each) => [each, each.allIndexes]);
     const { cells } = this.#access.replica;
     const extraReadsAtStart = this.documents.extraReads;
     let to = this.#nextCell + maxCells;
-    const hasNewIndex = this.#collections.where(({ hasUnbuiltIndex }) => hasUnbuiltIndex).length > 0;
+    const hasNewIndex = this.#scanned.some(([{ hasUnbuiltIndex }]) => hasUnbuiltIndex);
     // Keys that are known to belong to a collection are examined again only for a new index.
     const visit = (cell: number): void => {
       if (cell >= to || cells.isChild(cell)) return;
@@ -435,13 +477,15 @@ export class Catalog {
     };
     cells.forEach(visit, this.#nextCell, to);
     this.#nextCell = to;
-    if (to < cells.end) return true;
-    this.#nextCell = NO_SCAN;
-    for (const collection of this.#collections.all()) {
+    if (to >= cells.end) this.#endScan();
+  }
+
+  #endScan(): void {
+    for (const [collection, indexes] of this.#scanned.splice(0)) {
       collection.isComplete = true;
-      collection.indexes = collection.allIndexes;
+      collection.indexes = collection.allIndexes.filter((index) => indexes.includes(index));
     }
-    return false;
+    this.#nextCell = this.#collections.where(({ needsScan }) => needsScan).length > 0 ? FIRST_CELL : NO_SCAN;
   }
 
   /** Updates a key that has changed in its collection and the indexes, and informs the live queries. */

@@ -28,7 +28,7 @@ import {
   wrongArgument,
 } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import type { ExpiryOptions } from '../../base/expiry-time.js';
+import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { finish, LATER, type Batches, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
@@ -93,8 +93,6 @@ const OPTIONS = { indexes: true, ttl: true, backing: true, schema: true };
 const TAKE_OPTIONS = { set: true, atLeastOnce: true };
 /** A query pauses after reading this many fields of its result. */
 const FIELDS_PER_STEP = 512;
-/** After so many steps, a query updates the rest of the indexes at once, so that constant writes cannot starve it. */
-const MAX_CATCH_UP_STEPS = 4096;
 /** A new id is a hybrid timestamp and a hash of the writer, both in base 36. */
 const ID_SEED = 0x1d;
 const RADIX = 36;
@@ -170,8 +168,8 @@ export class Collection<T extends object = AnyDocument> {
 
   /**
    * Creates or replaces a document. Fields that already have the given value are not written, so concurrent changes of
-   * them in other regions are kept. The document expires as the options or the policy say. Errors: BAD_VALUE,
-   * VALUE_TOO_LARGE, BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT; then nothing has changed.
+   * them in other regions are kept. The document expires as the options say, or else the policy, or else the defaults
+   * of the node. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT; then nothing has changed.
    */
   set(id: string, doc: T, options: ExpiryOptions = NO_OPTIONS): void {
     const key = documentKey(this.#prefix, id);
@@ -179,7 +177,7 @@ export class Collection<T extends object = AnyDocument> {
     const { names, values } = listFields(fields);
     const access = this.#access;
     const { ttl } = this.#catalog.policyOf(this.name);
-    const time = requestedExpiry(access, options === NO_OPTIONS && ttl !== undefined ? { ttl } : options);
+    const time = requestedExpiry(access, options) ?? this.#usualExpiry(key, ttl);
     const plain = access.plainCell(map.tag, key, names.length);
     const found = plain === NO_CELL ? access.readableCell(map.tag, key) : plain;
     // The fast paths, for documents whose fields are all registers. They cannot fail halfway, and need no rollback.
@@ -199,6 +197,13 @@ export class Collection<T extends object = AnyDocument> {
       this.#removeOtherFields(key, names);
       this.#replaceExpiry(key, time);
     });
+  }
+
+  /** When a document expires that is set without options; undefined if it does not. @param ttl that of the policy */
+  #usualExpiry(key: string, ttl: number | undefined): number | undefined {
+    if (ttl !== undefined) return requestedExpiry(this.#access, { ttl });
+    const time = this.#access.defaultTime(key);
+    return time === NEVER ? undefined : time;
   }
 
   #removeOtherFields(key: string, names: readonly string[]): void {
@@ -318,21 +323,17 @@ export class Collection<T extends object = AnyDocument> {
    */
   *#whenComplete<R>(search: () => Steps<R>): Steps<R> {
     const catalog = this.#catalog;
-    for (let steps = 0; ; steps++) {
-      while (this.#access.replica.overlay !== undefined || catalog.isBehind || !catalog.ensureListing(this.name))
-        yield LATER;
-      if (steps === MAX_CATCH_UP_STEPS || !catalog.catchUp()) break;
-      yield;
-    }
+    yield* catalog.catchUp(this.name);
     // An index can become complete during a search that has begun without it.
-    const wasBuilding = catalog.isBuilding;
+    const wasBuilding = catalog.isBuildingIndexOf(this.name);
     try {
       return yield* search();
     } catch (error) {
       const lacksIndex = error instanceof MerganserError && error.code === 'MISSING_INDEX';
-      if (!lacksIndex || !(wasBuilding || catalog.isBuilding)) throw error;
+      if (!lacksIndex || !(wasBuilding || catalog.isBuildingIndexOf(this.name))) throw error;
     }
-    while (this.#catalog.isBuilding) yield LATER;
+    while (catalog.isBuildingIndexOf(this.name)) yield LATER;
+    yield* catalog.catchUp(this.name);
     return yield* search();
   }
 

@@ -15,7 +15,8 @@
  *     when the document is taken or not used for a while. Then the first rule applies again.
  *
  * Invariant: two running nodes are never the home of the same document. Only the home changes that, and replicas see
- * writes in causal order. So the next home knows everything that the previous ones have handed out.
+ * writes in causal order. So the next home knows everything that the previous ones have handed out. The exception is a
+ * `take` with `atLeastOnce`: it ignores homes, and deletes the register of its document at any node.
  *
  * If a home crashes, another node replaces it once all writes of the home that survived have arrived there. A document
  * that was taken shortly before the crash can then be taken again, unless the caller required a durable write.
@@ -148,9 +149,8 @@ export class Homes {
 
   /** Passes the documents that another node has requested on to it, as far as this node is their home. */
   #answer(node: string): void {
-    const { actors, cluster } = this.#access.replica;
-    const incarnation = actors.nodes.running(node);
-    if (incarnation === undefined || !cluster.servers().some((server) => server.node === node)) return;
+    const incarnation = this.#access.replica.actors.nodes.running(node);
+    if (incarnation === undefined) return;
     for (const key of this.#open<string[]>(REQUEST_PREFIX + node).get() ?? []) {
       const { register } = partAndRegisterOf(key);
       const isKept = this.#now - (this.#homeRegisters.get(register) ?? Number.NEGATIVE_INFINITY) < KEPT_MS;

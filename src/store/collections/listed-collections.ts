@@ -44,6 +44,10 @@ export class ListedCollection {
     return this.indexes.length < this.allIndexes.length;
   }
 
+  get needsScan(): boolean {
+    return !this.isComplete || this.hasUnbuiltIndex;
+  }
+
   get hasLiveQueries(): boolean {
     return this.live?.isEmpty === false;
   }
@@ -79,10 +83,6 @@ export class ListedCollections {
   /** Undefined if the collection was replaced. */
   numbered(number: number): ListedCollection | undefined {
     return this.#byNumber.get(number);
-  }
-
-  all(): Iterable<ListedCollection> {
-    return this.#byName.values();
   }
 
   where(condition: (collection: ListedCollection) => boolean): ListedCollection[] {

@@ -170,6 +170,10 @@ export class LiveQueries {
       this.#toReport.delete(live);
       const wasUnknown = this.#withUnknownResult.has(live);
       if (live.isStale || wasUnknown) this.#answerAgain(live);
+      // An earlier watcher may have changed a document since it was compared.
+      if (!live.isFollowed)
+        for (const document of live.changed)
+          if (!this.#documents.matches(document, live.query.filters)) this.#leave(live, document);
       const entered = [...live.changed];
       const left = live.left.splice(0);
       live.changed.clear();

@@ -37,8 +37,8 @@ const EQUALITY_WEIGHT = 4;
 const ORDER_WITH_LIMIT_WEIGHT = 2;
 const RANGE_WEIGHT = 1;
 
-/** Look-ups of one query, if conditions allow several values. */
-const MAX_LOOKUPS = 1000;
+/** Look-ups of one query, if more than one of its conditions allows several values. */
+const MAX_COMBINATIONS = 1000;
 /** One look-up that restricts nothing. */
 const EVERYTHING: readonly Lookup[] = [[]];
 
@@ -94,7 +94,8 @@ function lookupsIn(index: ValueIndex, filters: readonly Filter[]): { equalities:
     const filter = filters.find(({ field, values }) => values !== undefined && field.name === name);
     const values = filter?.values ?? [];
     // With too many combinations, the conditions on this field and on later ones go to `rest`.
-    const hasTooManyCombinations = lookups.length * values.length > MAX_LOOKUPS;
+    const hasTooManyCombinations =
+      lookups.length > 1 && values.length > 1 && lookups.length * values.length > MAX_COMBINATIONS;
     if (filter === undefined || hasTooManyCombinations) break;
     // Both branches extend each look-up by each value. The first one, the usual case, allocates no arrays.
     if (values.length === 1) for (const lookup of lookups) lookup.push(values[0]);

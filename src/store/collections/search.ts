@@ -57,7 +57,12 @@ export interface Explanation {
 /** A document with its place in the order. */
 interface Item extends Place {
   readonly document: number;
+  /** The result of its second test; undefined before that. */
+  stillMatches?: boolean | undefined;
 }
+
+/** Whether the items contain a whole page, so that the candidates from a position on need not be read. */
+type PageEndTest = (position: number, items: readonly Item[]) => boolean;
 
 export class Search {
   readonly #documents: Documents;
@@ -138,20 +143,33 @@ export class Search {
     this.#skipped = 0;
     const dropped = this.#documents.watchDrops();
     try {
-      const items = yield* this.#readInSteps(this.#candidates(), dropped.cells);
-      const { order, limit, after } = this.#query;
-      this.hasReachedLimit = items.length >= limit;
-      if (order !== undefined && after !== undefined) yield* sortInSteps(items, (a, b) => comparePlaces(order, a, b));
-      else if (order !== undefined) {
-        const sign = order.isDescending ? -1 : 1;
-        yield* sortInSteps(items, (a, b) => sign * compareValues(a.value, b.value));
+      const { limit } = this.#query;
+      const candidates = this.#candidates();
+      const isPageComplete = this.#pageEndTest(candidates);
+      let items: Item[] = [];
+      for (let next = 0; ;) {
+        next = yield* this.#readInSteps(candidates, next, items, isPageComplete, dropped.cells);
+        this.hasReachedLimit = items.length >= limit;
+        yield* this.#sortInSteps(items);
+        const { length } = items;
+        items = yield* this.#confirm(items, dropped.cells);
+        // Further candidates replace the documents that have left the result during a pause.
+        if (items.length === length || next === candidates.length) break;
+        // Confirming many documents takes pauses itself, so the search might never end if it confirmed them again.
+        if (limit < ITEMS_PER_STEP) for (const item of items) item.stillMatches = undefined;
       }
-      const found = yield* this.#confirm(items, limit, dropped.cells);
-      // `#confirm` pauses too. The caller would take a key that got the number of a dropped document for that document.
-      return found.filter((document) => !dropped.cells.has(document));
+      return items.slice(0, limit).map(({ document }) => document);
     } finally {
       dropped.end();
     }
+  }
+
+  *#sortInSteps(items: Item[]): Steps<void> {
+    const { order, after } = this.#query;
+    if (order === undefined) return;
+    const sign = order.isDescending ? -1 : 1;
+    if (after === undefined) yield* sortInSteps(items, (a, b) => sign * compareValues(a.value, b.value));
+    else yield* sortInSteps(items, (a, b) => comparePlaces(order, a, b));
   }
 
   /** The documents that the plan selects, each one once. Skips earlier pages if the index can. */
@@ -167,8 +185,17 @@ export class Search {
     return index.hasList ? [...new Set(candidates)] : candidates;
   }
 
-  /** The candidates that fulfil all conditions, with their places in the order. */
-  *#readInSteps(candidates: ArrayLike<number>, dropped: ReadonlySet<number>): Steps<Item[]> {
+  /**
+   * Adds the candidates that fulfil all conditions to `items`, until these suffice for the result. Begins at the
+   * position `from`, and returns the position of the first candidate that it has not read.
+   */
+  *#readInSteps(
+    candidates: ArrayLike<number>,
+    from: number,
+    items: Item[],
+    isPageComplete: PageEndTest | undefined,
+    dropped: ReadonlySet<number>,
+  ): Steps<number> {
     const { order, limit, after, filters } = this.#query;
     const hasPages = after !== undefined;
     // Pages are also ordered by id, which no index provides.
@@ -177,9 +204,8 @@ export class Search {
     // Items have whole keys instead of ids, so the end of the previous page needs its key too.
     const previous =
       order === undefined || !hasPages || after === null ? undefined : { ...after, id: this.#keyOf(after.id) };
-    const items: Item[] = [];
-    const isPageComplete = this.#pageEndTest(candidates);
-    for (let i = 0; i < candidates.length && items.length < maxItems; i++) {
+    let i = from;
+    for (; i < candidates.length && items.length < maxItems; i++) {
       if (i % ITEMS_PER_STEP === 0 || this.#hasReadMuch()) yield;
       if (isPageComplete?.(i, items) === true) break;
       const document = candidates[i] as number;
@@ -188,23 +214,23 @@ export class Search {
         continue;
       }
       const value = order === undefined ? undefined : this.#documents.valueOf(document, order.field);
-      const item = { document, value, id: hasPages ? this.#documents.keyOf(document) : '' };
+      const item = { document, value, id: hasPages ? this.#documents.keyOf(document) : '', stillMatches: undefined };
       const isOnEarlierPage =
         previous !== undefined && order !== undefined && comparePlaces(order, item, previous) <= 0;
       if (!isOnEarlierPage) items.push(item);
       if (items.length > limit) this.#countSkipped();
     }
-    return items;
+    return i;
   }
 
   /**
-   * For a page whose candidates are in the order of the query: a test whether `items` contains the whole page, so that
-   * the candidates from a position on need not be read. That is so if `limit` items precede the value at this position.
+   * Returns a test only for a page whose candidates are in the order of the query. The page is complete if `limit` items
+   * precede the value at the position.
    *
    * A document that changes during a pause no longer shows the value under which it was listed. So the test uses values
    * that are read now, at a few positions with doubling distances: for a limit of 600, at 600, 601, 603, 607 and so on.
    */
-  #pageEndTest(candidates: ArrayLike<number>): ((position: number, items: readonly Item[]) => boolean) | undefined {
+  #pageEndTest(candidates: ArrayLike<number>): PageEndTest | undefined {
     const { order, limit, after } = this.#query;
     const { isOrdered, lookups } = this.#plan;
     if (order === undefined || after === undefined || !isOrdered || lookups.length !== 1) return undefined;
@@ -221,15 +247,19 @@ export class Search {
     };
   }
 
-  /** The first documents that still fulfil all conditions. */
-  *#confirm(items: readonly Item[], limit: number, dropped: ReadonlySet<number>): Steps<number[]> {
-    const found: number[] = [];
-    for (let i = 0; i < items.length && found.length < limit; i++) {
-      if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || this.#hasReadMuch()) yield;
-      const { document } = items[i] as Item;
-      if (!dropped.has(document) && this.#documents.matches(document, this.#query.filters)) found.push(document);
+  /** Tests items again until `limit` of them still fulfil all conditions. Returns all except those that do not. */
+  *#confirm(items: readonly Item[], dropped: ReadonlySet<number>): Steps<Item[]> {
+    const { filters, limit } = this.#query;
+    for (let i = 0, confirmed = 0; i < items.length && confirmed < limit; i++) {
+      const item = items[i] as Item;
+      if (item.stillMatches === undefined) {
+        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || this.#hasReadMuch()) yield;
+        item.stillMatches = !dropped.has(item.document) && this.#documents.matches(item.document, filters);
+      }
+      if (item.stillMatches) confirmed++;
     }
-    return found;
+    // The caller would take a key that got the number of a dropped document for that document.
+    return items.filter(({ document, stillMatches }) => stillMatches !== false && !dropped.has(document));
   }
 
   /** Whether large values have taken the time of a step since the last call that returned true. */

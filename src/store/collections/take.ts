@@ -28,7 +28,7 @@ export function* candidatesFor(catalog: Catalog, collection: string, query: Chec
 
 /**
  * Like `candidatesFor`, but pauses for other work. The returned candidates match the query during the last step.
- * @param search returns the first `limit` documents that match
+ * @param search returns `limit` documents, or fewer if no others match. They may have changed during its last pauses
  */
 export function* candidatesInSteps(
   access: Access,

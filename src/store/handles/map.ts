@@ -32,6 +32,7 @@ import * as sets from '../../crdt/set.js';
 import { type Access, checkCount } from '../access.js';
 import { CONTESTED, NO_CELL } from '../cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
+import { expireIfLive, expiryTime } from '../expiry/key-expiry.js';
 import { ContainerHandle } from './container.js';
 
 const REGISTER = registers.register.tag;
@@ -233,8 +234,17 @@ export class MapHandle extends ContainerHandle {
       return registerFields.write(mapCell === NO_CELL ? this.writableCell() : mapCell);
     }
     const changes = Array.from(entriesOf(fields), ([field, value]) => finish(this.#assignment(field, value)));
-    this.access.guard.atomically(() => {
+    this.#applyTogether(changes);
+  }
+
+  /** Applies all changes or none. The map keeps its expiry. */
+  #applyTogether(changes: readonly FieldChange[]): void {
+    const { access, key } = this;
+    access.guard.atomically(() => {
+      const time = this.isLive(this.readableCell()) ? expiryTime(access, 'map', key) : undefined;
       for (const { apply } of changes) apply();
+      // The map was empty in between if its only field was replaced, so the next write took it for a new key.
+      if (time !== undefined && expiryTime(access, 'map', key) !== time) expireIfLive(access, key, maps.map.tag, time);
     });
   }
 
@@ -252,9 +262,7 @@ export class MapHandle extends ContainerHandle {
     const short = changes.filter(({ applyInSteps }) => applyInSteps === undefined);
     for (let from = 0; from < short.length; from += FIELDS_PER_STEP) {
       if (from > 0) yield;
-      this.access.guard.atomically(() => {
-        for (const { apply } of short.slice(from, from + FIELDS_PER_STEP)) apply();
-      });
+      this.#applyTogether(short.slice(from, from + FIELDS_PER_STEP));
     }
     for (const { applyInSteps } of changes) if (applyInSteps !== undefined) yield* applyInSteps();
   }
@@ -321,12 +329,13 @@ export class MapHandle extends ContainerHandle {
     const [cell] = this.#liveCells(field);
     const current = new Set(cell === undefined ? [] : yield* listInSteps(this.#elementsOf(cell)));
     let count = 0;
-    for (const element of current) {
-      if (!elements.has(element)) this.remove(field, element);
-      if (++count % ITEMS_PER_STEP === 0) yield;
-    }
+    // The additions come first, because a map that is empty in between loses its expiry.
     for (const element of elements) {
       if (!current.has(element)) this.add(field, element);
+      if (++count % ITEMS_PER_STEP === 0) yield;
+    }
+    for (const element of current) {
+      if (!elements.has(element)) this.remove(field, element);
       if (++count % ITEMS_PER_STEP === 0) yield;
     }
   }

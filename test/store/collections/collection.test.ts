@@ -6,7 +6,7 @@ import type { Query } from '../../../src/store/collections/query.js';
 import type { StandardSchema } from '../../../src/store/collections/schema.js';
 import type { Engine } from '../../../src/store/engine.js';
 import { code } from '../../error-code.js';
-import { type LabNode, pair } from '../../sync/lab.js';
+import { Lab, type LabNode, pair } from '../../sync/lab.js';
 import { mesh, most } from '../../sync/trunk.js';
 import { store } from '../a-store.js';
 
@@ -149,6 +149,17 @@ describe('a document', () => {
     expect(collection.get('c1')).toEqual({ state: 'queued' });
   });
 
+  it.each([{}, { pages: 1000 }])('keeps its expiry if update replaces its only field; defaults: %j', (defaults) => {
+    const db = store();
+    db.defaultTtls = defaults;
+    db.map('pages:a').increment('visits', 1, { ttl: 5000 });
+    db.map('pages:b').add('tags', 'old', { ttl: 5000 });
+    db.map('pages:c').enable('isNew', { ttl: 5000 });
+    const changes = { a: { visits: 7 }, b: { tags: ['new'] }, c: { isNew: false, size: 1 } };
+    for (const [id, fields] of Object.entries(changes)) db.collection('pages').update(id, fields);
+    expect(['a', 'b', 'c'].map((id) => db.ttl(`pages:${id}`))).toEqual([5000, 5000, 5000]);
+  });
+
   it('cannot be changed through what get returns', () => {
     expect(Object.isFrozen(calls().get('c1'))).toBe(true);
   });
@@ -262,6 +273,11 @@ describe('a query', () => {
     numbers.set('n', { a: 1.5, b: 1.5 });
     const queries = [{ a: { gt: 1, lt: 2 } }, { b: { gt: 1, lt: 2 } }, { b: { gt: 1.5 } }, { b: { lt: 1.5 } }];
     expect(queries.map((query) => numbers.count(query))).toEqual([1, 1, 0, 0]);
+  });
+
+  it('uses an index for thousands of values', () => {
+    const at = { in: Array.from({ length: 2000 }, (_, i) => i) };
+    expect(calls().explain({ state: 'queued', at })).toMatchObject({ index: ['state', 'at'], tested: [], returned: 2 });
   });
 
   it('finds documents without a field by null', () => {
@@ -471,6 +487,21 @@ describe('a live query', () => {
     expect(sizes).toEqual([2]);
   });
 
+  it('reports no document that an earlier watcher has just removed from the result', () => {
+    const db = store();
+    const collection = calls(db);
+    collection.watch({ state: 'held' }, (changes) => {
+      if (changes.length === 0) return;
+      collection.delete('c1');
+      collection.update('c3', { state: 'up' });
+    });
+    const reports = follow(collection, { state: 'held' });
+    db.notifyWatchers();
+    for (const id of ['c1', 'c2', 'c3']) collection.update(id, { state: 'held' });
+    db.notifyWatchers();
+    expect(reports.flat().filter((line) => !line.endsWith('left'))).toEqual(['c2 held']);
+  });
+
   it('keeps to its limit', () => {
     const db = store();
     const collection = calls(db);
@@ -546,6 +577,35 @@ describe('take', () => {
       });
     expect(failing).toThrow('undo');
     expect(collection.take({ state: 'up' })?.id).toBe('c2');
+  });
+
+  it('changes nothing if it fails in a transaction that catches the error', () => {
+    const db = store();
+    const collection = calls(db);
+    const take = (options: object): unknown => code(() => collection.take({ state: 'queued', order: 'at' }, options));
+    expect(code(() => db.transaction(() => take({ set: { agent: 'ann' } })))).toBe('BAD_ARGUMENT');
+    expect(collection.get('c3')?.agent).toBeUndefined();
+    // A failure before the first change does not concern the transaction.
+    expect(db.transaction(() => take({ atLeastOnce: 1 }))).toBe('BAD_ARGUMENT');
+  });
+
+  it('succeeds at a temporary node, whose documents return when it is evicted', () => {
+    const lab = new Lab();
+    const a = lab.start('a', { temporaryMs: 1000 });
+    a.store.rights.assignInitialRights();
+    const worker = lab.start('worker', { temporary: true });
+    lab.link(a, worker);
+    const jobs = a.store.collection('jobs');
+    for (const id of ['1', '2']) jobs.set(id, { id });
+    lab.run(500);
+    const take = (id: string): unknown => worker.store.collection('jobs').take({ id })?.id;
+    for (const id of ['1', '2']) expect(code(() => take(id))).toBe('INSUFFICIENT_RIGHTS');
+    lab.run(500);
+    expect([take('1'), code(() => jobs.take({ id: '2' }))]).toEqual(['1', 'INSUFFICIENT_RIGHTS']);
+    lab.run(100);
+    lab.kill(worker);
+    for (let i = 0; i < 20 && code(() => jobs.take()) !== undefined; i++) lab.run(5000);
+    expect(jobs.keys()).toEqual([]);
   });
 
   it('is refused with a limit', () => {
@@ -654,6 +714,27 @@ describe('the policy of a collection', () => {
     );
     db.collection('pages').configure({ ttl: 2000, indexes: ['url'] });
     expect(db.collection('pages', { ttl: 2000 }).policy()).toEqual({ indexes: [['url']], ttl: 2000 });
+  });
+
+  it('applies to the next write', () => {
+    const db = store();
+    const pages = db.collection('pages', { ttl: 1000 });
+    const ttls = [1000, Number.POSITIVE_INFINITY, 2000];
+    for (const ttl of ttls) {
+      pages.configure({ ttl });
+      pages.set(`${ttl}`, { size: 1 });
+    }
+    expect(ttls.map((ttl) => db.ttl(`pages:${ttl}`))).toEqual(ttls);
+  });
+
+  it('decides the expiry unless the options do, and otherwise the default of the node does', () => {
+    const db = store();
+    db.defaultTtls = { pages: 5000, sessions: 5000 };
+    db.collection('pages', { ttl: 1000 }).set('a', { size: 1 }, {});
+    db.collection('sessions').set('a', { size: 1 });
+    db.collection('sessions').set('b', { size: 1 }, { ttl: Number.POSITIVE_INFINITY });
+    const ttls = ['pages:a', 'sessions:a', 'sessions:b'].map((key) => db.ttl(key));
+    expect(ttls).toEqual([1000, 5000, Number.POSITIVE_INFINITY]);
   });
 
   it('lets documents expire after they were last set', () => {
