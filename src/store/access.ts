@@ -19,7 +19,8 @@
  * A `tag` is the number of a data type. While `replica.overlay` is defined, a large frame from a peer is only partly
  * merged, and its changes to a cell must be merged before the cell is used (frames/overlay.ts).
  *
- * Invariants: a write validates everything before it changes anything; a refused write leaves no cell behind.
+ * Invariants: `mutate` validates everything before it changes anything; a write that is refused here leaves no cell
+ * behind.
  * Cost: finding a key is one hash and one lookup; `incrementCell` is a store into typed arrays.
  */
 import { checkFunction, checkSafeInteger, describeValue } from '../base/argument.js';

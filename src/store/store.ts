@@ -3,7 +3,8 @@
  * replication and the node need.
  *
  * All writes of one turn of the event loop reach other regions together, because frames are encoded between turns. A
- * transaction is also undone if it throws. Every write validates its arguments before it changes anything.
+ * transaction is also undone if it throws. A write that fails changes nothing: it is refused at its start, or undone
+ * (write-guard.ts).
  *
  * Cost: `increment` by key is one hash, one look-up and a store into typed arrays. A kept handle saves the look-up.
  */

@@ -21,6 +21,16 @@ describe('Redis clients and the store have the same', () => {
     expect(await client.call('HINCRBY', 'user', 'visits', '1')).toBe(11);
   });
 
+  it('expiry of a hash whose only field is replaced', async () => {
+    const { store, client } = await aNodeWithClient();
+    store.map('counted').increment('field', 1, { ttl: 3_600_000 });
+    store.map('tagged').add('field', 'red', { ttl: 3_600_000 });
+    for (const key of ['counted', 'tagged']) {
+      await client.call('HSET', key, 'field', '10');
+      expect(store.ttl(key)).toBeLessThanOrEqual(3_600_000);
+    }
+  });
+
   it('sets', async () => {
     const { store, client } = await aNodeWithClient();
     await client.call('SADD', 'tags', 'red', Uint8Array.of(0xff));

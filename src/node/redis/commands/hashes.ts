@@ -7,6 +7,7 @@
  * clients are served (base/steps.ts). `splitting` lets a very long request run as several short ones.
  */
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
+import type { ExpiryOptions } from '../../../base/expiry-time.js';
 import { LATER, listInSteps, type Steps } from '../../../base/steps.js';
 import { map as mapType } from '../../../crdt/map.js';
 import type { Engine } from '../../../store/engine.js';
@@ -219,11 +220,15 @@ function* setFieldsInSteps(
     const field = request.name(i);
     const type = map.type(field);
     if (type === undefined) created++;
-    if (type === 'set') {
-      store.checkMemory();
-      yield* map.deleteInSteps(field);
+    if (type !== 'set') {
+      setField(store, map, field, request.bytesAt(i + 1));
+      continue;
     }
-    setField(store, map, field, request.bytesAt(i + 1));
+    store.checkMemory();
+    const expiry = expiryToRestore(store, map);
+    yield* map.deleteInSteps(field);
+    if (map.size() === 0) map.set(field, storedValueOf(request.bytesAt(i + 1)), expiry);
+    else setField(store, map, field, request.bytesAt(i + 1));
   }
   done(created);
 }
@@ -233,7 +238,14 @@ function setField(store: Engine, map: MapHandle, field: string, value: Uint8Arra
   if (type === undefined || type === 'register') return map.set(field, storedValueOf(value));
   // If the new value is refused, the old one stays.
   return store.transaction(() => {
+    const expiry = expiryToRestore(store, map);
     map.delete(field);
-    map.set(field, storedValueOf(value));
+    map.set(field, storedValueOf(value), expiry);
   });
+}
+
+/** The expiry of a hash with a single field. The deletion of that field ends the key, and with it the expiry. */
+function expiryToRestore(store: Engine, map: MapHandle): ExpiryOptions | undefined {
+  const expireAt = map.size() === 1 ? store.expiryTime(map.key) : undefined;
+  return expireAt === undefined ? undefined : { expireAt };
 }
