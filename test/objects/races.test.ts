@@ -1,11 +1,12 @@
 /** Requests, uploads and records of other nodes that overlap. Most tests write those records themselves. */
-import { once } from 'node:events';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
+import { LATER } from '../../src/base/steps.js';
 import { Driver } from '../../src/node/driver.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import { ALONE } from '../../src/objects/copies.js';
+import { objectKeyOf } from '../../src/objects/document-objects.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { type ObjectRecord, Records } from '../../src/objects/records.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
@@ -184,7 +185,31 @@ describe('a bucket with a backing store', () => {
   });
 });
 
+describe('a document', () => {
+  it('is not loaded if another node writes its object directly during the read', async () => {
+    const backing = await aStore();
+    const [objects, records, store] = await started({}, backing);
+    const calls = store.collection('calls', { backing: 'box' });
+    await backing.put(objectKeyOf('calls:a'), '{"n":1}');
+    const holding = backing.holdNext('read');
+    const loading = objects.collections.fresh('calls', 'a');
+    const resume = await holding;
+    const record = { ...(await sendBytes(objects, 1)), backedEtag: 'new', checked: Date.now() };
+    records.backed('box', objectKeyOf('calls:a')).set(record);
+    resume();
+    await loading;
+    expect(calls.get('a')).toBeUndefined();
+  });
+});
+
 describe('a folder', () => {
+  it('performs no deletion that was aborted', async () => {
+    const store = await aStore();
+    await store.put('k', 'x');
+    await expect(store.delete('k', AbortSignal.abort())).rejects.toMatchObject({ name: 'AbortError' });
+    expect(await store.info('k')).toBeDefined();
+  });
+
   it('accepts one of several writes with the same condition', async () => {
     const folder = await testFolder();
     const [one, other] = [new Store(folder), new Store(folder)];
@@ -202,26 +227,22 @@ describe('the room for objects', () => {
 
   it.each(['part', 'copy'])('keeps a %s that gets its object behind a search for garbage', async (kind) => {
     const [objects, records, store] = await started({ memoryBytes: 1000 });
-    for (let n = 0; n < 600; n++) await put(objects, `m${n}`, '');
+    for (let n = 0; n < 600; n++) records.object('box', `m${n}`).set({ isDeleted: true, modified: 0 });
     const object = await sendBytes(objects, 600);
     if (kind === 'part') records.part('box', 'id', 1).set({ ...object, blob: object.blobs[0]! });
     const names = store.reservedNamesInSteps.bind(store);
-    const sweep = new EventTarget();
     vi.spyOn(store, 'reservedNamesInSteps').mockImplementation(function* (prefix, after, limit) {
-      // The search has passed the place of `a`.
-      if (after !== '') sweep.dispatchEvent(new Event('passed'));
+      // With its second page, the search has passed the place of `a`.
+      if (after !== '') {
+        records.object('box', 'a').set(object);
+        records.part('box', 'id', 1).delete();
+        const report = { isDone: false };
+        void reported().then(() => (report.isDone = true));
+        while (!report.isDone) yield LATER;
+      }
       return yield* names(prefix, after, limit);
     });
-    const passed = once(sweep, 'passed');
-    // Each page takes a turn, in which the change is reported.
-    let now = performance.now();
-    const clock = vi.spyOn(performance, 'now').mockImplementation(() => (now += 100));
-    onTestFinished(() => clock.mockRestore());
-    const search = objects.maintain(0);
-    await passed;
-    records.object('box', 'a').set(object);
-    records.part('box', 'id', 1).delete();
-    await search;
+    await objects.maintain(0);
     await expect(put(objects, 'b', 'x'.repeat(600))).rejects.toMatchObject(full);
   });
 

@@ -111,9 +111,12 @@ export class FolderBacking implements BackingStore {
     await rename(file, path);
   }
 
-  async delete(key: string): Promise<void> {
+  async delete(key: string, signal: AbortSignal): Promise<void> {
     const path = this.#pathOf(key);
-    await this.#changes.run(key, () => rm(path, { force: true }));
+    await this.#changes.run(key, () => {
+      signal.throwIfAborted();
+      return rm(path, { force: true });
+    });
     await this.#syncFoldersOf(path).catch(ignoreMissing);
   }
 
