@@ -144,3 +144,17 @@ it('a key exists until the last step of its deletion, also if most elements were
   const types = Array.from(db.deleteInSteps('s'), () => db.type('s'));
   expect([new Set(types), db.type('s')]).toEqual([new Set(['set']), undefined]);
 });
+
+it('lists the right keys after more changes than its index records', () => {
+  const db = store();
+  for (const key of ['a', 'b']) db.increment(key);
+  expect(db.keys()).toEqual(['a', 'b']);
+  db.delete('a');
+  db.increment('c');
+  for (let i = 0; i < 100; i++) {
+    db.increment('d');
+    db.delete('d');
+  }
+  db.increment('e');
+  expect(db.keys()).toEqual(['b', 'c', 'e']);
+});

@@ -14,6 +14,7 @@ import type { OrderTrees } from './order-tree.js';
 
 /** Number of keys to index before the caller may pause. */
 const KEYS_PER_STEP = 16;
+const FIRST_CELL = 1;
 /** Number of cells to visit at once. */
 const CELLS_PER_SCAN = 1024;
 /** This byte never occurs in UTF-8, so it sorts after every name that starts with the prefix. */
@@ -36,8 +37,8 @@ export class KeyOrder {
   readonly #trees: OrderTrees;
   /** Keys that were created or deleted since the last listing; undefined before the first one. */
   #changed: number[] | undefined;
-  /** The first cell that no listing has scanned yet. */
-  #next = 1;
+  /** The next listing scans the cells from this one on, so their changes need not be recorded. */
+  #next = FIRST_CELL;
 
   constructor(cells: Cells, orders: OrderTrees, kind: Kind = USER_KEYS) {
     this.#kind = kind;
@@ -47,10 +48,12 @@ export class KeyOrder {
 
   /** Records that a key was created or deleted. */
   noteChange(cell: number): void {
-    if (this.#changed === undefined) return;
+    if (this.#changed === undefined || cell >= this.#next) return;
     this.#changed.push(cell);
-    // Keys that change often are in the list many times.
-    if (this.#changed.length > 2 * this.#cells.end) this.#changed = [...new Set(this.#changed)];
+    if (this.#changed.length <= 2 * this.#cells.end) return;
+    // Keys that change often are in the list many times. Scanning all cells again is less work for the next listing.
+    this.#changed = [];
+    this.#next = FIRST_CELL;
   }
 
   /** Removes a key whose cell is about to be released. */
@@ -94,15 +97,17 @@ export class KeyOrder {
    */
   *#update(): Steps<void> {
     this.#changed ??= [];
+    yield* this.#updateChanged();
     while (this.#next < this.#cells.end) {
-      const to = this.#next + CELLS_PER_SCAN;
-      this.#cells.forEach((cell) => this.noteChange(cell), this.#next, to);
-      this.#next = to;
+      const from = this.#next;
+      this.#next += CELLS_PER_SCAN;
+      this.#cells.forEach((cell) => this.#changed?.push(cell), from, this.#next);
       yield* this.#updateChanged();
       // Also pauses if this scan has skipped all its cells, such as fields or keys of the other kind.
       if (this.#next < this.#cells.end) yield;
+      // Another listing may have ended the scan during the pause, but not its own work.
+      yield* this.#updateChanged();
     }
-    yield* this.#updateChanged();
   }
 
   *#updateChanged(): Steps<void> {
