@@ -101,9 +101,12 @@ export class ByteArena {
     if (owner === NO_OWNER && this.#disk?.takesNew(length) === true)
       return this.#disk.add(bytes.subarray(start, start + length), owner);
     if (length > MAX_BLOCK_BYTES) return this.#keepLong(bytes.slice(start, start + length), owner);
-    if (this.#disk?.isMemoryShort === true) this.excessBytes += length;
     const sizeClass = this.#classFor(blockWordsFor(length));
     const { withFreeBlocks } = sizeClass;
+    // Addresses reach 16 GiB of blocks. Beyond that, short strings are kept like long ones.
+    if (withFreeBlocks.length === 0 && this.#segments.length - this.#freeIds.length === MAX_SEGMENTS)
+      return this.#keepLong(bytes.slice(start, start + length), owner);
+    if (this.#disk?.isMemoryShort === true) this.excessBytes += length;
     const segment = withFreeBlocks[withFreeBlocks.length - 1] ?? this.#addSegment(sizeClass);
     const offset = takeBlock(segment);
     segment.words[offset] = owner;
@@ -324,7 +327,8 @@ export class ByteArena {
     if (segment.live === 0) this.#removeSegment(segment);
     else {
       segment.isImmovable = true;
-      sizeClass.withFreeBlocks.unshift(segment);
+      // `release` lists a full segment once it has a free block.
+      if (segment.live < segment.capacity) sizeClass.withFreeBlocks.unshift(segment);
     }
   }
 
@@ -339,7 +343,7 @@ export class ByteArena {
 
   #addSegment(sizeClass: SizeClass): Segment {
     const id = this.#freeIds.pop() ?? this.#segments.length;
-    assert(id < MAX_SEGMENTS, '16 gibibytes of short values');
+    assert(id < MAX_SEGMENTS, 'a segment is added only if an id is free');
     const segment = addSegment(sizeClass, id);
     this.#segments[id] = segment;
     this.#segmentBytes += segment.bytes.length;

@@ -368,7 +368,8 @@ export class Slots {
 
   /** Called by compaction: finds the cell's reference to the block at `address`, and replaces it with the new one. */
   readonly #relocate: Relocate = (cell, address, move) => {
-    for (let slot = headIn(this.#records, cell); slot !== NO_SLOT; slot = this.next(slot)) {
+    // The file of spilled values also names cells that were dropped. Their heads are no slots (store/cells.ts).
+    for (let slot = headIn(this.#records, cell); slot > NO_SLOT; slot = this.next(slot)) {
       const value = this.value(slot);
       const recent = this.#recents.get(value);
       const reference = recent?.reference ?? value;

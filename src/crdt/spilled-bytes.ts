@@ -10,6 +10,7 @@
  * Invariant: the strings of a page are in memory until the page is on disk.
  * Cost: 8 bytes per string on disk, none in memory; one page in memory.
  */
+import { MerganserError } from '../base/error.js';
 import type { Relocate } from './relocation.js';
 
 /** The file. Its content is not needed after the process has ended. */
@@ -44,7 +45,7 @@ interface Page {
   usedBytes: number;
   /** Length of the records whose strings are in use, in bytes. */
   liveBytes: number;
-  /** Whether `compact` found strings in use without an owner, which cannot be moved. */
+  /** Whether `compact` found strings in use that it cannot move: they have no owner, or cannot be read. */
   isImmovable: boolean;
 }
 
@@ -131,7 +132,7 @@ export class SpilledBytes {
     return this.#evacuated !== undefined || (inUse > TOLERATED_PAGES && this.#liveBytes * 2 < inUse * PAGE_BYTES);
   }
 
-  /** Examines some records of a nearly empty page, and moves those in use. Errors: DISK_FAILED. */
+  /** Examines some records of a nearly empty page, and moves those in use. */
   compact(relocate: Relocate): void {
     if (this.#evacuated === undefined) {
       this.#evacuated = this.#emptiestPage();
@@ -139,6 +140,21 @@ export class SpilledBytes {
     }
     const page = this.#evacuated;
     if (page === undefined) return;
+    try {
+      this.#moveNextRecords(page, relocate);
+    } catch (error) {
+      if (!(error instanceof MerganserError)) throw error;
+      // Gives up the page, because each write compacts first. Only those who read its strings receive the error.
+      this.#cursor = page.usedBytes;
+    }
+    if (this.#cursor < page.usedBytes && page.liveBytes > 0) return;
+    this.#evacuated = undefined;
+    if (page.liveBytes === 0) this.#reuse(page);
+    else page.isImmovable = true;
+  }
+
+  /** Errors: DISK_FAILED. */
+  #moveNextRecords(page: Page, relocate: Relocate): void {
     for (let left = RECORDS_PER_CALL; left > 0 && this.#cursor < page.usedBytes && page.liveBytes > 0; left--) {
       const position = page.number * PAGE_BYTES + this.#cursor;
       const header = headerIn(this.#readFile(position, HEADER_BYTES));
@@ -147,10 +163,6 @@ export class SpilledBytes {
       if (relocate(header.getUint32(0), reference, this.#copyWithin)) this.release(reference);
       this.#cursor += sizeOf(length);
     }
-    if (this.#cursor < page.usedBytes && page.liveBytes > 0) return;
-    this.#evacuated = undefined;
-    if (page.liveBytes === 0) this.#reuse(page);
-    else page.isImmovable = true;
   }
 
   /** Memory of the pages that are not on disk. */
@@ -164,7 +176,7 @@ export class SpilledBytes {
   }
 
   get #canGrow(): boolean {
-    return this.#unwritten.length === 0 && this.#pages.length < MAX_PAGES;
+    return this.#unwritten.length === 0 && this.#pages.length - this.#unused.length < MAX_PAGES;
   }
 
   /** The current page, or a new one if it has no room. */

@@ -317,7 +317,8 @@ export class Cells {
     const size = wordsOf(this.keyLength(cell));
     if (size > INLINE) this.#arena.release(this.#get(cell, TAIL), size - inlineWords(size));
     this.#set(cell, META, 0);
-    this.#set(cell, HEAD, this.#free);
+    // The link to the next free cell is negative, so that it cannot be taken for a slot.
+    this.#set(cell, HEAD, -this.#free);
     this.#free = cell;
   }
 
@@ -518,7 +519,7 @@ export class Cells {
   #allocate(): number {
     const reused = this.#free;
     if (reused !== NO_CELL) {
-      this.#free = this.head(reused);
+      this.#free = Math.abs(this.head(reused));
       return reused;
     }
     const cell = this.#end++;
