@@ -127,6 +127,8 @@ export const MAX_TRANSACTION_CHANGES: number = 2 * MAX_TRANSACTION_WRITES;
 export const MAX_PENDING_ANSWERS: number = 65_536;
 /** Subscriptions, also of a Redis client. node/clients/subscriptions.ts: TOO_MANY_SUBSCRIPTIONS. */
 export const MAX_SUBSCRIPTIONS: number = 10_000;
+/** Keys that a Redis command waits for or combines, which it opens in one step. node/redis/long-requests.ts: ERR. */
+export const MAX_OPENED_KEYS: number = 5000;
 /**
  * Keys that the client refers to by number. A further key takes over the oldest number. The node remembers the names,
  * so this limits the memory of each connection to about 0.4 MB with short keys. node/clients/target.ts:

@@ -24,6 +24,7 @@ import { DocCopies } from './yjs/doc-copies.js';
 import { ContainerHandle } from './handles/container.js';
 import type { Counter } from './handles/counter.js';
 import { Log } from './handles/log.js';
+import { MapHandle } from './handles/map.js';
 import { Presence } from './handles/presence.js';
 import { Register } from './handles/register.js';
 import { counterOfSums, SessionSums } from './handles/session-sums.js';
@@ -90,6 +91,11 @@ export class Engine extends Store {
   /** A register under a reserved name. */
   reservedRegister<T = unknown>(name: string): Register<T> {
     return new Register<T>(this.#access, RESERVED + name);
+  }
+
+  /** A map under a reserved name. */
+  reservedMap(name: string): MapHandle {
+    return new MapHandle(this.#access, RESERVED + name);
   }
 
   /** A presence under a reserved name. */

@@ -6,14 +6,16 @@
  * short log under a reserved name, which replicates like all data. Each node with subscribers joins a reserved presence
  * (a set of the members that are online). If no other node is in that presence, nothing is appended.
  *
- * A disconnected node misses the messages that have left the log when it returns. The log keeps `MAX_MESSAGES`, and is
- * cleared after a minute without a new message.
+ * A node misses the messages that leave the log before they reach it. The log keeps `MAX_MESSAGES`. It is cleared when
+ * it reaches the size limit of a key, and after a minute without a new message of any node.
  *
  * Comparing the name of a channel with many patterns takes long, so other clients are served in between. After that,
- * all subscribers of a node receive the message without a pause.
+ * all subscribers of a node receive the message without a pause. Meanwhile, keyspace notifications and the messages of
+ * other nodes wait in a queue, because their senders cannot wait.
  *
  * Cost: an append to a log.
  */
+import { MerganserError } from '../../base/error.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { Presence } from '../../store/handles/presence.js';
 import type { Log } from '../../store/handles/log.js';
@@ -36,6 +38,10 @@ const MAX_MESSAGES = 1000;
 const IDLE_MS = 60_000;
 /** The largest message. All nodes keep the log in memory. */
 const MAX_MESSAGE_BYTES = 1 << 16;
+/** The limit for the queue of messages. Further ones are dropped, so that slow patterns cannot fill the memory. */
+const MAX_QUEUED_BYTES = 64 << 20;
+/** Memory for a queued message, besides its channel and content. */
+const QUEUED_MESSAGE_BYTES = 200;
 
 /** An entry of the log. `node` is the node at which the message was published. */
 type Message = readonly [node: string, kind: 'channel' | 'shard', channel: string, content: Text];
@@ -61,12 +67,11 @@ export class Channels {
   /** The position in the log up to which messages were received; undefined while this node has no subscribers. */
   #cursor: string | undefined;
   #unwatch: () => void = () => undefined;
-  /** Messages of other nodes that are not delivered yet. */
-  #arrived: Message[] = [];
+  /** Keyspace notifications and messages of other nodes that are not delivered yet. */
+  readonly #queue: Message[] = [];
+  #queuedBytes = 0;
   /** The delivery of these messages, while it is interrupted. */
   #delivery: Steps<void> | undefined;
-  /** When this node last appended to the log. */
-  #publishedAt = 0;
   #isClearScheduled = false;
 
   constructor(store: Engine, timers: Timers, turns: TurnQueue) {
@@ -80,13 +85,14 @@ export class Channels {
     return this.#subscribers[kind];
   }
 
+  /** Errors: those of writes, for the first subscription at this node; then nothing has changed. */
   subscribe(client: Client, kind: SubscriptionKind, name: string): void {
+    if (this.#cursor === undefined) this.#startFollowingLog();
     const names = this.#subscribers[kind];
     const subscribers = names.get(name) ?? new Set();
     names.set(name, subscribers.add(client));
     client.subscriptions[kind].add(name);
-    if (kind === 'pattern') this.#patterns.set(name, new Glob(name));
-    if (this.#cursor === undefined) this.#startFollowingLog();
+    if (kind === 'pattern' && !this.#patterns.has(name)) this.#patterns.set(name, new Glob(name));
   }
 
   unsubscribe(client: Client, kind: SubscriptionKind, name: string): void {
@@ -115,17 +121,40 @@ export class Channels {
     if (channel.length > MAX_KEY_BYTES)
       throw new RedisError(`ERR the name of a channel can have at most ${MAX_KEY_BYTES} characters`);
     const content = storedValueOf(message);
-    const { node } = this.#store.replica;
-    const hasRemoteSubscribers = this.#presence.members().some(({ member }) => member !== node);
-    if (hasRemoteSubscribers) {
-      this.#log.append([node, kind, channel, content]);
-      this.#clearLater();
+    // The message must not overtake the notifications of earlier commands.
+    while (this.#delivery?.next().done === false) yield;
+    this.#sendToOtherNodes([this.#store.replica.node, kind, channel, content]);
+    return yield* this.#deliver(kind, channel, content);
+  }
+
+  /** Sends a keyspace notification. It reports a write that is complete, so it neither fails nor waits. */
+  notify(channel: string, content: Uint8Array, reach: 'all nodes' | 'this node'): void {
+    const message: Message = [this.#store.replica.node, 'channel', channel, storedValueOf(content)];
+    try {
+      if (reach === 'all nodes') this.#store.withLastMemory(() => this.#sendToOtherNodes(message));
+    } catch (error) {
+      // The store refuses writes, so only the subscribers at this node receive the message.
+      if (!(error instanceof MerganserError)) throw error;
     }
-    return yield* this.deliver(kind, channel, content);
+    this.#enqueue([message]);
+  }
+
+  /** Errors: those of writes. */
+  #sendToOtherNodes(message: Message): void {
+    const hasRemoteSubscribers = this.#presence.members().some(({ member }) => member !== message[0]);
+    if (!hasRemoteSubscribers) return;
+    try {
+      this.#log.append(message);
+    } catch (error) {
+      if ((error as MerganserError).code !== 'VALUE_TOO_LARGE') throw error;
+      this.#log.clear();
+      this.#log.append(message);
+    }
+    this.#clearLater();
   }
 
   /** Sends a message to the subscribers at this node only. Returns their number. */
-  *deliver(kind: 'channel' | 'shard', channel: string, content: Text): Steps<number> {
+  *#deliver(kind: 'channel' | 'shard', channel: string, content: Text): Steps<number> {
     const patterns = kind === 'channel' ? yield* this.#patternsOf(channel) : [];
     let count = 0;
     const send = (to: SubscriptionKind, name: string, clients: Iterable<Client> = []): void => {
@@ -152,8 +181,8 @@ export class Channels {
 
   /** Begins to receive messages of other nodes. */
   #startFollowingLog(): void {
+    this.#store.withLastMemory(() => this.#presence.join(this.#store.replica.node));
     this.#cursor = this.#log.since().cursor;
-    this.#presence.join(this.#store.replica.node);
     this.#unwatch = this.#store.watchReserved('log', LOG, () => this.#receive());
   }
 
@@ -169,16 +198,30 @@ export class Channels {
     if (this.#cursor === undefined) return;
     const { entries, cursor } = this.#log.since(this.#cursor);
     this.#cursor = cursor;
-    for (const { value } of entries)
-      if (isMessage(value) && value[0] !== this.#store.replica.node) this.#arrived.push(value);
+    const { node } = this.#store.replica;
+    this.#enqueue(entries.map(({ value }) => value).filter((value) => isMessage(value) && value[0] !== node));
+  }
+
+  /** Delivers messages after those in the queue: at once, unless that takes long. */
+  #enqueue(messages: readonly Message[]): void {
+    for (const message of messages) {
+      if (this.#queuedBytes > MAX_QUEUED_BYTES) break;
+      this.#queue.push(message);
+      this.#queuedBytes += queuedBytesOf(message);
+    }
     if (this.#delivery !== undefined) return;
-    this.#delivery = this.#deliverArrived();
+    this.#delivery = this.#deliverQueue();
     this.#continueDelivery(this.#delivery);
   }
 
-  *#deliverArrived(): Steps<void> {
-    while (this.#arrived.length > 0)
-      for (const [, kind, channel, content] of this.#arrived.splice(0)) yield* this.deliver(kind, channel, content);
+  *#deliverQueue(): Steps<void> {
+    while (this.#queue.length > 0)
+      for (const message of this.#queue.splice(0)) {
+        const [, kind, channel, content] = message;
+        this.#queuedBytes -= queuedBytesOf(message);
+        yield* this.#deliver(kind, channel, content);
+      }
+    this.#delivery = undefined;
   }
 
   /** Delivers messages for a few milliseconds, and continues after all clients were served. */
@@ -186,20 +229,19 @@ export class Channels {
     const end = performance.now() + TURN_MS;
     while (delivery.next().done !== true)
       if (performance.now() >= end) return this.#turns.add(() => this.#continueDelivery(delivery));
-    this.#delivery = undefined;
   }
 
   /** Clears the log when no message has followed for a while. */
   #clearLater(): void {
-    this.#publishedAt = performance.now();
     if (this.#isClearScheduled) return;
     this.#isClearScheduled = true;
     const check = (): void => {
-      const remainingMs = this.#publishedAt + IDLE_MS - performance.now();
-      if (remainingMs > 0) return void this.#timers.after(remainingMs, check);
-      this.#isClearScheduled = false;
       // A node that refuses writes leaves the log to the other nodes.
-      if (!this.#store.isFenced) this.#log.clear();
+      const [newest] = this.#store.isFenced ? [] : this.#log.last(1);
+      const remainingMs = newest === undefined ? 0 : newest.at + IDLE_MS - Date.now();
+      if (remainingMs > 0) return void this.#timers.after(Math.min(remainingMs, IDLE_MS), check);
+      this.#isClearScheduled = false;
+      if (newest !== undefined) this.#log.clear();
       return undefined;
     };
     this.#timers.after(IDLE_MS, check);
@@ -212,6 +254,10 @@ export class Channels {
   get #presence(): Presence {
     return this.#store.reservedPresence(SUBSCRIBERS);
   }
+}
+
+function queuedBytesOf([, , channel, content]: Message): number {
+  return QUEUED_MESSAGE_BYTES + channel.length + content.length;
 }
 
 /** @param subscription the channel or pattern to which the client has subscribed */

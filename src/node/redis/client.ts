@@ -14,6 +14,8 @@ export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 const MAX_QUEUED_BYTES = 64 << 20;
 /** Memory for a watched key or a subscription, besides its name. */
 const ENTRY_BYTES = 200;
+/** Memory for each character of a parsed pattern. */
+const PATTERN_CHARACTER_BYTES = 40;
 /** Memory for a share in a gauge or presence. */
 const SHARE_BYTES = 500;
 /** Memory for the client's position in a stream, including the key. */
@@ -133,6 +135,7 @@ export class Client {
     let bytes = this.queuedBytes + this.streamReaders.size * READER_BYTES + this.shares.size * SHARE_BYTES;
     for (const names of [this.watched.keys(), ...Object.values(this.subscriptions)])
       for (const name of names) bytes += name.length + ENTRY_BYTES;
+    for (const pattern of this.subscriptions.pattern) bytes += pattern.length * PATTERN_CHARACTER_BYTES;
     return bytes;
   }
 

@@ -162,9 +162,9 @@ export interface Command {
    */
   runQuickly?(this: void, context: Context, request: Request): boolean;
   /**
-   * Writes one reply, or throws a `RedisError` or `MerganserError` before any data has changed. Returns nothing if the
-   * command is complete, steps for long work (other clients are served in between), or `Blocked` if the command waits
-   * for other clients.
+   * Writes one reply, or throws a `RedisError` or `MerganserError`. Nothing undoes the writes before an error, so a
+   * command should check its arguments first. Returns nothing if the command is complete, steps for long work (other
+   * clients are served in between), or `Blocked` if the command waits for other clients.
    */
   run(context: Context, request: Request): Steps<void> | Blocked | undefined | void;
 }

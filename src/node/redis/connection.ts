@@ -15,7 +15,7 @@
  * The connection executes no requests (`#mustWait`) while it is
  *
  *   paused    the client has used up its time slice (clients/turn-share.ts), and other clients are served first
- *   full      the client does not read its replies. The node then reads nothing from the client either
+ *   full      the client does not read its replies. The node then stops reading from the client as well
  *   blocked   a command waits for other clients
  *   ending    this node is closing the connection
  *
@@ -68,6 +68,8 @@ const PROBE_AFTER_MS = 60_000;
 
 /** The token of a client at a node that requires none. */
 const NO_TOKEN = '';
+/** Differs from every version of a key. */
+const NO_VERSION = '';
 
 /** What all connections share. */
 export interface ConnectionHost {
@@ -114,6 +116,7 @@ export class RedisConnection implements ClientConnection {
   #delayMs = 0;
   /** Pushed messages that a command of this client has caused. They are sent after the reply to that command. */
   readonly #ownMessages: Buffer[] = [];
+  #ownMessageBytes = 0;
   /** Stops watching whether the client's access token is still valid. */
   #unfollowToken: (() => void) | undefined;
   /** Cancels the timer of `#closeAfter`. */
@@ -177,7 +180,11 @@ export class RedisConnection implements ClientConnection {
   usedBytes(): number {
     // The large reader has a limit of its own.
     const commandBytes = this.#isLargeReader ? 0 : this.client.commandBytes;
-    return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + this.#socket.writableLength;
+    return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + this.#unsentBytes;
+  }
+
+  get #unsentBytes(): number {
+    return this.#socket.writableLength + this.#ownMessageBytes;
   }
 
   get #isLargeReader(): boolean {
@@ -188,7 +195,8 @@ export class RedisConnection implements ClientConnection {
     const { access } = this.#host.server.gateway;
     try {
       const identity = access.identify(token);
-      this.#dropCredentials();
+      if (identity.credential === this.client.credential) this.#unfollowToken?.();
+      else this.#dropCredentials();
       this.client.permissions = identity.permissions;
       this.client.credential = identity.credential;
       if (!this.client.isAuthenticated) this.#markAuthenticated();
@@ -213,14 +221,15 @@ export class RedisConnection implements ClientConnection {
   }
 
   /**
-   * Removes the client's permissions, and ends its subscriptions, its watches, and its shares of gauges and presences.
+   * Removes the client's permissions, and ends its subscriptions and its shares of gauges and presences. Its watched
+   * keys count as changed, because other credentials may not allow it to read them.
    */
   #dropCredentials(): void {
     this.#unfollowToken?.();
     this.#unfollowToken = undefined;
     this.#host.server.channels.remove(this.client);
     this.#host.server.monitors.remove(this.client);
-    this.client.watched.clear();
+    for (const key of this.client.watched.keys()) this.client.watched.set(key, NO_VERSION);
     this.client.shares.drop();
     this.client.permissions = NO_PERMISSIONS;
     this.client.credential = '';
@@ -234,18 +243,25 @@ export class RedisConnection implements ClientConnection {
   }
 
   push(write: (reply: ReplyWriter) => void): void {
+    if (!this.isReachable) return;
     const { messages } = this.#host;
     messages.respVersion = this.client.respVersion;
     write(messages);
     const message = messages.take();
+    const before = this.#unsentBytes;
     // The client's own command has caused the message, and its reply comes first.
-    if (this.#isWorking) this.#ownMessages.push(Buffer.from(message));
-    else this.#send(message);
+    if (this.#isWorking) {
+      this.#ownMessages.push(Buffer.from(message));
+      this.#ownMessageBytes += message.length;
+    } else this.#send(message);
+    // One PUBLISH can push thousands of messages, one for each pattern, so the budget is checked as they add up.
+    if (Math.floor(this.#unsentBytes / FULL_BYTES) > Math.floor(before / FULL_BYTES)) this.#host.noteGrowth();
   }
 
   #sendOwnMessages(): void {
     if (this.#ownMessages.length === 0) return;
     this.#sendReplies();
+    this.#ownMessageBytes = 0;
     this.#send(Buffer.concat(this.#ownMessages.splice(0)));
   }
 
@@ -339,9 +355,13 @@ export class RedisConnection implements ClientConnection {
 
   /** Executes requests again after one reason to wait has ended, unless another reason remains. */
   #resume(): void {
-    if (this.#mustWait) return;
-    this.#work();
-    if (!this.#mustWait) this.#socket.resume();
+    if (!this.#mustWait) this.#work();
+    if (!this.#mustWait || this.#readsWhileBlocked) this.#socket.resume();
+  }
+
+  /** Whether a blocked connection reads its socket. Only then does it notice that its client has left. */
+  get #readsWhileBlocked(): boolean {
+    return this.#unblock !== undefined && this.#reader.usedBytes <= LARGE_INPUT_BYTES;
   }
 
   /** Executes requests until no complete request is left, or the client has to wait. */

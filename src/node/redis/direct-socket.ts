@@ -46,7 +46,10 @@ export class DirectSocket {
     const canWriteDirectly = this.#descriptor >= 0 && this.#socket.writableLength === 0;
     const written = canWriteDirectly ? tryWrite(this.#descriptor, bytes) : 0;
     if (written === bytes.length) return true;
-    this.#socket.write(bytes.subarray(written));
+    const rest = bytes.subarray(written);
+    // Waiting bytes keep their whole buffer in memory, while the memory budget counts only their length.
+    const wastesMemory = this.#socket.writableLength > 0 && rest.length < rest.buffer.byteLength / 2;
+    this.#socket.write(wastesMemory ? new Uint8Array(rest) : rest);
     return false;
   }
 }

@@ -11,7 +11,6 @@
  * Cost: nothing while the setting is empty; otherwise two lookups per key of a command that writes.
  */
 import { databaseOf, withoutMark } from '../../base/databases.js';
-import { finish } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import type { Channels } from './channels.js';
 import { DEL, eventsOf, NEW_CONSUMER } from './command-events.js';
@@ -161,10 +160,7 @@ export class KeyEvents {
     if (!this.#has(eventClass)) return;
     const database = databaseOf(key);
     const name = bytesOf(bytesOfName(key));
-    const send = (channel: string, message: Buffer): void => {
-      if (reach === 'this node') finish(this.#channels.deliver('channel', channel, message));
-      else finish(this.#channels.publish('channel', channel, message));
-    };
+    const send = (channel: string, message: Buffer): void => this.#channels.notify(channel, message, reach);
     if (this.#has(KEYSPACE)) send(`__keyspace@${database}__:${withoutMark(key)}`, Buffer.from(event));
     if (this.#has(KEYEVENT)) send(`__keyevent@${database}__:${event}`, name);
   }

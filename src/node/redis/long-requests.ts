@@ -7,6 +7,7 @@
  *
  * Cost: as the whole request, and a copy of the replies.
  */
+import { MAX_OPENED_KEYS } from '../../base/limits.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Command, Context, Splitting } from './command.js';
 import { ITEMS_AT_ONCE } from './long-replies.js';
@@ -19,8 +20,6 @@ import { checkPermissions } from './request-keys.js';
 const BYTES_PER_PART = 4 << 20;
 /** The most keys of a request that must take effect as a whole. */
 const MAX_ATOMIC_KEYS = 1000;
-/** The most keys of a request that waits for them or combines them, which it opens in one step. */
-export const MAX_OPENED_KEYS = 5000;
 /** The most characters of all these keys. Opening a key takes time for each of them. */
 const MAX_OPENED_CHARACTERS = 100 * MAX_OPENED_KEYS;
 /** The most arguments of a request that reads all of them in one step. */
@@ -73,7 +72,7 @@ export function splittingIfLong({ splitting }: Command, request: Request): Split
   return Number.isInteger(countItems(request, splitting)) ? splitting : undefined;
 }
 
-/** Errors: those of the command. Permissions and arguments are checked before anything changes. */
+/** Errors: those of the command. Permissions and `Splitting.check` are checked before anything changes. */
 export function* executeInParts(
   context: Context,
   command: Command,

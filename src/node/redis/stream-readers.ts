@@ -6,13 +6,12 @@
  * continues with the `StreamReader` of that reply, which knows the entries that it has not returned yet.
  *
  * A read with any other ID, or on another connection, begins after that ID. It can return entries again, and it misses
- * the late ones with smaller IDs.
+ * the late ones with smaller IDs. So does the read of a stream whose reader was dropped: a client keeps as many readers
+ * as one XREAD can have streams, and the least recently used one is dropped first.
  */
+import { MAX_OPENED_KEYS } from '../../base/limits.js';
 import type { Stream } from '../../store/handles/stream.js';
 import type { StreamReader } from '../../store/handles/stream-reader.js';
-
-/** The most streams for which a client keeps a reader. The least recently used reader is dropped first. */
-const MAX_READERS = 1000;
 
 export class StreamReaders {
   /** By the key of the stream. `last` is the last ID that the client has received. */
@@ -47,7 +46,7 @@ export class StreamReaders {
     this.#readers.delete(key);
     this.#readers.set(key, { reader, last });
     const [oldest] = this.#readers.keys();
-    if (this.#readers.size > MAX_READERS) this.#endReader(oldest as string);
+    if (this.#readers.size > MAX_OPENED_KEYS) this.#endReader(oldest as string);
   }
 
   #endReader(key: string): void {

@@ -11,6 +11,7 @@
 import { isUtf8 } from 'node:buffer';
 import { LARGE_BYTES } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
+import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { finish, isSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { toStorable } from '../../base/value.js';
 import { jsonPieces } from '../../store/export/json-text.js';
@@ -21,7 +22,7 @@ import type { Permissions } from '../access/permissions.js';
 import { ITEMS_AT_ONCE, replyTexts } from './long-replies.js';
 import type { ReplyWriter } from './reply-writer.js';
 import { NOT_FLOAT, NOT_INTEGER, RedisError, wrongType } from './redis-error.js';
-import { floatIn, integerIn, MAX_INT64, MIN_INT64 } from './request.js';
+import { floatIn, integerIn, MAX_INT64, MIN_INT64, type Request } from './request.js';
 
 const LARGEST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
 
@@ -238,6 +239,15 @@ function integerOf(text: Text, error: string): bigint {
 /** The value that a register keeps for these bytes. */
 export function storedValueOf(bytes: Uint8Array): Text {
   return isUtf8(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString() : bytes;
+}
+
+/**
+ * Checks the values of a request with several, before the first is written. Errors: VALUE_TOO_LARGE.
+ * @param step the distance between two values in the request
+ */
+export function checkValues(request: Request, first: number, step = 1): void {
+  for (let i = first; i < request.count; i += step)
+    if (request.length(i) > MAX_VALUE_BYTES / 2) toStorable(storedValueOf(request.bytesAt(i)));
 }
 
 /** What Redis clients receive for the value of a register, or of a field. */

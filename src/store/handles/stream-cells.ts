@@ -56,8 +56,12 @@ interface NextEntries {
   readonly entries: readonly StreamEntry<LazyValue>[];
   /** The rank at which the next call must continue. */
   readonly rank: number;
+  /** Whether the read is over: no entry is left, or the reader has no room for the next one. */
   readonly isAtEnd: boolean;
 }
+
+/** Reserves room for the value of an entry that a reader is about to receive. Returns false if there is none. */
+export type ReserveRoom = (value: LazyValue) => boolean;
 
 /** What a stream knows of entries that were removed. */
 export interface Trace {
@@ -116,7 +120,12 @@ export abstract class StreamCells extends OrderedValues {
    * @param bookmark the rank up to which the reader has examined the entries. The index moves it back when an entry
    *   arrives before it (indexes/order-tree.ts)
    */
-  protected nextEntries(bookmark: Bookmark, { start, covered }: Received, limit: number): NextEntries {
+  protected nextEntries(
+    bookmark: Bookmark,
+    { start, covered }: Received,
+    limit: number,
+    reserve?: ReserveRoom,
+  ): NextEntries {
     const { cells, slots } = this.access.replica;
     const end = this.entryCount;
     const entries: StreamEntry<LazyValue>[] = [];
@@ -126,9 +135,11 @@ export abstract class StreamCells extends OrderedValues {
       rank++;
       const head = cells.head(cell);
       if (!this.isNew(cell, covered)) continue;
+      const value = this.valueIn(cell) as LazyValue;
+      if (reserve?.(value) === false) return { entries, rank: rank - 1, isAtEnd: true };
       // Marks the entry as received.
       for (const slot of writesIn(slots, head)) covered.raise(slots.actor(slot), slots.dot(slot));
-      entries.push({ id: idOfSortKey(cells.name(cell)), value: this.valueIn(cell) as LazyValue });
+      entries.push({ id: idOfSortKey(cells.name(cell)), value });
     }
     return { entries, rank, isAtEnd: rank >= end };
   }

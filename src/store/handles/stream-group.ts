@@ -28,7 +28,7 @@ import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { Bookmark } from '../indexes/order-tree.js';
 import { type LogCursor, readCursor, writeCursor } from '../tokens/log-cursor.js';
-import { checkId, laterOf, StreamCells, type StreamEntry } from './stream-cells.js';
+import { checkId, laterOf, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
 
 /** An entry that was delivered and not acknowledged. */
 export interface PendingEntry {
@@ -136,11 +136,16 @@ export class StreamGroup<T = unknown> extends StreamCells {
   }
 
   /** @param needsAck whether the entries must be acknowledged */
-  *readInSteps(consumer: string, limit: number, needsAck = true): Steps<StreamEntry<LazyValue>[]> {
+  *readInSteps(
+    consumer: string,
+    limit: number,
+    needsAck = true,
+    reserve?: ReserveRoom,
+  ): Steps<StreamEntry<LazyValue>[]> {
     const entries: StreamEntry<LazyValue>[] = [];
     checkWhole('limit', limit, 0);
     while (entries.length < limit) {
-      const { delivered, isAtEnd } = this.#readNext(consumer, limit - entries.length, needsAck);
+      const { delivered, isAtEnd } = this.#readNext(consumer, limit - entries.length, needsAck, reserve);
       entries.push(...delivered);
       if (isAtEnd || entries.length === limit) break;
       yield;
@@ -316,12 +321,13 @@ export class StreamGroup<T = unknown> extends StreamCells {
 
   /**
    * Looks at some entries after the bookmark, and delivers up to `limit` that no consumer has received. Also returns
-   * whether it has reached the end of the stream.
+   * whether the read is over.
    */
   #readNext(
     consumer: string,
     limit: number,
     needsAck: boolean,
+    reserve: ReserveRoom | undefined,
   ): { readonly delivered: readonly StreamEntry<LazyValue>[]; readonly isAtEnd: boolean } {
     const progress = this.#requireProgress();
     const { since, start, delivered } = progress;
@@ -329,7 +335,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const bookmark = this.#bookmark(since);
     if (bookmark === undefined) return { delivered: [], isAtEnd: true };
     const received = { start, covered: delivered.covered };
-    const { entries: added, rank, isAtEnd } = this.nextEntries(bookmark, received, limit);
+    const { entries: added, rank, isAtEnd } = this.nextEntries(bookmark, received, limit, reserve);
     const newest = added.at(-1);
     if (newest !== undefined) {
       const deliveredAt = clock.wall;

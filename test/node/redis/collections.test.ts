@@ -289,3 +289,14 @@ describe('after changes in two regions at the same time', () => {
     expect([us, eu]).toEqual([['y'], ['y']]);
   });
 });
+
+it('a command with a value that is too large writes none of its values', async () => {
+  const client = await RawClient.open(urlOf(await aNode()));
+  const large = 'x'.repeat(2 ** 20 + 1);
+  for (const command of ['RPUSH', 'LPUSH', 'HSET', 'HMSET'])
+    // The longer request takes effect in parts.
+    for (const count of [3, 1201]) {
+      const reply = await client.call(command, 'k', ...Array.from({ length: count }, (_, i) => `${i}`), large);
+      expect([String(reply), await client.call('EXISTS', 'k')]).toEqual([expect.stringMatching(/VALUE_TOO_LARGE/), 0]);
+    }
+});

@@ -176,3 +176,15 @@ describe('a Redis client', () => {
     socket.destroy();
   });
 });
+
+it('a client that blocks after a pause and then leaves pops nothing', async () => {
+  const url = urlOf(await aNode());
+  const [worker, other] = [await RawClient.open(url), await RawClient.open(url)];
+  await worker.call('PING');
+  worker.send('EVAL "for i=1,3e6 do end" 0\r\nBLPOP jobs 0\r\n');
+  await worker.reply();
+  await vi.waitFor(async () => expect(await other.call('INFO', 'clients')).toContain('blocked_clients:1'));
+  await once(worker.socket.end(), 'close');
+  await other.call('RPUSH', 'jobs', 'job');
+  expect(await other.call('LLEN', 'jobs')).toBe(1);
+});

@@ -70,6 +70,16 @@ describe('a direct socket', () => {
     expect(Buffer.concat(received).equals(Buffer.concat(sent))).toBe(true);
   });
 
+  it('does not keep a large buffer for a few bytes that have to wait', async () => {
+    const { accepted } = await aConnection();
+    const direct = new DirectSocket(accepted, () => undefined);
+    const block = Buffer.alloc(256 << 10);
+    while (accepted.writableLength === 0) direct.write(block);
+    const write = vi.spyOn(accepted, 'write');
+    direct.write(block.subarray(0, 30));
+    expect((write.mock.calls[0]![0] as Buffer).buffer.byteLength).toBe(30);
+  });
+
   it('leaves the error of a broken connection to the socket', async () => {
     const { client, accepted } = await aConnection();
     const direct = new DirectSocket(accepted, () => undefined);

@@ -1,6 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';
+import { twoRegions } from './regions.js';
 
 const LIBRARY = `#!lua name=visits
 local function visit(keys, arguments) return redis.call('incrby', keys[1], arguments[1]) end
@@ -51,4 +52,26 @@ it('a restored backup brings its functions, and others stay', async () => {
   await clients[1]!.call('FUNCTION', 'LOAD', LIBRARY.replaceAll('visit', 'order').replaceAll('count', 'sum'));
   await us.restore(eu.backup());
   for (const name of ['visit', 'order']) expect(await clients[0]!.call('FCALL', name, '1', name, '1')).toBe(1);
+});
+
+it('a library that one region loads does not undo the changes of other libraries in another region', async () => {
+  const { us, eu, link, synchronised } = await twoRegions();
+  const [inUs, inEu] = [await RawClient.open(urlOf(us)), await RawClient.open(urlOf(eu))];
+  const load = (client: RawClient, name: string, result: number): Promise<unknown> => {
+    const source = `#!lua name=${name}\nredis.register_function('${name}', function() return ${result} end)`;
+    return client.call('FUNCTION', 'LOAD', 'REPLACE', source);
+  };
+  for (const name of ['replaced', 'deleted']) await load(inUs, name, 1);
+  await synchronised();
+  link.cut();
+  await load(inUs, 'replaced', 2);
+  await inUs.call('FUNCTION', 'DELETE', 'deleted');
+  await load(inEu, '__proto__', 3);
+  link.heal();
+  await synchronised();
+  for (const client of [inUs, inEu]) {
+    const results = [];
+    for (const name of ['replaced', 'deleted', '__proto__']) results.push(await client.call('FCALL', name, '0'));
+    expect(results).toEqual([2, new Error('ERR Function not found'), 3]);
+  }
 });

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { aCluster, aNode, urlOf } from '../nodes.js';
-import { RawClient } from './raw-client.js';
+import { RawClient, requestOf } from './raw-client.js';
 
 it.each([
   ['KEYS'],
@@ -59,4 +59,28 @@ it('others are served while a message is compared with many slow patterns, in al
       ['first', 'second'].map((text) => ['pmessage', 'a*', channel, text]),
     );
   }
+});
+
+it('a write does not wait until its notification is compared with many slow patterns', async () => {
+  const url = urlOf(await aNode());
+  const [subscriber, writer] = [await RawClient.open(url), await RawClient.open(url)];
+  const patterns = Array.from({ length: 60 }, (_, i) => `*${'a'.repeat(500)}${i}`);
+  await subscriber.call('PSUBSCRIBE', '*', ...patterns);
+  for (const _ of patterns) await subscriber.reply();
+  await writer.call('CONFIG', 'SET', 'notify-keyspace-events', 'KA');
+  await writer.call('SET', 'a'.repeat(1000), 'v');
+  expect(await subscriber.call('PING')).toEqual(['pong', '']);
+  // A later message does not overtake the notification.
+  await writer.call('PUBLISH', 'news', 'later');
+  expect([await subscriber.reply(), await subscriber.reply()]).toMatchObject([{ 3: 'set' }, { 3: 'later' }]);
+});
+
+it('the patterns of a client have a limited length together', async () => {
+  const client = await RawClient.open(urlOf(await aNode()));
+  const patterns = Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(1000, 'a'));
+  client.send(requestOf(['PSUBSCRIBE', ...patterns]));
+  for (const _ of patterns) await client.reply();
+  expect(await client.call('PSUBSCRIBE', patterns[0]!)).toEqual(['psubscribe', patterns[0], 100]);
+  const refused = new Error('ERR the patterns of a client can have at most 100000 characters together');
+  expect(await client.call('PSUBSCRIBE', 'b')).toEqual(refused);
 });

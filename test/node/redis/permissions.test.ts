@@ -148,3 +148,18 @@ it('RESET ends the use of the credentials, as in Redis', async () => {
   expect(await reader.call('AUTH', await aToken(node, 'next', ['read:k/*']))).toBe('OK');
   expect(await reader.call('GET', 'k/text')).toBe('secret');
 });
+
+it('AUTH with the same token keeps subscriptions and watched keys', async () => {
+  const token = await aToken(node, 'web', ['admin']);
+  const client = await RawClient.open(urlOf(node));
+  await client.call('HELLO', '3', 'AUTH', 'default', token);
+  await client.call('SUBSCRIBE', 'news');
+  for (const isChanged of [true, false]) {
+    await client.call('WATCH', 'stock');
+    if (isChanged) node.store.register('stock').set(1);
+    await client.call('AUTH', token);
+    await client.call('MULTI');
+    expect(await client.call('EXEC')).toEqual(isChanged ? null : []);
+  }
+  expect(await client.call('PUBSUB', 'NUMSUB', 'news')).toEqual(['news', 1]);
+});

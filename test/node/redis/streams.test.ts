@@ -170,3 +170,29 @@ it('an entry can be claimed although the clock was far ahead when it was deliver
     [],
   ]);
 });
+
+it('XREADGROUP delivers a large backlog in several replies', async () => {
+  const { store, client } = await aNodeWithClient();
+  for (const key of ['a', 'b']) {
+    await client.call('XGROUP', 'CREATE', key, 'g', '0', 'MKSTREAM');
+    for (let i = 0; i < 5; i++) store.stream(key).add({ data: new Uint8Array(1_000_000) });
+  }
+  const read = async (): Promise<number[]> => {
+    const reply = await client.call(...'XREADGROUP GROUP g ann NOACK STREAMS a b > >'.split(' '));
+    return (reply as [string, Reply[]][]).map(([, entries]) => entries.length);
+  };
+  expect([await read(), await read()]).toEqual([[5, 4], [1]]);
+});
+
+it('XREAD of more than 1,000 streams returns late entries', async () => {
+  const { us, eu, link, inUs, synchronised } = await regionsWithClients();
+  link.cut();
+  eu.store.stream('s0').add({ a: 'late' }, { id: '1-1' });
+  const keys = Array.from({ length: 1001 }, (_, i) => `s${i}`);
+  for (const key of keys) us.store.stream(key).add({ a: 'first' }, { id: '2-1' });
+  const read = (id: string): Promise<Reply> => inUs.call('XREAD', 'STREAMS', ...keys, ...keys.map(() => id));
+  expect(idsIn(await read('0-0'))).toEqual(['2-1']);
+  link.heal();
+  await synchronised();
+  expect(idsIn(await read('2-1'))).toEqual(['1-1']);
+});

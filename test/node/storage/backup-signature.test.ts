@@ -44,7 +44,7 @@ describe('a backup that was written without the secret of the cluster', () => {
     ['revokes a token', 'token/web', (record) => ({ ...record, secrets: [], isRevoked: true })],
     ['makes a name unusable', 'token/web', (record) => ({ ...record, generation: Number.MAX_SAFE_INTEGER })],
     ['has a malformed token', 'token/web', (record) => ({ ...record, secrets: [{ hash: 'x', proofs: { x: {} } }] })],
-    ['has a function for Redis clients', 'redis/functions', () => ({ visits: '#!lua name=visits' })],
+    ['has a function for Redis clients', 'redis/libraries', () => ({ visits: '#!lua name=visits' })],
   ])('changes nothing if it %s', async (_, name, change) => {
     const [node, author] = [await aClosedNode(), await aNode()];
     const token = await aToken(node, 'web', ['admin']);

@@ -24,6 +24,7 @@ import {
   addFloat,
   addTo,
   BOTH_COUNT,
+  checkValues,
   replyValue,
   replyValues,
   type Text,
@@ -42,11 +43,11 @@ export const HASHES: Commands = {
     ...write(atLeast(4), (map, request, { store, reply }) =>
       setFields(store, map, request, (created) => reply.integer(created)),
     ),
-    splitting: { firstItem: 2, itemLength: 2, combine: 'sum' },
+    splitting: { firstItem: 2, itemLength: 2, combine: 'sum', check: (_, part) => checkValues(part, 3, 2) },
   },
   hmset: {
     ...write(atLeast(4), (map, request, { store, reply }) => setFields(store, map, request, () => reply.ok())),
-    splitting: { firstItem: 2, itemLength: 2, combine: 'last' },
+    splitting: { firstItem: 2, itemLength: 2, combine: 'last', check: (_, part) => checkValues(part, 3, 2) },
   },
   // HSETNX key field value
   hsetnx: write(4, (map, request, { reply }) => {
@@ -196,6 +197,7 @@ function setFields(
   done: (created: number) => void,
 ): Steps<void> | void {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
+  checkValues(request, 3, 2);
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
     const field = request.name(i);

@@ -22,7 +22,7 @@ import {
 } from '../pops.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { bytesOf, type Text, textInSteps, textOf, storedValueOf } from '../strings.js';
+import { bytesOf, checkValues, type Text, textInSteps, textOf, storedValueOf } from '../strings.js';
 
 interface Item {
   readonly id: string;
@@ -129,11 +129,12 @@ function searchAndWrite(arity: number, mergeNote: string, run: Run): Command {
 function push(end: End, { mustExist }: { readonly mustExist: boolean }): Command {
   return {
     ...write(atLeast(3), INSERTIONS, (list, request, { reply }) => {
+      checkValues(request, 2);
       if (!mustExist || list.size() > 0)
         for (let i = 2; i < request.count; i++) add(list, end, storedValueOf(request.bytesAt(i)));
       reply.integer(list.size());
     }),
-    splitting: { firstItem: 2, combine: 'last' },
+    splitting: { firstItem: 2, combine: 'last', check: (_, part) => checkValues(part, 2) },
   };
 }
 

@@ -13,6 +13,9 @@ import type { Request } from '../request.js';
 
 const EVERYWHERE = 'subscribers in all regions receive the message at most once; the reply counts those of this node';
 
+/** The limit for all patterns of a client. PSUBSCRIBE parses them in one step. */
+const MAX_PATTERN_CHARACTERS = 100_000;
+
 export const PUBSUB: Commands = {
   publish: publish('channel'),
   spublish: publish('shard'),
@@ -54,6 +57,7 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
       const names = request.names(1);
       if (names.length + client.subscriptionCount > MAX_SUBSCRIPTIONS)
         throw new RedisError(`ERR a client can have at most ${MAX_SUBSCRIPTIONS} subscriptions`);
+      if (kind === 'pattern') checkPatternLength(client.subscriptions.pattern, names);
       for (const name of names) {
         if (kind === 'pattern') client.permissions.checkAll('read', new Glob(name).prefix);
         else client.permissions.check('read', name);
@@ -64,6 +68,16 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
       }
     },
   };
+}
+
+/** Errors: ERR if a client would have too long patterns together. */
+function checkPatternLength(existing: ReadonlySet<string>, requested: readonly string[]): void {
+  let characters = 0;
+  for (const pattern of requested) characters += pattern.length;
+  const repeated = new Set(requested);
+  for (const pattern of existing) if (!repeated.has(pattern)) characters += pattern.length;
+  if (characters > MAX_PATTERN_CHARACTERS)
+    throw new RedisError(`ERR the patterns of a client can have at most ${MAX_PATTERN_CHARACTERS} characters together`);
 }
 
 /** Without names, all subscriptions of the kind end. */

@@ -5,6 +5,8 @@
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../../base/limits.js';
 import { forEachInSteps, LATER, listInSteps, type Batches, type Steps } from '../../../base/steps.js';
+import { type LazyValue, toStorable } from '../../../base/value.js';
+import { entryBytes } from '../../../crdt/log-codec.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
 import type { StreamEntry } from '../../../store/handles/stream-cells.js';
 import type { PendingEntry, StreamGroup } from '../../../store/handles/stream-group.js';
@@ -182,6 +184,12 @@ function entriesRead(request: Request, i: number): number | undefined {
 
 // XREADGROUP
 
+/**
+ * A read delivers no further entries after this many bytes. Delivered entries cannot be taken back, so their reply must
+ * stay within its limit, even if JSON makes the values six times as long.
+ */
+const MAX_DELIVERED_BYTES = 8 << 20;
+
 /** XREADGROUP GROUP group consumer [COUNT n] [BLOCK ms] [NOACK] STREAMS KEY … ID … */
 function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
   if (request.word(1) !== 'group') throw syntaxError();
@@ -217,11 +225,17 @@ function groupForRead(context: Context, key: string, name: string): StreamGroup 
 /** Reads each stream for a consumer: new entries for `UNDELIVERED`, and its own pending entries for an ID. */
 function* readGroups(context: Context, name: string, consumer: string, options: ReadOptions): Steps<Found[]> {
   const found: Found[] = [];
+  let room = MAX_DELIVERED_BYTES;
+  const reserve = (value: LazyValue): boolean => {
+    if (room <= 0) return false;
+    room -= entryBytes(toStorable(value));
+    return true;
+  };
   for (const [i, key] of options.keys.entries()) {
     const group = groupForRead(context, key, name);
     const id = options.ids[i] as string;
     if (id === UNDELIVERED) {
-      const entries = yield* group.readInSteps(consumer, options.limit, !options.needsNoAcknowledgement);
+      const entries = yield* group.readInSteps(consumer, options.limit, !options.needsNoAcknowledgement, reserve);
       if (entries.length > 0) found.push({ key, entries });
     } else {
       const entries = yield* historyOf(context.store.stream(key), group, consumer, id, options.limit);

@@ -2,14 +2,13 @@
 import { ANY_INTEGER, ANY_STRING } from '../../../base/bytes.js';
 import { EncodedPrimitive } from '../../../base/encoded-primitive.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
-import { toStorable } from '../../../base/value.js';
 import type { Steps } from '../../../base/steps.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../command.js';
 import { type Expiry, MILLISECONDS, PAST, positiveExpiryIn, SECONDS, type TimeUnit, UNITS } from '../expiry-options.js';
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { addFloat, BOTH_COUNT, isString, replyValue, replyValues, storedValueOf } from '../strings.js';
+import { addFloat, BOTH_COUNT, checkValues, isString, replyValue, replyValues } from '../strings.js';
 
 /** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
 const readValue = new EncodedPrimitive();
@@ -326,8 +325,7 @@ function checkReplacements({ strings, client }: Context, request: Request): void
 /** Checks a part of a long MSET, so that a value that is too large at its end leaves all keys as they are. */
 function checkPart(context: Context, request: Request): void {
   checkReplacements(context, request);
-  for (let i = 2; i < request.count; i += 2)
-    if (request.length(i) > MAX_VALUE_BYTES / 2) toStorable(storedValueOf(request.bytesAt(i)));
+  checkValues(request, 2, 2);
 }
 
 /** INCR and its variants. @param amount reads the number to add */

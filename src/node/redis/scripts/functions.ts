@@ -2,20 +2,22 @@
  * Keeps the libraries of functions that FUNCTION LOAD creates. A library is a Lua script that registers named
  * functions. Libraries are replicated data: every node has them, and a client can call their functions in every region.
  *
- * All libraries are one value of a register, because they are few and read together. If two regions change them at the
- * same time, the register keeps both values, and their union applies.
+ * Each library is a field of a reserved map, so two regions can change different libraries at the same time.
  *
  * A call executes the library from its beginning, and then the function. Variables of a library therefore never keep
  * values from one call to the next.
  */
+import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import type { Engine } from '../../../store/engine.js';
-import type { Register } from '../../../store/handles/register.js';
 import { RedisError } from '../redis-error.js';
-import { bytesOf, storedValueOf } from '../strings.js';
-import { joinSources, LIBRARIES, libraryRegister, type Sources } from './library-register.js';
+import { bytesOf, storedValueOf, type Text } from '../strings.js';
 import type { Plain } from './plain-values.js';
 import type { Scripts } from './scripts.js';
 
+/** The reserved name of the map. */
+const LIBRARIES = 'redis/libraries';
+/** Precedes the name of a library in its field, because a map refuses the field `__proto__`. */
+const FIELD_PREFIX = 'name=';
 /**
  * Each credential has its own interpreter (scripts.ts). This one, which no client has, serves for loading libraries.
  */
@@ -37,22 +39,22 @@ export interface Library {
 }
 
 export class Functions {
-  readonly #register: Register<Sources>;
+  readonly #store: Engine;
   readonly #scripts: Scripts;
-  /** A cache of the parsed libraries, by name; undefined after the register has changed. */
+  /** A cache of the parsed libraries, by name; undefined after the map has changed. */
   #libraries: ReadonlyMap<string, Library> | undefined;
 
   constructor(store: Engine, scripts: Scripts) {
-    this.#register = libraryRegister(store);
+    this.#store = store;
     this.#scripts = scripts;
-    store.watchReserved('register', LIBRARIES, () => (this.#libraries = undefined));
+    store.watchReserved('map', LIBRARIES, () => (this.#libraries = undefined));
   }
 
   /** The libraries by name. Lua must be loaded (`Scripts.isReady`). */
   get libraries(): ReadonlyMap<string, Library> {
     if (this.#libraries !== undefined) return this.#libraries;
-    const sources = joinSources(this.#register.values());
-    const libraries = Object.values(sources).map((source) => this.#load(bytesOf(source)));
+    const fields = this.#store.reservedMap(LIBRARIES).entries();
+    const libraries = fields.map(([, source]) => this.#load(bytesOf(source as Text)));
     this.#libraries = new Map(libraries.map((library) => [library.name, library]));
     return this.#libraries;
   }
@@ -88,7 +90,10 @@ export class Functions {
       if (duplicate !== undefined) throw new RedisError(`ERR Function ${duplicate.name} already exists`);
       libraries.set(library.name, library);
     }
-    this.#write(libraries);
+    // A node loads all libraries in one step.
+    if ([...libraries.values()].reduce((sum, { source }) => sum + source.length, 0) > MAX_VALUE_BYTES)
+      throw new RedisError(`ERR VALUE_TOO_LARGE the libraries can have ${MAX_VALUE_BYTES} bytes together`);
+    this.#write(libraries, added);
     return added.map(({ name }) => name);
   }
 
@@ -103,9 +108,13 @@ export class Functions {
     this.#write(new Map());
   }
 
-  #write(libraries: ReadonlyMap<string, Library>): void {
-    if (libraries.size === 0 && this.#register.get() === undefined) return;
-    this.#register.set(Object.fromEntries([...libraries].map(([name, { source }]) => [name, storedValueOf(source)])));
+  /** Writes the added libraries, and removes those that are not among `libraries`. The others are not written again. */
+  #write(libraries: ReadonlyMap<string, Library>, added: readonly Library[] = []): void {
+    const map = this.#store.reservedMap(LIBRARIES);
+    this.#store.transaction(() => {
+      for (const field of map.fields()) if (!libraries.has(field.slice(FIELD_PREFIX.length))) map.delete(field);
+      for (const { name, source } of added) map.set(FIELD_PREFIX + name, storedValueOf(source));
+    });
     this.#libraries = libraries;
   }
 
