@@ -10,14 +10,16 @@
  * divided into pages, which are cleaned lazily:
  *
  *   1. A *drop* (one call of `forget`) gets the next number, and its cells are noted with that number.
- *   2. Each page knows the last drop that it has processed. Before the page is used, it processes the later ones.
+ *   2. Each page knows the last drop that it has processed. Before the page is changed, it processes the later ones.
+ *      A look-up checks only its own entry against them.
  *   3. Each drop also cleans a few pages in turn. After a *pass* over all pages, earlier notes are deleted.
  *
- * Example: drop 5 removes the local cell 4. The page with "7 means 4" has processed drop 3. The next look-up of 7 first
- * erases that entry, and so finds 7 undefined.
+ * Example: drop 5 removes the local cell 4. The page with "7 means 4" has processed drop 3. A look-up of 7 sees that
+ * cell 4 was dropped later, and so finds 7 undefined.
  *
  * Invariant: an entry is valid unless its local cell was dropped after the page was last cleaned.
- * Cost: about 6 bytes per cell; a drop costs time proportional to the dropped cells.
+ * Cost: about 6 bytes per cell; a drop costs time proportional to the dropped cells. After a drop, the first definition
+ * in each page cleans that page.
  */
 import { NO_CELL } from '../../store/cells.js';
 
@@ -58,8 +60,8 @@ export class CellNumbers {
   get(remote: number): number {
     const page = this.#page(remote >>> PAGE_BITS);
     if (page === undefined) return NO_CELL;
-    this.#clean(page);
-    return page.cells[remote & PAGE_MASK] as number;
+    const cell = page.cells[remote & PAGE_MASK] as number;
+    return page.processedDrops !== this.#drops && this.#isDroppedAfter(cell, page.processedDrops) ? NO_CELL : cell;
   }
 
   set(remote: number, cell: number): void {
@@ -143,11 +145,13 @@ export class CellNumbers {
     const { cells, processedDrops } = page;
     for (let i = 0; i < cells.length; i++) {
       const cell = cells[i] as number;
-      if (cell === NO_CELL) continue;
-      const drop = this.#dropped.get(cell);
-      if (drop !== undefined && drop > processedDrops) cells[i] = NO_CELL;
+      if (cell !== NO_CELL && this.#isDroppedAfter(cell, processedDrops)) cells[i] = NO_CELL;
     }
     page.processedDrops = this.#drops;
+  }
+
+  #isDroppedAfter(cell: number, drop: number): boolean {
+    return (this.#dropped.get(cell) ?? 0) > drop;
   }
 
   /** Forgets the cells that were dropped before the pass began, because no page refers to them any more. */
