@@ -3,7 +3,20 @@ import { describe, expect, it } from 'vitest';
 import { MAX_DOT } from '../../src/base/limits.js';
 import * as wire from '../../src/sync/wire/message.js';
 import { Lab, type LabNode } from './lab.js';
-import { counter, frame, connect, hello, HONEST, LIAR, LINK, message, removesAll, Scene, VICTIM } from './liar.js';
+import {
+  counter,
+  frame,
+  connect,
+  hello,
+  HONEST,
+  LIAR,
+  LINK,
+  message,
+  NOBODY,
+  removesAll,
+  Scene,
+  VICTIM,
+} from './liar.js';
 
 const MALFORMED = 'MALFORMED_MESSAGE';
 
@@ -59,6 +72,18 @@ describe('a frame of a peer that no other member confirms', () => {
     expect([scene.codes, scene.state]).toEqual([[MALFORMED], before]);
     expect(scene.victim.closed[0]?.message).toMatch(/^liar: /);
     scene.checkReplication();
+  });
+
+  it('ends the link if the second of two members denies its writes', () => {
+    const scene = new Scene();
+    const { lab, victim, honest } = scene;
+    lab.link(lab.start('nobody'), victim);
+    lab.run(100);
+    // The first member does not answer, so the claim about it is believed.
+    lab.hold(honest, victim, true);
+    scene.receive(hello(), frame([HONEST, NOBODY].map((actor) => ({ actor, top: 100_000 }))));
+    lab.run(3000);
+    expect(victim.closed).toMatchObject([{ code: MALFORMED, message: expect.stringContaining('of nobody') }]);
   });
 });
 

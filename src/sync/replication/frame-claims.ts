@@ -78,10 +78,12 @@ export class FrameClaims {
     const { node, acknowledged } = writerLink.admittedMember;
     const reported = acknowledged.get(actor);
     if (top - reported <= this.#options.maxAhead) return true;
-    frame.request ??= { id: this.#barriers.request(writerLink), at: now };
-    if (!this.#barriers.hasAnswered(writerLink, frame.request.id)) {
+    frame.requests ??= new Map();
+    const request = frame.requests.get(actor) ?? { id: this.#barriers.request(writerLink), at: now };
+    frame.requests.set(actor, request);
+    if (!this.#barriers.hasAnswered(writerLink, request.id)) {
       // If no answer comes in time, the claim is believed.
-      return now - frame.request.at > this.#options.lateAfterMs;
+      return now - request.at > this.#options.lateAfterMs;
     }
     throw new MerganserError(
       'MALFORMED_MESSAGE',

@@ -37,8 +37,8 @@ export interface ParkedFrame extends FrameVectors {
   /** The chunks of a bulk transfer that COMMIT completes. */
   readonly transfer?: BulkReceive;
   readonly parkedAt: number;
-  /** The request to a member to confirm its writes that this frame claims (frame-claims.ts). */
-  request?: { readonly id: number; readonly at: number };
+  /** By actor: the request to its member to confirm the writes that this frame claims (frame-claims.ts). */
+  requests?: Map<number, { readonly id: number; readonly at: number }>;
 }
 
 /** Whether `have` covers the frame's base. */
