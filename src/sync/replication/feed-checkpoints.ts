@@ -6,32 +6,28 @@
  * Example: position 10 was reached at us:5, and position 20 at us:9. A peer with us:7 receives the changes after
  * position 10.
  *
- * When the list is full, every second entry is removed and the spacing doubles.
+ * Memory is bounded: older checkpoints are kept at growing distances. A scan therefore begins too early only by a share
+ * of what the peer lacks, however long this node has run.
+ * Cost: a copy of the version vector and a look at 64 checkpoints in each step with changes.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
+import { thin } from './timeline.js';
 
-const MAX_CHECKPOINTS = 32;
+const MAX_CHECKPOINTS = 64;
 
 export class FeedCheckpoints {
-  #checkpoints: { readonly position: number; readonly vv: VersionVector }[] = [];
-  /** The smallest distance between the positions of two checkpoints. */
-  #spacing = 1;
+  /** Oldest first. `at` is the position in the feed. */
+  readonly #checkpoints: { readonly at: number; readonly vv: VersionVector }[] = [];
 
   /** Records that the feed up to `position` contains no changes beyond `vv`. */
   note(position: number, vv: VersionVector): void {
-    const last = this.#checkpoints.at(-1);
-    if (last !== undefined && position - last.position < this.#spacing) return;
-    if (this.#checkpoints.length >= MAX_CHECKPOINTS) {
-      this.#checkpoints = this.#checkpoints.filter((_, i) => i % 2 === 0);
-      this.#spacing *= 2;
-    }
-    this.#checkpoints.push({ position, vv: vv.clone() });
+    if (position === this.#checkpoints.at(-1)?.at) return;
+    this.#checkpoints.push({ at: position, vv: vv.clone() });
+    if (this.#checkpoints.length > MAX_CHECKPOINTS) thin(this.#checkpoints, position);
   }
 
   /** The position from which to scan for a peer that covers `vv`. */
   positionFor(vv: VersionVector): number {
-    let position = 0;
-    for (const point of this.#checkpoints) if (vv.covers(point.vv)) position = Math.max(position, point.position);
-    return position;
+    return this.#checkpoints.findLast((point) => vv.covers(point.vv))?.at ?? 0;
   }
 }

@@ -31,28 +31,7 @@ export class Timeline {
     const extendsIdlePeriod = secondLast?.dot === reading.dot && last?.dot === reading.dot;
     if (extendsIdlePeriod) this.#readings.pop();
     this.#readings.push(reading);
-    if (this.#readings.length > MAX_READINGS) this.#thin(reading.at);
-  }
-
-  /**
-   * Removes the reading that is missed least: the one that leaves the smallest gap, relative to its age. Example: a gap
-   * of a minute an hour ago (1/60) is smaller than a gap of two seconds ten seconds ago (1/5). The first and the last
-   * reading always stay.
-   */
-  #thin(now: number): void {
-    const times = this.#readings.map(({ at }) => at);
-    let smallestGap = Number.POSITIVE_INFINITY;
-    let indexToRemove = 1;
-    for (let i = 1; i < times.length - 1; i++) {
-      const [before, after] = [times[i - 1] as number, times[i + 1] as number];
-      // The age is at least 1, because it is a divisor.
-      const ageMs = now - after + 1;
-      const relativeGap = (after - before) / ageMs;
-      if (relativeGap >= smallestGap) continue;
-      smallestGap = relativeGap;
-      indexToRemove = i;
-    }
-    this.#readings.splice(indexToRemove, 1);
+    if (this.#readings.length > MAX_READINGS) thin(this.#readings, reading.at);
   }
 
   get last(): Reading | undefined {
@@ -66,4 +45,25 @@ export class Timeline {
   timeOfDot(dot: number): Reading | undefined {
     return this.#readings.findLast((reading) => reading.dot <= dot);
   }
+}
+
+/**
+ * Removes the entry that is missed least: the one that leaves the smallest gap, relative to its age. Example: a gap of
+ * a minute an hour ago (1/60) is smaller than a gap of two seconds ten seconds ago (1/5). The first and the last entry
+ * always stay.
+ */
+export function thin(entries: { readonly at: number }[], now: number): void {
+  let smallestGap = Number.POSITIVE_INFINITY;
+  let indexToRemove = 1;
+  for (let i = 1; i < entries.length - 1; i++) {
+    const before = entries[i - 1]?.at as number;
+    const after = entries[i + 1]?.at as number;
+    // The age is at least 1, because it is a divisor.
+    const age = now - after + 1;
+    const relativeGap = (after - before) / age;
+    if (relativeGap >= smallestGap) continue;
+    smallestGap = relativeGap;
+    indexToRemove = i;
+  }
+  entries.splice(indexToRemove, 1);
 }

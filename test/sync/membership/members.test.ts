@@ -204,6 +204,14 @@ describe('feed checkpoints', () => {
     }
   });
 
+  it('stay close for a peer that lacks little, however long the node has run', () => {
+    const points = new FeedCheckpoints();
+    const end = 20_000;
+    for (let n = 1; n <= end; n++) points.note(n, new VersionVector([n]));
+    for (const lacked of [0, 1, 10, 100, 1000])
+      expect(end - points.positionFor(new VersionVector([end - lacked]))).toBeLessThanOrEqual(2 * lacked);
+  });
+
   it('return the beginning for a peer that covers none of them', () => {
     const points = new FeedCheckpoints();
     points.note(5, new VersionVector([1, 1]));
