@@ -172,7 +172,7 @@ export class Replicator {
 
   /** Whether `advance` has work to do. */
   get canAdvance(): boolean {
-    return this.#sender.canAdvance;
+    return this.#sender.canAdvance || this.receiver.applier.isDue;
   }
 
   /** Continues bulk transfers for a few milliseconds. They finish sooner the more often this is called. */

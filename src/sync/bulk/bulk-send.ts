@@ -10,12 +10,12 @@
  *
  * The changes feed, which lists the cells in the order of their last change, is read from where the previous frame
  * ended (cell-cursor.ts). Each cell is sent in its current state. A cell that changes after it was sent moves to the
- * end of the feed and is sent again, in the next round. When the remaining cells fit into one slice, they are sent with
- * COMMIT in one synchronous step. If writes are faster than the link, the rounds do not get shorter; after ROUNDS
- * rounds, all remaining cells are sent in one step, however many they are.
+ * end of the feed and is sent again, in the next round. When the remaining cells fit into one slice, their chunks and
+ * COMMIT are sent in one synchronous step. If writes are faster than the link, the rounds do not get shorter; after
+ * ROUNDS rounds, all remaining cells are sent in one step, however many they are.
  *
  * Example: 50,000 cells have changed. While they are sent, 3,000 of them change again. While these are sent, 200 change
- * again, which fit into one slice and are sent with COMMIT.
+ * again, which fit into one slice and are sent in the same step as COMMIT.
  *
  * Why the result is correct: it must be the state at the time of COMMIT, whose version vector is `top`. At any time,
  * for each cell with changes that the peer lacks (changes beyond the `base` of the frame), one of these holds:
@@ -222,7 +222,7 @@ export class BulkSend {
     return message;
   }
 
-  /** Encodes all remaining cells in one step. */
+  /** Encodes COMMIT, with the cells that no chunk has taken. For a peer there are none (send-scheduler.ts). */
   encodeCommit(lastTop: VersionVector, position: FramePosition, base: VersionVector): Uint8Array {
     assert(this.#divided === undefined, 'all parts of a cell are sent before COMMIT');
     const replica = this.#replica;

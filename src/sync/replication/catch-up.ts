@@ -6,8 +6,11 @@
  * Example: this node has just started. `eu-2` has 50,000 writes that it lacks, and `us-1` has 51,000. Both have nearly
  * all of them, so this node chooses `eu-2`, which is in its own region.
  *
- * The catch-up ends once this node has everything that the peer had at the start. A peer that sends nothing for twice
- * `lateAfterMs` is replaced.
+ * A peer with which this node was up to date is not on hold, so that a slow source does not delay its writes. That
+ * changes once it has received the missing writes itself: it would send them too, and its own writes build on them.
+ *
+ * The catch-up ends once this node has everything that the source had at the start. A source is replaced if it sends no
+ * message for SILENT_FOR, or only messages without data, such as heartbeats, for WITHOUT_DATA_FOR.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 
@@ -17,8 +20,10 @@ export interface Candidate {
   readonly region: string;
   /** The peer's last known version vector. */
   readonly acknowledged: VersionVector;
-  /** Bytes received from the peer so far. */
+  /** Bytes received from the peer so far, in messages of all kinds. */
   readonly bytes: number;
+  /** When a frame of the peer, or a part of one, last arrived. */
+  readonly dataAt: number;
 }
 
 // The *lead* of a peer is the number of its writes that this node lacks.
@@ -27,6 +32,12 @@ export interface Candidate {
 const FAR_BEHIND = 2000;
 /** A suitable peer has at least this share of the largest lead. */
 const NEARLY_ALL = 0.9;
+/**
+ * The limits for a source, as multiples of `lateAfterMs`. The second one is long, because a healthy source sends no
+ * data while it merges a large frame, or skips cells that this node has.
+ */
+const SILENT_FOR = 2;
+const WITHOUT_DATA_FOR = 30;
 
 /** The catch-up in progress. */
 interface Choice {
@@ -34,6 +45,7 @@ interface Choice {
   readonly from: string;
   /** The version vector of the peer at the start. */
   readonly target: VersionVector;
+  readonly startedAt: number;
   /** Bytes received from the peer, and when that number last changed. */
   bytes: number;
   progressAt: number;
@@ -69,6 +81,15 @@ export class CatchUp {
     return this.#continue(vv, peers, now, lateAfterMs) ?? this.#begin(vv, peers, now);
   }
 
+  /** Whether a peer other than the source must be on hold, because it could send the same writes. */
+  mustHold({ node, acknowledged }: Candidate, vv: VersionVector): boolean {
+    if (this.#choice === undefined) return false;
+    if (this.#newPeers.has(node)) return true;
+    const shared = acknowledged.clone();
+    shared.meet(this.#choice.target);
+    return leadOf(shared, vv) >= FAR_BEHIND;
+  }
+
   /** Returns the present choice, unless the catch-up is over, or the peer has stopped sending or lost its link. */
   #continue(vv: VersionVector, peers: readonly Candidate[], now: number, lateAfterMs: number): string | undefined {
     const choice = this.#choice;
@@ -78,7 +99,9 @@ export class CatchUp {
       choice.bytes = source.bytes;
       choice.progressAt = now;
     }
-    const isStuck = now - choice.progressAt >= 2 * lateAfterMs;
+    const dataAt = Math.max(choice.startedAt, source?.dataAt ?? now);
+    const isStuck =
+      now - choice.progressAt >= SILENT_FOR * lateAfterMs || now - dataAt >= WITHOUT_DATA_FOR * lateAfterMs;
     if (isStuck) {
       // A peer that has stopped sending is not chosen again.
       this.#newPeers.delete(choice.from);
@@ -103,8 +126,9 @@ export class CatchUp {
     const suitable = peers.filter((_, i) => (leads[i] as number) >= largestLead * NEARLY_ALL);
     const chosen = suitable.find(({ region }) => region === this.#region) ?? suitable[0];
     if (chosen === undefined) return undefined;
-    this.#choice = { from: chosen.node, target: chosen.acknowledged.clone(), bytes: chosen.bytes, progressAt: now };
-    return chosen.node;
+    const { node, acknowledged, bytes } = chosen;
+    this.#choice = { from: node, target: acknowledged.clone(), startedAt: now, bytes, progressAt: now };
+    return node;
   }
 }
 

@@ -105,9 +105,11 @@ export class Feedback {
   requestSources(streams: ReadonlyMap<Link, ReceiveStream>, now: number): void {
     if (!this.#sources.isDue(now, this.#lateAfterMs)) return;
     const peers = [...streams];
-    const candidates = peers.map(([link]) => {
+    const candidates = peers.map(([link, { parked, postponed, receivedAt }]) => {
       const { node, region, acknowledged } = link.admittedMember;
-      return { node, region, acknowledged, bytes: this.#links.traffic(link).receivedBytes };
+      // Another source would not help while this node itself delays the frames.
+      const dataAt = parked.length > 0 || postponed !== undefined ? now : receivedAt;
+      return { node, region, acknowledged, bytes: this.#links.traffic(link).receivedBytes, dataAt };
     });
     const selections = this.#sources.select(candidates, this.#replica.vv, now, this.#lateAfterMs);
     for (const [i, [link, stream]] of peers.entries()) this.#want(link, stream, selections[i] as Selection, now);

@@ -69,6 +69,10 @@ export class FrameApplier {
   #outcomes: Outcome[] = [];
   /** Whether the last call of `selectJoint` found no frames. It is called again after a frame was parked or merged. */
   #isBlocked = false;
+  /** Whether a large frame was applied, and this node has had no step since in which it could encode frames. */
+  #awaitsOwnStep = false;
+  /** Whether `apply` must be called although no message has arrived, because frames may have waited for that step. */
+  isDue = false;
 
   constructor(
     replica: Replica,
@@ -88,8 +92,16 @@ export class FrameApplier {
     this.#isBlocked = false;
   }
 
+  /** Must be called in each step, after this node has sent its frames. */
+  noteStep(): void {
+    if (!this.#awaitsOwnStep || this.#replica.unmergedCells > 0) return;
+    this.#awaitsOwnStep = false;
+    this.isDue = true;
+  }
+
   /** Applies all frames that are applicable. */
   apply(streams: Streams, now: number): readonly Outcome[] {
+    this.isDue = false;
     const queues = [...streams].filter(([, { parked }]) => parked.length > 0);
     if (queues.length === 0) return [];
     // Frames that were applied jointly can unblock single frames, so the two alternate until nothing changes.
@@ -162,6 +174,7 @@ export class FrameApplier {
   #merge(ready: readonly ReadyFrame[], isLarge: boolean): void {
     const frames = ready.map(({ decoded }) => decoded);
     this.#replica.apply(frames, isLarge);
+    if (isLarge) this.#awaitsOwnStep = this.#replica.unmergedCells > 0;
     this.#isBlocked = false;
     for (const { link, stream, frame, decoded } of ready) {
       // There was memory for this frame, so the receiver can stop postponing the peer's frames (receiver.ts).
@@ -187,13 +200,15 @@ export class FrameApplier {
   }
 
   /**
-   * Whether a bulk transfer or full frame must wait. Both wait until the previous large frame is merged. A received
-   * bulk transfer also waits while this node sends a smaller transfer to the same peer: applying the received transfer
-   * first would change the cells that both sides have written, and this node would send those cells again.
+   * Whether a bulk transfer or full frame must wait. Both wait until the previous large frame is merged, and then for
+   * one step: nothing is encoded during a merge, so a series of large frames would hold back this node's own writes.
+   *
+   * A received bulk transfer also waits while this node sends a smaller transfer to the same peer: applying the
+   * received one first would change the cells that both sides have written, and this node would send those again.
    */
   #mustWait(link: Link, { transfer, full }: ParkedFrame, now: number): boolean {
     if (transfer === undefined && !full) return false;
-    if (this.#replica.unmergedCells > 0) return true;
+    if (this.#replica.unmergedCells > 0 || this.#awaitsOwnStep) return true;
     return transfer !== undefined && this.#isSendingSmallerTransfer(link, transfer.progress.cells, now);
   }
 

@@ -58,6 +58,8 @@ export class ReceiveStream implements DecoderState {
   epoch = 0;
   /** The sequence number of the next frame. */
   nextSeq = 0;
+  /** When a frame, or a part of one, last arrived. */
+  receivedAt = 0;
   /** Accepted frames that are not applied yet, in order. */
   parked: ParkedFrame[] = [];
   parkedBytes = 0;

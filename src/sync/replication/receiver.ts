@@ -102,6 +102,7 @@ export class Receiver {
   /** Processes FRAME, FRAGMENT and the messages of a bulk transfer. Errors: MALFORMED_MESSAGE, MESSAGE_TOO_LARGE. */
   receive(link: Link, kind: number, r: Reader, now: number): void {
     const stream = this.#stream(link);
+    stream.receivedAt = now;
     if (kind === wire.FRAGMENT) this.#receiveFragment(link, stream, readFragment(r), now);
     else if (kind === wire.BEGIN) this.#receiveBegin(link, stream, r, now);
     else if (kind === wire.CHUNK) this.#receiveChunk(link, stream, r, now);
@@ -146,6 +147,7 @@ export class Receiver {
 
   /** Handles everything that concerns all peers together, after their ticks. */
   finishTick(now: number): void {
+    this.applier.noteStep();
     this.#bulk.expire(now);
     this.#feedback.requestSources(this.#streams, now);
   }

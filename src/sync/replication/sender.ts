@@ -224,8 +224,27 @@ export class Sender {
     if (needsFullFrame) {
       // A full frame must be the first of its epoch.
       if (stream.seq > 0) this.#beginFullEpoch(link, stream, now);
-    } else stream.feedPosition = sent.scanFrom(feedPosition, wanted, base, this.#checkpoints);
+    } else {
+      stream.feedPosition = sent.scanFrom(feedPosition, wanted, base, this.#checkpoints);
+      this.#skipKnownCells(stream);
+    }
     stream.full = needsFullFrame;
+  }
+
+  /**
+   * Moves `stream.feedPosition` past cells that the peer has received from other nodes, if they are too many for a
+   * usual frame. Otherwise the first write of a node that mostly reads would wait for a scan of all that others wrote.
+   */
+  #skipKnownCells(stream: SendStream): void {
+    const { changes, ghosts } = this.#replica;
+    const maxCells = this.#options.sliceCells * this.#options.lightCells;
+    const cells = changes.countAfter(stream.feedPosition);
+    if (cells <= maxCells) return;
+    const position = this.#checkpoints.positionFor(stream.sent.vv);
+    if (cells - changes.countAfter(position) <= maxCells) return;
+    stream.feedPosition = position;
+    // The scan would also have found the removed cells, whose numbers the peer may forget (wire/cell-encoder.ts).
+    if (ghosts.count > 0) stream.definedCells.clear();
   }
 
   /** Starts the next epoch from the version vector that the peer last reported. */

@@ -19,12 +19,13 @@
  *
  * In two situations, one peer sends the changes of all nodes:
  *
- *   - This node is far behind. The other peers are then on hold (catch-up.ts).
+ *   - This node is far behind. The other peers are then on hold, or send only their own changes (catch-up.ts).
  *   - Frames of a peer wait for changes that do not arrive. That peer then sends everything for a short time
  *     (send-all-request.ts).
  *
- * A wrong source costs time but never loses a change: after `lateAfterMs`, other peers send it too (lazy-push.ts). The
- * selection is therefore only repeated after a relevant change, and a few times per `lateAfterMs` (`isDue`).
+ * A wrong source costs time but never loses a change: after `lateAfterMs`, other peers send it too (lazy-push.ts),
+ * unless they are on hold. The selection is therefore only repeated after a relevant change, and a few times per
+ * `lateAfterMs` (`isDue`).
  */
 import { hashText, mix } from '../../base/hash.js';
 import type { ActorTable } from '../../base/actor.js';
@@ -105,7 +106,7 @@ export class SourceSelection {
     this.#actorsVersion = this.#actors.version;
     this.#sums.clear();
     const onlySource = this.#catchUp.sourceFor(vv, peers, now, lateAfterMs);
-    if (onlySource !== undefined) return peers.map(({ node }) => ({ hold: node !== onlySource, lazy: new Set() }));
+    if (onlySource !== undefined) return this.#selectForCatchUp(onlySource, peers, vv);
 
     this.#sendAll.expire(now);
     this.#expirePinned(vv, now);
@@ -115,6 +116,16 @@ export class SourceSelection {
       if (peer === this.#sendAll.peer) return { hold: false, lazy: new Set() };
       const sentByOthers = choices.filter(({ source }) => source !== undefined && source !== peer);
       return { hold: false, lazy: new Set(sentByOthers.map(({ writer }) => writer)) };
+    });
+  }
+
+  #selectForCatchUp(source: string, peers: readonly Candidate[], vv: VersionVector): Selection[] {
+    return peers.map((peer) => {
+      if (peer.node === source) return { hold: false, lazy: new Set() };
+      if (this.#catchUp.mustHold(peer, vv)) return { hold: true, lazy: new Set() };
+      const lazy = this.#writers(peers);
+      lazy.delete(peer.node);
+      return { hold: false, lazy };
     });
   }
 

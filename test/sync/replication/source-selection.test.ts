@@ -25,6 +25,7 @@ function world(own: string, nodes: readonly string[]): World {
       region: regionOf(node),
       acknowledged: new VersionVector([...row]),
       bytes,
+      dataAt: 0,
     }),
   };
 }
