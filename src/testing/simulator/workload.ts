@@ -145,15 +145,16 @@ export class Turn {
 
   #delete(key: Key, winner: TypeName | undefined): void {
     const { store } = this.#process;
-    const removed = winner === undefined ? [] : onStoreOf(winner).deletionOps(store, key.name);
+    // Deleting an absent key can clear the bounds that a refused operation on a bounded counter has stored.
+    const type = winner ?? 'bounded';
+    const removed = onStoreOf(type).deletionOps(store, key.name);
     const dot = store.dot;
     const existed = store.delete(key.name);
     if (existed !== (winner !== undefined)) this.problem ??= `delete: returned ${existed} for ${key.name}, a ${winner}`;
-    if (winner === undefined) return;
     // One more dot than removals means that the key had an expiry, which was removed last.
     const hadExpiry = store.dot - dot === removed.length + 1 && winner !== 'expiry';
     const lastRemovalDot = hadExpiry ? store.dot - 1 : store.dot;
-    this.#recordOperations({ type: winner, name: key.name }, removed, dot, lastRemovalDot);
+    this.#recordOperations({ type, name: key.name }, removed, dot, lastRemovalDot);
     if (hadExpiry) this.#recordOperation({ type: 'expiry', name: key.name }, REMOVE_EXPIRY, store.dot);
   }
 
