@@ -135,7 +135,8 @@ export const streamFormat: KeyFormat<Stream> = {
     ]);
     const { last, deleted, removed } = stream.history();
     const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
-    if (!isImplied) value.push({ last, deleted, removed });
+    // Without any element, an import would not create the stream.
+    if (!isImplied || value.length + stream.groups().length === 0) value.push({ last, deleted, removed });
     for (const name of stream.groups()) {
       const group = stream.group(name);
       const after = yield* group.settledInSteps();

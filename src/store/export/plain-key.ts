@@ -47,8 +47,8 @@ export function isImportable(type: string): boolean {
 export function checkSetting(access: Access, plain: PlainKey): void {
   const { format } = dataTypeOf(plain.type);
   if (format?.hasOtherSetting?.(plain, access) !== true) return;
-  const cause = `${describeValue(plain.key)} has another ${format.setting}, which an import cannot change`;
-  throw new MerganserError('CONFIG_CONFLICT', `${cause}; import it under another name`);
+  const cause = `${describeValue(plain.key)} has or had another ${format.setting}, which cannot change`;
+  throw new MerganserError('CONFIG_CONFLICT', `${cause}; use another name`);
 }
 
 /**

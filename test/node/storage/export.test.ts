@@ -437,6 +437,13 @@ it('a key stays as it is if its replacement has another setting', async () => {
   expect(await exported(db)).toBe(before);
 });
 
+it('a stream without entries and groups can be exported and imported', async () => {
+  const [db, copy] = [store(), store('b')];
+  db.stream('events').setHistory('0-0', '0-0', 0);
+  await importKeys(copy, bytesOf(await exported(db)), MERGE);
+  expect(copy.type('events')).toBe('stream');
+});
+
 it('an export has the exact maximum of quantiles, the last id of a stream, and all members of a presence', async () => {
   const [db, copy] = [store(), store('b')];
   db.quantiles('latency').add(100, 3);
