@@ -91,6 +91,9 @@ export interface ObjectsOptions {
   readonly uploadFailed?: (bucket: string, key: string, error: MerganserError) => void;
 }
 
+/** Limits the memory of `#followed` to about 25 MB. */
+const MAX_FOLLOWED = 100_000;
+
 export class Objects implements ObjectStore {
   readonly buckets: Buckets;
   readonly uploads: PartUploads;
@@ -219,10 +222,12 @@ export class Objects implements ObjectStore {
     const isHere = (blob: Blob): boolean => this.#slices.has(sliceName(blob.id, 0)) || this.#copies.isOwner(blob);
     if (blobs.some((blob) => blob.size > 0 && isHere(blob))) this.#followed.set(name, blobs.map(withoutDetails));
     else this.#followed.delete(name);
+    // garbage.ts finds the replaced blobs of the objects that are forgotten here, some minutes later.
+    if (this.#followed.size > MAX_FOLLOWED) this.#followed.clear();
     if (previous !== undefined) this.#releaseUnused(bucket, key, previous);
   }
 
-  /** Allows the eviction of those blobs to which no version of an object refers, once the records are saved. */
+  /** Allows the eviction of those blobs to which no version of an object refers, once this node's writes are saved. */
   #releaseUnused(bucket: string, key: string, blobs: readonly Blob[]): void {
     const release = (): void => {
       const versions = this.#records.object(bucket, key).values();

@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { MerganserError } from '../../base/error.js';
+import { syncFolder } from '../../objects/sync-folder.js';
 import { FolderLock, LOCK_NAME } from './folder-lock.js';
 
 /** The modes of files with data, and of their folders: only the user of the process has access. */
@@ -173,18 +174,6 @@ export class Folder implements Disk {
 
   sync(): Promise<void> {
     return syncFolder(this.path);
-  }
-}
-
-/** Makes the names in a folder durable. */
-export async function syncFolder(path: string): Promise<void> {
-  // Not on Windows, which cannot open a folder, and makes names durable by itself.
-  if (process.platform === 'win32') return;
-  const folder = await open(path, 'r');
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
   }
 }
 

@@ -16,7 +16,8 @@ import { MerganserError } from '../../base/error.js';
 import { checkCondition } from '../condition.js';
 import { InOrder } from '../in-order.js';
 import type { Condition, ListOptions, ObjectPage } from '../object-store.js';
-import { ignoreMissing, PRIVATE_FILE, PRIVATE_FOLDER, syncFolder } from '../slices/disk-tier.js';
+import { ignoreMissing, PRIVATE_FILE, PRIVATE_FOLDER } from '../slices/disk-tier.js';
+import { syncFolder } from '../sync-folder.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
 import { describeParts, joinParts, listKeys } from './kit.js';
 
@@ -123,7 +124,10 @@ export class FolderBacking implements BackingStore {
   /** Makes the name of a file, or its removal, survive a loss of power. */
   async #syncFoldersOf(path: string): Promise<void> {
     const folder = dirname(path);
-    await syncFolder(folder);
+    await syncFolder(folder).catch((error: NodeJS.ErrnoException) => {
+      // Some network drives cannot sync a folder.
+      if (error.code !== 'EINVAL' && error.code !== 'ENOTSUP') throw error;
+    });
     if (folder.length > this.#folder.length) await this.#syncFoldersOf(folder);
   }
 

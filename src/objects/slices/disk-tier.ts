@@ -14,6 +14,7 @@ import { MerganserError } from '../../base/error.js';
 import { InOrder } from '../in-order.js';
 import { CHECKSUM_BYTES, checksumOf, isSliceName, type Retention, unseal } from './slice.js';
 import { SliceTable } from './slice-table.js';
+import { syncFolder } from '../sync-folder.js';
 
 /** The end of the names of files that are being written. */
 const UNFINISHED = '.new';
@@ -197,31 +198,22 @@ export class DiskTier {
 
   /** Evicts slices until the file system has its reserve, and room for all that are being written. False if it has not. */
   async #freeReserve(): Promise<boolean> {
-    for (;;) {
-      // The folder does not exist before the first write, and some file systems report no size.
-      const space = await statfs(this.#folder).catch(() => undefined);
-      if (space === undefined || space.blocks === 0) return true;
-      const reserve = Math.min(MAX_RESERVE_BYTES, space.blocks * space.bsize * RESERVE_SHARE);
-      if (space.bavail * space.bsize >= reserve + this.#writingBytes) return true;
+    // The folder does not exist before the first write, and some file systems report no size.
+    const space = await statfs(this.#folder).catch(() => undefined);
+    if (space === undefined || space.blocks === 0) return true;
+    const reserve = Math.min(MAX_RESERVE_BYTES, space.blocks * space.bsize * RESERVE_SHARE);
+    // Measured once, because file systems such as ZFS report freed room only seconds later.
+    const maxBytes = this.bytes + space.bavail * space.bsize - reserve - this.#writingBytes;
+    while (this.bytes > maxBytes) {
       const evicted = this.#slices.evict();
       if (evicted === undefined) return false;
       await this.#remove(evicted);
     }
+    return true;
   }
 
   #pathOf(name: string): string {
     return join(this.#folder, name.slice(0, 2), name);
-  }
-}
-
-/** Makes the names in a folder durable. Windows does so by itself, and cannot open folders. */
-export async function syncFolder(folder: string): Promise<void> {
-  if (process.platform === 'win32') return;
-  const handle = await open(folder, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }
 
