@@ -42,6 +42,9 @@ const MAX_MESSAGE_BYTES = 1 << 16;
 const MAX_QUEUED_BYTES = 64 << 20;
 /** Memory for a queued message, besides its channel and content. */
 const QUEUED_MESSAGE_BYTES = 200;
+/** Each queued message lengthens a turn of the delivery, up to a limit, so that it keeps up with busy writers. */
+const EXTRA_MS_PER_MESSAGE = 0.1;
+const MAX_EXTRA_MS = 20;
 
 /** An entry of the log. `node` is the node at which the message was published. */
 type Message = readonly [node: string, kind: 'channel' | 'shard', channel: string, content: Text];
@@ -72,6 +75,8 @@ export class Channels {
   #queuedBytes = 0;
   /** The delivery of these messages, while it is interrupted. */
   #delivery: Steps<void> | undefined;
+  /** How long deliveries have taken since the last microtask. One command can cause a thousand notifications. */
+  #spentMs = 0;
   #isClearScheduled = false;
 
   constructor(store: Engine, timers: Timers, turns: TurnQueue) {
@@ -211,7 +216,10 @@ export class Channels {
     }
     if (this.#delivery !== undefined) return;
     this.#delivery = this.#deliverQueue();
-    this.#continueDelivery(this.#delivery);
+    if (this.#spentMs === 0) queueMicrotask(() => (this.#spentMs = 0));
+    const began = performance.now();
+    this.#continueDelivery(this.#delivery, TURN_MS - this.#spentMs);
+    this.#spentMs += performance.now() - began;
   }
 
   *#deliverQueue(): Steps<void> {
@@ -225,10 +233,14 @@ export class Channels {
   }
 
   /** Delivers messages for a few milliseconds, and continues after all clients were served. */
-  #continueDelivery(delivery: Steps<void>): void {
-    const end = performance.now() + TURN_MS;
+  #continueDelivery(delivery: Steps<void>, ms = TURN_MS + this.#extraMs): void {
+    const end = performance.now() + ms;
     while (delivery.next().done !== true)
       if (performance.now() >= end) return this.#turns.add(() => this.#continueDelivery(delivery));
+  }
+
+  get #extraMs(): number {
+    return Math.min(MAX_EXTRA_MS, (this.#queuedBytes / QUEUED_MESSAGE_BYTES) * EXTRA_MS_PER_MESSAGE);
   }
 
   /** Clears the log when no message has followed for a while. */

@@ -1,4 +1,11 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { TURN_MS, type TurnQueue } from '../../../src/node/clients/turn-queue.js';
+import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
+import { Channels } from '../../../src/node/redis/channels.js';
+import type { Client } from '../../../src/node/redis/client.js';
+import { Glob } from '../../../src/node/redis/glob.js';
+import { realTimers } from '../../../src/node/timers.js';
+import { engineOf } from '../../../src/store/engine.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';
 
@@ -83,4 +90,39 @@ it('the patterns of a client have a limited length together', async () => {
   expect(await client.call('PSUBSCRIBE', patterns[0]!)).toEqual(['psubscribe', patterns[0], 100]);
   const refused = new Error('ERR the patterns of a client can have at most 100000 characters together');
   expect(await client.call('PSUBSCRIBE', 'b')).toEqual(refused);
+});
+
+it('the notifications of one command share their time for comparisons', async () => {
+  let now = 0;
+  const clock = vi.spyOn(performance, 'now');
+  const later: (() => void)[] = [];
+  const turns = { add: (work: () => void) => void later.push(work) } as unknown as TurnQueue;
+  const channels = new Channels(engineOf((await aNode()).store), realTimers, turns);
+  let received = 0;
+  const client = { subscriptions: { pattern: new Set() }, connection: { push: () => received++ } };
+  channels.subscribe(client as unknown as Client, 'pattern', '*');
+  // Each comparison seems to take a millisecond.
+  const matches = vi.spyOn(Glob.prototype, 'matches').mockImplementation(() => ++now > 0);
+  clock.mockImplementation(() => now);
+  for (let i = 0; i < 100; i++) channels.notify('news', Buffer.from('set'), 'this node');
+  const atOnce = received;
+  later.shift()?.();
+  const inNextTurn = received - atOnce;
+  while (later.length > 0) later.shift()?.();
+  for (const spy of [clock, matches]) spy.mockRestore();
+  expect([atOnce <= TURN_MS, inNextTurn > TURN_MS, received]).toEqual([true, true, 100]);
+});
+
+it('the memory budget is checked while one message is pushed for many patterns', async () => {
+  const client = await RawClient.open(urlOf(await aNode()));
+  await client.call('HELLO', '3');
+  const patterns = Array.from({ length: 20 }, (_, i) => '*'.repeat(i + 1));
+  client.send(requestOf(['PSUBSCRIBE', ...patterns]));
+  for (const _ of patterns) await client.reply();
+  const sizes: number[] = [];
+  const noteGrowth = vi.spyOn(ConnectionMemory.prototype, 'noteGrowth');
+  noteGrowth.mockImplementation((consumer) => void sizes.push(consumer.usedBytes()));
+  await client.call('PUBLISH', 'news', 'x'.repeat(60_000));
+  noteGrowth.mockRestore();
+  expect(Math.max(...sizes)).toBeGreaterThan(1 << 20);
 });

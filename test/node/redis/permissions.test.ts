@@ -130,15 +130,18 @@ it('INFO describes the node to clients that may monitor it, and its version to a
   }
 });
 
-it('subscriptions and watched keys end when the client uses another token', async () => {
+it('subscriptions end, and watched keys count as changed, when the client uses another token', async () => {
   const [client, writer] = [await clientWith('reader', ['read:k/*']), await clientWith('writer', ['write:k/*'])];
   const other = await aToken(node, 'other', ['monitor']);
   await client.call('HELLO', '3');
   await client.call('WATCH', 'k/text');
   await client.call('SUBSCRIBE', 'k/channel');
   expect(await writer.call('PUBLISH', 'k/channel', 'a')).toBe(1);
+  await client.reply();
   await client.call('AUTH', other);
   expect(await writer.call('PUBLISH', 'k/channel', 'b')).toBe(0);
+  await client.call('MULTI');
+  expect(await client.call('EXEC')).toBeNull();
 });
 
 it('RESET ends the use of the credentials, as in Redis', async () => {
