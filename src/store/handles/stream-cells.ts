@@ -134,7 +134,7 @@ export abstract class StreamCells extends OrderedValues {
       if (entries.length === limit) break;
       rank++;
       const head = cells.head(cell);
-      if (!this.isNew(cell, covered)) continue;
+      if (!isNewEntry(slots, head, covered)) continue;
       const value = this.valueIn(cell) as LazyValue;
       if (reserve?.(value) === false) return { entries, rank: rank - 1, isAtEnd: true };
       // Marks the entry as received.
@@ -142,12 +142,6 @@ export abstract class StreamCells extends OrderedValues {
       entries.push({ id: idOfSortKey(cells.name(cell)), value });
     }
     return { entries, rank, isAtEnd: rank >= end };
-  }
-
-  /** Whether an entry has a write that a reader has not received. */
-  protected isNew(cell: number, covered: VersionVector): boolean {
-    const { cells, slots } = this.access.replica;
-    return writesIn(slots, cells.head(cell)).some((slot) => slots.dot(slot) > covered.get(slots.actor(slot)));
   }
 
   /** Removes the cells with ranks in [from, to). */
@@ -196,6 +190,11 @@ export function laterOf(id: string, other: string): string {
 export function checkId(id: string): string {
   if (isId(checkElement(id))) return id;
   throw wrongArgument('id must be like 1700000000000-5', id);
+}
+
+/** Whether an entry has a write that a reader has not received. */
+export function isNewEntry(slots: Slots, head: number, covered: VersionVector): boolean {
+  return writesIn(slots, head).some((slot) => slots.dot(slot) > covered.get(slots.actor(slot)));
 }
 
 /**

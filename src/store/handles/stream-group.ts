@@ -28,7 +28,7 @@ import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import type { Bookmark } from '../indexes/order-tree.js';
 import { type LogCursor, readCursor, writeCursor } from '../tokens/log-cursor.js';
-import { checkId, laterOf, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
+import { checkId, isNewEntry, laterOf, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
 
 /** An entry that was delivered and not acknowledged. */
 export interface PendingEntry {
@@ -249,13 +249,15 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** The undelivered entries up to the largest delivered identifier. They have arrived late from other regions. */
   *lateInSteps(): Steps<string[]> {
     const { since, start, last, delivered } = this.#requireProgress();
-    const { cells } = this.access.replica;
+    const { cells, slots } = this.access.replica;
     const end = this.countBefore(sortKeyOf(last), true);
     const examined = this.#bookmark(since)?.rank ?? 0;
     const from = Math.max(examined, this.countBefore(sortKeyOf(start), true));
     if (from >= end) return [];
     const idIfLate = (cell: number): string | undefined =>
-      this.isLive(cell) && this.isNew(cell, delivered.covered) ? idOfSortKey(cells.name(cell)) : undefined;
+      this.isLive(cell) && isNewEntry(slots, cells.head(cell), delivered.covered)
+        ? idOfSortKey(cells.name(cell))
+        : undefined;
     return yield* listInSteps(this.listInSteps(this.cellsIn(from, end), idIfLate));
   }
 
