@@ -1,3 +1,4 @@
+/** Syncs a folder, for all parts of a node that create, rename or remove files. */
 import { open } from 'node:fs/promises';
 
 /** Makes the names in a folder durable. Windows does so by itself, and cannot open folders. */
