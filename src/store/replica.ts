@@ -49,7 +49,7 @@ import { FrameMerger } from './frames/frame-merger.js';
 import type { Overlay } from './frames/overlay.js';
 import { checkCapacity } from './capacity.js';
 import { ScaleConflicts } from './scale-conflicts.js';
-import { contributionOf, readEntry, SessionTotal } from './session-entries.js';
+import { contributionOf, isSumsName, readEntry, SessionTotal } from './session-entries.js';
 import type { DecodedFrame } from './frames/decoded-frame.js';
 
 export interface ReplicaOptions {
@@ -277,9 +277,9 @@ export class Replica {
     const isInternal = isKey && this.cells.isReserved;
     const cell = this.cells.create(tag, length, parent, isInternal ? INTERNAL : 0);
     if (isInternal) for (const notify of this.onReservedChange) notify(cell);
-    // The only reserved maps are those of session sums.
-    if (isInternal && tag === map.tag) this.sessionSums.set(cell, new SessionTotal());
     if (rival !== NO_CELL) this.#markSameName(this.cells.cellsNamed(length, parent));
+    if (isInternal && tag === map.tag && isSumsName(this.cells.name(cell)))
+      this.sessionSums.set(cell, new SessionTotal());
     if (!isKey) this.containers.add(parent, cell);
     this.overlay?.resolve(cell);
     return cell;

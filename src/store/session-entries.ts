@@ -61,3 +61,22 @@ export class SessionTotal {
     else this.#contributions.set(cell, contribution);
   }
 }
+
+/** The beginning of the reserved names of the maps with entries. */
+export const SUMS_PREFIX = 'sums/';
+const PREFIX = `\u0000${SUMS_PREFIX}`;
+
+/** The name of the map with the entries of a counter. */
+export function sumsName(counter: string): string {
+  return PREFIX + counter;
+}
+
+/** The counter to which such a map belongs. */
+export function counterOfSums(name: string): string {
+  return name.slice(PREFIX.length);
+}
+
+/** Whether a reserved name is that of a map with entries. */
+export function isSumsName(name: string): boolean {
+  return name.startsWith(PREFIX);
+}

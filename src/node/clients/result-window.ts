@@ -13,7 +13,7 @@
  */
 import { INTERNAL, LIVE } from '../../store/cells.js';
 import type { Engine } from '../../store/engine.js';
-import { SUMS_PREFIX } from '../../store/handles/session-sums.js';
+import { SUMS_PREFIX } from '../../store/session-entries.js';
 import type { FailureRun } from './failure-runs.js';
 
 export interface ResultWindow {

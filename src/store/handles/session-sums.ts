@@ -26,22 +26,8 @@ import { map } from '../../crdt/map.js';
 import * as registers from '../../crdt/register.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
-import { contributionOf, entryText, readEntry, type SessionEntry } from '../session-entries.js';
+import { contributionOf, entryText, readEntry, type SessionEntry, sumsName } from '../session-entries.js';
 import { ContainerHandle } from './container.js';
-
-/** The beginning of the reserved names of these maps. */
-export const SUMS_PREFIX = 'sums/';
-const PREFIX = `\u0000${SUMS_PREFIX}`;
-
-/** The name of the map with the entries of a counter. */
-export function sumsName(counter: string): string {
-  return PREFIX + counter;
-}
-
-/** The counter to which such a map belongs. */
-export function counterOfSums(name: string): string {
-  return name.slice(PREFIX.length);
-}
 
 export class SessionSums extends ContainerHandle {
   constructor(access: Access, counter: string) {

@@ -35,7 +35,7 @@ import type { UnadoptedTime } from '../expiry/expiry-index.js';
 import { timeLeft } from '../expiry/key-expiry.js';
 import type { CellNumbers } from '../indexes/containers.js';
 import { Replica } from '../replica.js';
-import { sumsName } from '../handles/session-sums.js';
+import { sumsName } from '../session-entries.js';
 import { scaleName } from '../scale-conflicts.js';
 import { writeToken } from '../tokens/session-token.js';
 import { versionOf } from '../key-version.js';
