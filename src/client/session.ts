@@ -416,6 +416,7 @@ export class Session implements NodeMessageHandler {
     this.#writes.executed = welcome.done;
     this.#state = 'accepted';
     this.#resume(channel, welcome);
+    this.#noteAnswer();
     // If another process has answered writes after `done`, this node lacks them, and they are not sent again.
     this.#events.welcomed(welcome, Math.max(0, this.#highestAnswered - welcome.done));
     this.#scheduleFlush();

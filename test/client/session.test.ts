@@ -82,6 +82,13 @@ describe('a write that waits for another region, while a later one is answered',
     expect(await outcome).toMatchObject({ code: 'DISCONNECTED', mayBeDone: true });
   });
 
+  it('ends the wait for all answers when it is rejected', async () => {
+    const [client] = await overtaken('register', Op.register.set, DURABLE);
+    const idle = client.session.whenIdle().then(() => 'idle');
+    await client.connect('b');
+    expect(await Promise.race([idle, nextTurn()])).toBe('idle');
+  });
+
   it('counts once in a share at another node', async () => {
     const [client] = await overtaken('gauge', Op.gauge.add, DURABLE);
     await client.connect('b');
