@@ -85,10 +85,13 @@ export const MAX_DOC_DEPTH: number = 500;
 export const MAX_CLIENT_MESSAGE_BYTES: number = 4 << 20;
 /**
  * A text or byte array among the operands of a client's operation. Half of a message, so that it fits beside other
- * operations. protocol/operands.ts: MESSAGE_TOO_LARGE.
+ * operations. The SDK refuses a longer one (protocol/operands.ts: MESSAGE_TOO_LARGE); the node only limits the message.
  */
 export const MAX_OPERAND_BYTES: number = 2 << 20;
-/** Encoded settings with which a client opens a key of a registered type. client/settings.ts: MESSAGE_TOO_LARGE. */
+/**
+ * Encoded settings with which a client opens a key. client/settings.ts: MESSAGE_TOO_LARGE; protocol/key-target.ts:
+ * MALFORMED_MESSAGE.
+ */
 export const MAX_SETTINGS_BYTES: number = 4096;
 /**
  * A session token (for reading one's own writes; not an access token) or a log cursor. Both encode a version vector,
@@ -125,7 +128,7 @@ export const MAX_TRANSACTION_CHANGES: number = 2 * MAX_TRANSACTION_WRITES;
 
 /** Answers that may wait for other regions or for the disk. node/clients/durability.ts: QUEUE_FULL. */
 export const MAX_PENDING_ANSWERS: number = 65_536;
-/** Subscriptions, also of a Redis client. node/clients/subscriptions.ts: TOO_MANY_SUBSCRIPTIONS. */
+/** Subscriptions. node/clients/subscriptions.ts: TOO_MANY_SUBSCRIPTIONS; node/redis/commands/pubsub.ts: ERR. */
 export const MAX_SUBSCRIPTIONS: number = 10_000;
 /** Keys that a Redis command waits for or combines, which it opens in one step. node/redis/long-requests.ts: ERR. */
 export const MAX_OPENED_KEYS: number = 5000;

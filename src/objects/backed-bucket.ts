@@ -167,7 +167,8 @@ export class BackedBucket {
     const change = this.#changeOf(key);
     if (change === undefined || !this.#isUploader(key, change)) this.#uploads.get(key)?.abort();
     else if (isNew || isReady) this.#queue.add(key, change.modified);
-    // The change is uploaded. A backed record without an uploader comes from a read, which may have been earlier.
+    // The change is uploaded. A backed record without an uploader comes from a read or a direct write, and may be
+    // older.
     if (change === undefined && isReady && this.#backedRecordOf(key)?.uploader === undefined)
       this.#storage.records.forgetBacked(this.#options.bucket, key);
     const listeners = this.#changeListeners;

@@ -1,6 +1,6 @@
 /**
- * Decides how many rights of a bounded counter a node publishes, requests and gives away. These amounts never exceed
- * the node's unused rights, so they affect only how often an operation must wait for rights, and not the bounds.
+ * Decides how many rights of a bounded counter a node publishes, requests and gives away. It publishes and gives only
+ * unused rights, so these amounts affect only how often an operation must wait for rights, and not the bounds.
  *
  * A right is the permission to change the counter by one. The *position* of a node is how far it has moved the value
  * towards the bound. Its *published limit* is the position that it promises not to pass (crdt/escrow.ts).

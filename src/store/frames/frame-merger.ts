@@ -10,7 +10,7 @@
  * frame also removes content from the cells that it omits (`removesOmitted`).
  *
  * A frame is *applied* when the version vector covers it, and *merged* when its states are in the cells. `apply` takes
- * one of three paths, which all lead to `#mergeCell`:
+ * one of three paths. They lead to `#mergeCell`, except for new cells of a large frame (`adoptHomeSlot`):
  *
  *   one small frame                   `#applyOne`
  *   frames that wait for each other   `#applyTogether`
