@@ -9,6 +9,7 @@
 import { resolve } from 'node:path';
 import { defineConfig, type Plugin } from 'vite';
 import { ItemCode, Op } from '../src/protocol/methods.js';
+import { packedSchema } from './packed-schema.js';
 
 /**
  * Names of properties that are shortened. None may be part of the API, of an operand, or of the platform, and none may be
@@ -17,16 +18,25 @@ import { ItemCode, Op } from '../src/protocol/methods.js';
  */
 const INTERNAL_NAMES = `
   abandon acked any areWaiting attach buffered byte calledAt calls cancel cancelTimeout catchUp check closed
-  closeSnapshot closingError conditions confirm connectionProblem declareCollection defaultOperand define deliver
+  closeSnapshot closingError conditions confirm connectionProblem declaration declareCollection define deliver
   detach document done emit encoded end endMove endTurn events executed expiry failed failures field finish flush flushSoon
   flushWhenRoom found handle ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty
-  isInternal isKnown isNested isObject isResumed keep keyOf kind label lastProblem listener mayBeDone newBatch noteCall
-  noteCalled noteExecuted noteReceived noteRefused numberOf operandNames operation pause ping pong position problem
+  isInternal isKnown isNested isObject isResumed keep keyOf kind label lastProblem listener newBatch noteCall
+  noteCalled noteExecuted noteReceived noteRefused numberOf operation pause ping pong position problem
   problems promise promised readDone readFailed readOfKey readToken ready received refuse refused release
   removeAbortListener repeatShare repeatShares request rest restart result resume scheduleSearch sendBye sent sequence
   setDocument settle silent sink snapshotRead start stateSum stop string subscriptionInterrupted subscriptionRefused
-  subscriptionValue takes target targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom
-  welcome welcomed whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone writesShares`;
+  subscriptionValue target targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom
+  welcome welcomed whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone`;
+
+/** States and kinds that the client only compares, and that become numbers. None may be part of the API or of a message. */
+const INTERNAL_STRINGS = 'accepted dialling greeted paused pausing stopped subscription waiting'.split(' ');
+
+function withShortStrings(code: string): string {
+  return code.replaceAll(/'(\w+)'/g, (quoted, text: string) =>
+    INTERNAL_STRINGS.includes(text) ? String(INTERNAL_STRINGS.indexOf(text)) : quoted,
+  );
+}
 
 /** Modules that pages have in a smaller form. Only that form may import the original. */
 const REPLACED: Readonly<Record<string, string>> = {
@@ -41,16 +51,15 @@ const forPages: Plugin = {
     const replacement = REPLACED[resolve(importer, '..', id)];
     return replacement === resolve(importer) ? undefined : replacement;
   },
-  transform: (code) =>
-    code
+  load: (id) => (id === resolve('src/crdt/schema.ts') ? packedSchema() : undefined),
+  transform: (code, id) =>
+    (id.startsWith(resolve('src/client')) ? withShortStrings(code) : code)
       .replace('IN_PAGE: boolean = false', 'IN_PAGE = true')
       // The numbers themselves, so that their tables can be dropped.
       .replaceAll(/\bOp\.(\w+)\.(\w+)/g, (_, type: 'store', name: 'find') => String(Op[type][name]))
       .replaceAll(/\bItemCode\.(\w+)/g, (_, name: 'ping') => String(ItemCode[name]))
       // Only exported constants are replaced by their values.
-      .replaceAll(/^const [A-Z_\d]+ = [\d_.e-]+;$/gm, 'export $&')
-      // The fields of the table of methods that only nodes read.
-      .replaceAll(/, (?:effect|handleMethod): '\w+'|,\s+noExpiry: true/g, ''),
+      .replaceAll(/^const [A-Z_\d]+ = [\d_.e-]+;$/gm, 'export $&'),
 };
 
 export default defineConfig({

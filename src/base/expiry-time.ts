@@ -24,11 +24,19 @@ const EARLIEST = 946_684_800_000;
  * The time that the options set: milliseconds since 1970, or NEVER; undefined if they set none. Errors: BAD_ARGUMENT.
  * @param now milliseconds since 1970
  */
-export function expiryTimeOf({ ttl, expireAt }: ExpiryOptions, now: number): number | undefined {
+export function expiryTimeOf(options: ExpiryOptions, now: number): number | undefined {
+  checkExpiry(options);
+  const { ttl, expireAt } = options;
+  if (ttl !== undefined) return wholeTime(now + ttl);
+  return expireAt === undefined ? undefined : wholeTime(expireAt);
+}
+
+/** Errors: BAD_ARGUMENT. */
+export function checkExpiry({ ttl, expireAt }: ExpiryOptions): void {
   if (ttl !== undefined && expireAt !== undefined)
     throw new MerganserError('BAD_ARGUMENT', 'a write takes ttl or expireAt, not both');
-  if (ttl !== undefined) return timeAfter(ttl, now);
-  return expireAt === undefined ? undefined : checkExpiryTime(expireAt);
+  if (ttl !== undefined) checkTtl(ttl);
+  if (expireAt !== undefined) checkExpireAt(expireAt);
 }
 
 /** The time `ttl` milliseconds after `now`, or NEVER. Errors: BAD_ARGUMENT. */
@@ -44,7 +52,12 @@ export function checkTtl(ttl: number): number {
 
 /** A time in whole milliseconds since 1970, or NEVER. Errors: BAD_ARGUMENT. */
 export function checkExpiryTime(time: number): number {
-  if (typeof time === 'number' && time >= EARLIEST) return wholeTime(time);
+  return wholeTime(checkExpireAt(time));
+}
+
+/** Errors: BAD_ARGUMENT. */
+export function checkExpireAt(time: number): number {
+  if (typeof time === 'number' && time >= EARLIEST) return time;
   const isInSeconds = typeof time === 'number' && time * 1000 >= EARLIEST;
   const remedy = isInSeconds ? `; for a time in seconds, pass ${time} * 1000` : '';
   const message = `a key expires at a time in milliseconds since 1970, not ${describeValue(time)}${remedy}`;

@@ -2,7 +2,7 @@
 import { onAbort } from '../base/abort.js';
 import { wrongArgument } from '../base/argument.js';
 import type { MerganserError } from '../base/error.js';
-import { type ExpiryOptions, expiryTimeOf } from '../base/expiry-time.js';
+import { checkExpiry, type ExpiryOptions } from '../base/expiry-time.js';
 import { checkKnown } from '../base/known-options.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
 import { ON_DISK } from '../protocol/request.js';
@@ -61,7 +61,7 @@ export function checkWriteOptions<O extends WriteOptions = WriteOptions>(
   checkSignal(copy.signal);
   if (copy.durable !== undefined) checkDurability(copy.durable);
   // Called only to check `ttl` and `expireAt`. The node computes the time.
-  expiryTimeOf(copy as ExpiryOptions, Date.now());
+  checkExpiry(copy as ExpiryOptions);
   return copy;
 }
 

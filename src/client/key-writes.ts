@@ -1,5 +1,5 @@
 /** Writes to keys of any type, for the database and for transactions. */
-import { checkExpiryTime, checkTtl, type ExpiryOptions } from '../base/expiry-time.js';
+import { checkExpireAt, checkTtl, type ExpiryOptions } from '../base/expiry-time.js';
 import { Op } from '../protocol/methods.js';
 import { checkWriteOptions, type WriteOptions } from './call-options.js';
 import { type Calls, whetherExisted } from './calls.js';
@@ -27,7 +27,7 @@ export abstract class KeyWrites extends HandleSource {
 
   /** Lets a key of any type expire at a time, in milliseconds since 1970. */
   expireAt(key: string, time: number, options?: WriteOptions): Promise<void> {
-    return this.#expire(key, () => ({ expireAt: checkExpiryTime(time) }), options);
+    return this.#expire(key, () => ({ expireAt: checkExpireAt(time) }), options);
   }
 
   /** Removes the expiry of a key. */

@@ -23,6 +23,7 @@ import { isBytes } from '../base/byte-array.js';
 import { AN_ELEMENT, checkElement, checkName } from '../base/element.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
+import { IN_PAGE } from '../base/in-page.js';
 import type { ExpiryOptions } from '../base/expiry-time.js';
 import { MAX_OPERAND_BYTES } from '../base/limits.js';
 import { type Storable, toOperand, writeValue } from '../base/value.js';
@@ -54,6 +55,8 @@ export interface Operation {
 }
 
 export function blankOperation(): Operation {
+  // All operations have the same fields only for speed. A client reads no other field before it has set it.
+  if (IN_PAGE) return { n: 0 } as Operation;
   return { code: 0, targetNumber: 0, n: 0, at: undefined, step: 0, value: undefined, name: '', expiry: undefined };
 }
 

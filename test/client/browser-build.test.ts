@@ -7,6 +7,8 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Collection } from '../../src/client/collection.js';
 import * as forNode from '../../src/client/index.js';
+import { SCHEMA } from '../../src/crdt/schema.js';
+import { packedSchema } from '../../scripts/packed-schema.js';
 import { root } from '../example-code.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { DATABASE, type Kind, type Method, SUBJECTS } from './methods.js';
@@ -103,6 +105,47 @@ it('sends the same operands for every method of a collection', async () => {
     return outcomes;
   });
   expect(inPage).toEqual(inNode);
+});
+
+it('has the same tags and codes of types as the nodes', async () => {
+  const { SCHEMA: packed } = (await import(`data:text/javascript,${encodeURIComponent(packedSchema())}`)) as {
+    SCHEMA: object;
+  };
+  expect(SCHEMA).toMatchObject(packed);
+  for (const [type, { tag, writes, reads }] of Object.entries(SCHEMA)) {
+    expect(packed).toHaveProperty([type, 'tag'], tag);
+    for (const [kind, methods] of Object.entries<Record<string, { code: number }>>({ writes, reads }))
+      for (const [name, { code }] of Object.entries(methods))
+        expect(packed).toHaveProperty([type, kind, name, 'code'], code);
+  }
+});
+
+it('tells whether a rejected write may be done', async () => {
+  const errors = await withBoth(async (db) => {
+    await db.close();
+    return db
+      .counter('calls')
+      .increment()
+      .catch((error: unknown) => error);
+  });
+  for (const error of errors) expect(error).toHaveProperty('mayBeDone', false);
+});
+
+it('reads the operands of a registered type, and ends if its node lacks the type', async () => {
+  const offer = { code: 208, takes: 'integer', operandNames: ['price'], defaultOperand: 1 } as const;
+  // The node does not share the table of types with this build.
+  forPages.registerClientType({ name: 'lowest', tag: 64, writes: { offer } });
+  const db = await forPages.connect(urlOf(await aNode()), { timeout: Infinity, connectTimeout: Infinity });
+  atTheEnd(() => db.close());
+  const outcome = new Promise((resolve) => {
+    db.on('error', resolve);
+    db.on('reconnecting', resolve);
+  });
+  const price = db.open('lowest', 'price');
+  await expect(price['offer']?.('4')).rejects.toThrow('price must be a safe integer');
+  const offered = price['offer']?.().catch((error: unknown) => error);
+  expect(await outcome).toHaveProperty('code', 'UNKNOWN_TYPE');
+  expect(await offered).toHaveProperty('code', 'UNKNOWN_TYPE');
 });
 
 it('checks the changes of take with the schema', async () => {

@@ -20,7 +20,7 @@ import { openValue } from '../../../base/encoded-items.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { decodeLimited } from '../../../base/limited-decoding.js';
 import { MerganserError } from '../../../base/error.js';
-import { type ExpiryOptions, expiryTimeOf } from '../../../base/expiry-time.js';
+import { type ExpiryOptions, checkExpiry } from '../../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS } from '../../../base/known-options.js';
 import { type HandleOptions, isBuiltIn } from '../../../protocol/key-target.js';
 import { checkMayExpire, isWrite, type Method, Op } from '../../../protocol/methods.js';
@@ -248,7 +248,7 @@ export function expiryIn(parameters: Address['parameters']): ExpiryOptions | und
   if (ttl === undefined && expireAt === undefined) return undefined;
   const options = ttl === undefined ? { expireAt } : { ttl, ...(expireAt !== undefined && { expireAt }) };
   // Called only for its errors, so the present time does not matter.
-  expiryTimeOf(options, 0);
+  checkExpiry(options);
   return options;
 }
 
