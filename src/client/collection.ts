@@ -57,6 +57,8 @@ const TIME_CHARACTERS = 9;
 export class CollectionWrites<T extends object> {
   readonly name: string;
   protected readonly calls: Calls;
+  /** The declaration of a policy on which the next writes depend (`Target.declaration`). */
+  protected declaration: Promise<void> | undefined;
 
   /** Errors: BAD_KEY. @param calls their target is the store as a whole */
   constructor(calls: Calls, name: string) {
@@ -106,7 +108,9 @@ export class CollectionWrites<T extends object> {
 
   /** The calls for writing to a document. Errors: BAD_KEY. */
   protected document(id: string): Calls {
-    return this.calls.on(anyTypeTarget(this.keyOf(id)));
+    const target = anyTypeTarget(this.keyOf(id));
+    target.declaration = this.declaration;
+    return this.calls.on(target);
   }
 }
 
@@ -231,9 +235,13 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   /** Replaces the policy in all regions. The collection stays usable meanwhile. */
   configure(policy: CollectionPolicy, options?: WriteOptions): Promise<void> {
     const replaces = true;
-    return this.promised(() =>
-      this.calls.send(Op.store.declareCollection, checkWriteOptions(options), this.#policyOperand(policy, replaces)),
-    );
+    return this.promised(() => {
+      const checked = checkWriteOptions(options);
+      const operand = this.#policyOperand(policy, replaces);
+      // Later writes follow the new policy, even if the node refuses the declared one.
+      this.declaration = undefined;
+      return this.calls.send(Op.store.declareCollection, checked, operand);
+    });
   }
 
   /**
@@ -310,6 +318,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   #declare(): Promise<void> | undefined {
     if (this.#policy !== undefined && this.#declared === undefined) {
       this.#declared = this.calls.write(Op.store.declareCollection, { timeout: Infinity }, this.#policy);
+      this.declaration = this.#declared;
       this.#declared.catch(() => (this.#declared = undefined));
     }
     return this.#declared;

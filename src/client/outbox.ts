@@ -33,13 +33,16 @@ const MAX_BUFFERED_BYTES = 1024 * 1024;
 
 export class Outbox {
   readonly #writes: PendingCalls;
+  readonly #dropsWrite: (write: Call) => boolean;
   #items: Item[] = [];
   #targets = new TargetNumbers();
   /** The number of this turn of the event loop, counting only turns with calls. */
   #turn = 0;
 
-  constructor(writes: PendingCalls) {
+  /** @param dropsWrite called before a write is sent; returns true if the session has dropped the write instead */
+  constructor(writes: PendingCalls, dropsWrite: (write: Call) => boolean) {
     this.#writes = writes;
+    this.#dropsWrite = dropsWrite;
   }
 
   /** Notes the turn of an item, and queues it if there is a connection. Otherwise `restart` receives the item later. */
@@ -92,9 +95,9 @@ export class Outbox {
    * Sends one batch, beginning with the item at `from`. Returns the index of the first item that it does not contain.
    */
   #sendBatch(channel: Channel, items: readonly Item[], from: number): number {
-    // The head of the batch has the number and the `durable` of the first write that is not cancelled, if there is one.
+    // The head of the batch has the number and the `durable` of the first write that is not dropped, if there is one.
     let at = from;
-    while (at < items.length && (items[at]?.kind !== 'write' || items[at]?.isCancelled === true)) at += 1;
+    while (at < items.length && (items[at]?.kind !== 'write' || this.#dropsWrite(items[at] as Call))) at += 1;
     const firstWrite = items[at] as Call | undefined;
     const batch = this.newBatch(firstWrite?.durable, firstWrite?.id);
     let i = from;
@@ -103,7 +106,7 @@ export class Outbox {
     for (; i < items.length; i += 1) {
       const item = items[i] as Item;
       // A cancelled call is left out. The end of a subscription must be sent.
-      if (item.isCancelled && item.kind !== 'subscription') continue;
+      if (item.kind === 'write' ? this.#dropsWrite(item) : item.kind === 'read' && item.isCancelled) continue;
       // The writes of a batch are numbered consecutively. Repeated or cancelled writes can leave gaps, which start a
       // new batch.
       if (item.kind === 'write' && (item.durable !== firstWrite?.durable || item.id !== nextWriteId)) break;

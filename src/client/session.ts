@@ -95,7 +95,9 @@ export class Session implements NodeMessageHandler {
   /** Whether the shares and sums were sent again, and the connection may have lost them. A pong ends the doubt. */
   #areSharesInDoubt = false;
   readonly #subscriptions: SubscriptionTable;
-  readonly #outbox = new Outbox(this.#writes);
+  readonly #outbox = new Outbox(this.#writes, (write) => this.#dropIfUnwanted(write));
+  /** The errors of refused declarations of policies, by their promises (`Target.declaration`). */
+  readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
   #channel: Channel | undefined;
   #state: SessionState = 'waiting';
   /** The process of the node that last accepted the session, as `node@incarnation`. */
@@ -396,6 +398,21 @@ export class Session implements NodeMessageHandler {
     this.#noteAnswer();
   }
 
+  /**
+   * Removes a queued write that is cancelled, or whose policy the node has refused, because no answer will come for a
+   * write that is not sent. Returns whether it did so.
+   */
+  #dropIfUnwanted(write: Call): boolean {
+    const { declaration } = write.target;
+    const refusal = declaration && this.#refusedPolicies.get(declaration);
+    if (refusal === undefined && !write.isCancelled) return false;
+    if (refusal !== undefined) write.reject(() => refusal.withNewStack());
+    write.isCancelled = true;
+    this.#forget(write);
+    this.#noteAnswer();
+    return true;
+  }
+
   /** Removes a write that needs no answer. Unless it is known to be executed, it does not count for the shares. */
   #forget({ id }: Call): void {
     this.#noteRefused(id);
@@ -528,7 +545,10 @@ export class Session implements NodeMessageHandler {
 
   writeFailed(id: number, code: string, message: string): void {
     this.#noteRefused(id);
-    this.#writes.remove(id)?.reject(() => errorOf(code, message));
+    const write = this.#writes.remove(id);
+    write?.reject(() => errorOf(code, message));
+    if (write?.operation.code === Op.store.declareCollection)
+      this.#refusedPolicies.set(write.promise, errorOf(code, message));
     this.#noteAnswer();
   }
 

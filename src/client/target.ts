@@ -21,6 +21,11 @@ export class Target {
   readonly options: HandleOptions;
   /** The number that `TargetNumbers` assigned last; -1 before the first use. It may be another target's by now. */
   number = -1;
+  /**
+   * For a document: the write that declares the policy of its collection. If the node refuses the policy, the session
+   * rejects the queued writes to this target.
+   */
+  declaration: Promise<void> | undefined;
 
   constructor(type: TypeName, key: string, options: HandleOptions) {
     this.type = type;

@@ -159,6 +159,38 @@ describe('a collection of the SDK', () => {
     expect(embedded.keys()).toEqual(['a', 'c', 'd']);
   });
 
+  it('rejects the writes that are still queued when their policy is refused', async () => {
+    const node = await aNode();
+    const embedded = node.store.collection('calls', { ttl: 500_000 });
+    const wire = await Wire.to(urlOf(node));
+    const db = await aClient(wire.url);
+    const calls = db.collection('calls', { ttl: 900_000 });
+    // The node receives the declaration, but only the next connection delivers its refusal.
+    wire.deaf = true;
+    void db.counter('arrived').increment();
+    await vi.waitFor(() => expect(node.store.counter('arrived').value()).toBe(1));
+    wire.cut();
+    wire.deaf = false;
+    const refused = [calls.set('a', { n: 1 }), calls.update('a', { n: 1 }), calls.delete('a')];
+    const accepted = [
+      db.collection('calls').set('b', { n: 1 }),
+      calls.configure({ ttl: 900_000 }),
+      calls.set('c', { n: 1 }),
+    ];
+    await Promise.all(refused.map((write) => expect(write).rejects.toEqual(code('CONFIG_CONFLICT'))));
+    await Promise.all(accepted);
+    expect(embedded.keys()).toEqual(['b', 'c']);
+  });
+
+  it('rejects a write that is called in the turn in which the refusal of its policy arrives', async () => {
+    const node = await aNode();
+    node.store.collection('calls', { ttl: 500_000 });
+    const db = await aClient(urlOf(node));
+    const calls = db.collection('calls', { ttl: 900_000 });
+    await db.counter('answered together with the declaration').increment();
+    await expect(calls.set('a', { n: 1 })).rejects.toEqual(code('CONFIG_CONFLICT'));
+  });
+
   it('receives the document that it takes, also if its policy is refused', async () => {
     const node = await aNode();
     node.store.collection('calls', { ttl: 500_000 }).set('a', { state: 'queued' });

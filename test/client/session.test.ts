@@ -127,6 +127,24 @@ it('a repeated take does not resolve with the document of a node that has lost i
   expect(await taken).toBeUndefined();
 });
 
+it('a write that is aborted between a welcome and its repetition is neither pending nor a share', async () => {
+  const client = new Client();
+  const abort = new AbortController();
+  await client.connect('a');
+  void client.write('gauge', Op.gauge.add, { signal: abort.signal });
+  await nextTurn();
+  const connected = client.connect('b');
+  abort.abort();
+  const idle = client.session.whenIdle().then(() => 'idle');
+  await connected;
+  expect(await Promise.race([idle, nextTurn()])).toBe('idle');
+  void client.write('register', Op.register.set);
+  await nextTurn();
+  client.session.writesDone(2, 2);
+  await client.connect('c', 2);
+  expect(client.items).toEqual([]);
+});
+
 it('shares are sent again until a node has answered behind them', async () => {
   const client = new Client();
   await client.connect('a');

@@ -4,7 +4,7 @@
  * expiry than the program has declared.
  *
  * A refusal applies until the client has received it, or the connection ends. From then on, the client declares the
- * policy again before each new write. Writes that were still queued in the client at that moment are executed.
+ * policy again before each new write, and itself rejects the writes that it has queued or would have to repeat.
  */
 import { checkCollectionName, readDocumentKey } from '../../base/collection-name.js';
 import type { MerganserError } from '../../base/error.js';
