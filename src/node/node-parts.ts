@@ -285,6 +285,10 @@ export class NodeParts {
       hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
       isReady: () => this.readiness.isReady,
       caughtUp: () => freshWait.wait(),
+      trackDelivery: () => {
+        const vv = this.engine.replica.vv.clone();
+        return () => this.replicator.membership.members.membersLacking(vv).length === 0;
+      },
       uploadFailed: (bucket, key, { code, message }) =>
         log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
     });

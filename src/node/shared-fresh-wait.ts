@@ -21,22 +21,25 @@ export class SharedFreshWait {
   /** Resolves when the next wait may begin. */
   #pause: Promise<unknown> = Promise.resolve();
   /** The wait that has not begun yet. */
-  #next: Promise<void> | undefined;
+  #next: Promise<boolean> | undefined;
 
   constructor(waits: Pick<Waits, 'fresh'>) {
     this.#waits = waits;
   }
 
-  /** Resolves once this node has what the linked members have now, or after the timeout. Errors: SHUTTING_DOWN. */
-  wait(): Promise<void> {
+  /**
+   * Resolves once this node has what the linked members have now, or after the timeout. Returns whether it has the
+   * writes of all members, linked or not. Errors: SHUTTING_DOWN.
+   */
+  wait(): Promise<boolean> {
     // The turn in between lets a request to a backing store go first.
     return (this.#next ??= this.#pause.then(() => nextTurn()).then(() => this.#begin()));
   }
 
-  async #begin(): Promise<void> {
+  async #begin(): Promise<boolean> {
     this.#next = undefined;
     const fresh = this.#waits.fresh({ timeoutMs: TIMEOUT_MS });
     this.#pause = Promise.race([fresh.catch(() => undefined), delay(PAUSE_MS, undefined, { ref: false })]);
-    await fresh;
+    return (await fresh).unreachable.length === 0;
   }
 }

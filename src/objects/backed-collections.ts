@@ -165,7 +165,7 @@ export class BackedCollections {
     const idStart = documentPrefix(collection).length;
     let count = 0;
     for (let after: string | undefined = ''; after !== undefined;) {
-      const page = await backed.list({ prefix: folderOf(collection), delimiter: '', after, limit: PAGE });
+      const page = await backed.cache.list({ prefix: folderOf(collection), delimiter: '', after, limit: PAGE });
       const keys = page.objects.flatMap(({ key }) => documentKeyOf(collection, key) ?? []);
       await inParallel(keys, (key) => this.fresh(collection, key.slice(idStart)), signal);
       count += keys.length;
@@ -341,7 +341,7 @@ export class BackedCollections {
         `${key} has more than ${MAX_DOCUMENT_BYTES} bytes as JSON; divide it`,
       );
     await this.#storage.change(bucket, objectKeyOf(key), object, () => this.#noteSaved(bucket, key, object, expires));
-    if (backed.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
+    if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
 
   /** Writes the saved record of a document. @param object undefined if the document is gone; the record goes too */

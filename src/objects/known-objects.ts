@@ -1,5 +1,5 @@
 /**
- * Limits the memory for the metadata of objects in a backing store (backed-bucket.ts). The cluster creates a record for
+ * Limits the memory for the metadata of objects in a backing store (backed-cache.ts). The cluster creates a record for
  * each object that a client reads, and a store can hold more objects than fit into memory. So a node that exceeds the
  * limit deletes the records that its readers have used least. The next read of such an object fetches its metadata
  * from the store again.

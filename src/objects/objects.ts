@@ -15,7 +15,7 @@
 import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
 import type { Engine } from '../store/engine.js';
-import { BackedBucket, type BackedBucketOptions, isDeletion } from './backed-bucket.js';
+import { BackedBucket, type BackedBucketOptions } from './backed-bucket.js';
 import { BackedCollections } from './backed-collections.js';
 import type { StoredObject } from './backing/whole-object.js';
 import { BlobChecks } from './blob-checks.js';
@@ -39,7 +39,14 @@ import type {
   PutOptions,
 } from './object-store.js';
 import { PartUploads, type WriteOptions } from './part-uploads.js';
-import { type BackedRecord, type ChangeRecord, type ObjectRecord, type RecordKind, Records } from './records.js';
+import {
+  type BackedRecord,
+  type ChangeRecord,
+  isDeletion,
+  type ObjectRecord,
+  type RecordKind,
+  Records,
+} from './records.js';
 import type { ArrivingSlice } from './slices/arriving-slice.js';
 import {
   type Blob,
@@ -85,8 +92,13 @@ export interface ObjectsOptions {
   readonly hasMembers: () => boolean;
   /** Whether the node has received the records of its cluster since its start. */
   readonly isReady: () => boolean;
-  /** Resolves once this node has the records that the reachable nodes have now, or after a timeout. */
-  readonly caughtUp: () => Promise<void>;
+  /**
+   * Resolves once this node has the records that the reachable nodes have now, or after a timeout. Returns false if a
+   * member is down or has not answered.
+   */
+  readonly caughtUp: () => Promise<boolean>;
+  /** Returns a function that tells whether all members have received the records that this node has now. */
+  readonly trackDelivery: () => () => boolean;
   /** Receives the changes that could not be written to a backing store. upload-queue.ts says how often. */
   readonly uploadFailed?: (bucket: string, key: string, error: MerganserError) => void;
 }
@@ -160,6 +172,9 @@ export class Objects implements ObjectStore {
       release: (blobs: readonly Blob[]) => this.#release(blobs),
       cluster: this.#cluster,
       isReady: options.isReady,
+      hasMembers: options.hasMembers,
+      caughtUp: options.caughtUp,
+      trackDelivery: options.trackDelivery,
       uploadFailed,
       maxKnown: Math.ceil(options.maxCached / (options.backed?.length ?? 1)),
     };
@@ -203,7 +218,8 @@ export class Objects implements ObjectStore {
     const backed = this.#backed.get(bucket);
     if (kind === 'saved') return this.collections.noteRecord(key);
     if (kind === 'upload' || kind === 'part') return this.uploads.noteRecord(bucket, key);
-    if (kind === 'backed') return backed?.noteBackedRecord(key);
+    if (kind === 'backed') return backed?.cache.noteRecord(key);
+    if (kind === 'tombstone') return backed?.tombstones.noteRecord(key);
     backed?.noteChange(key);
     const blobs = this.#objectRecord(bucket, key)?.blobs ?? [];
     for (const blob of blobs) {
@@ -248,8 +264,9 @@ export class Objects implements ObjectStore {
   }
 
   /**
-   * Ends slow uploads that take too much room, takes over uploads if nodes have come or gone since the last call, and
-   * saves the documents that have changed. Call it every second, while this node has all records.
+   * Ends slow uploads that take too much room, takes over uploads if nodes have come or gone since the last call,
+   * saves the documents that have changed, and follows up deletions. Call it every second, while this node has all
+   * records.
    */
   async follow(): Promise<void> {
     await endSlowUploads(this.#arriving, this.#slices.roomBytes);
@@ -259,6 +276,7 @@ export class Objects implements ObjectStore {
     this.#otherNames = names;
     if (haveNodesChanged) await this.#takeOver();
     await this.collections.follow();
+    for (const backed of this.#backed.values()) await backed.tombstones.follow();
   }
 
   /** Begins to write all changes to the backing stores, also those of lost nodes. `status` shows what still waits. */
@@ -456,7 +474,7 @@ export class Objects implements ObjectStore {
    * the node waits for the records of the others, and looks again. It asks them and the backing store concurrently.
    */
   async open(bucket: string, key: string, purpose: Purpose = 'read'): Promise<ObjectReader | undefined> {
-    let caughtUp: Promise<void> | undefined;
+    let caughtUp: Promise<unknown> | undefined;
     // The `catch` prevents an unhandled rejection if the store has the object, so that nobody waits.
     const beginCatchUp = (): void => void (caughtUp = this.#options.caughtUp()).catch(() => undefined);
     const first = this.#openNow(bucket, key, purpose, beginCatchUp);
@@ -469,7 +487,7 @@ export class Objects implements ObjectStore {
     await (caughtUp ?? this.#options.caughtUp());
     const backed = this.#backed.get(bucket);
     // Without a new record, the answer or the error of the store holds.
-    if (backed !== undefined && !backed.knows(key)) return first;
+    if (backed !== undefined && !backed.hasRecord(key)) return first;
     return this.#openNow(bucket, key, purpose);
   }
 
@@ -490,9 +508,9 @@ export class Objects implements ObjectStore {
     // `get` returns the identical JavaScript object until the value changes, or leaves the cache of recent values.
     if (change !== undefined)
       return isDeletion(change) ? undefined : this.#readerOf(key, change, backed, () => register.get() === change);
-    const record = await backed?.find(key, purpose, onUnknown);
+    const record = await backed?.cache.find(key, purpose, onUnknown);
     if (backed === undefined || record === undefined) return undefined;
-    return this.#readerOf(key, record, backed, () => register.get() === undefined && backed.isFresh(key, record));
+    return this.#readerOf(key, record, backed, () => register.get() === undefined && backed.cache.isFresh(key, record));
   }
 
   #readerOf(
@@ -510,7 +528,7 @@ export class Objects implements ObjectStore {
       // The source is looked up for each slice: the backing store can receive a change while a client reads it, and
       // the nodes may then evict its bytes.
       this.#readSlice(record, blob, index, () =>
-        isBackedRecord ? backed?.sourceOf(key, record, blob) : backed?.sourceOfWritten(key, blob),
+        isBackedRecord ? backed?.cache.sourceOf(key, record, blob) : backed?.cache.sourceOfWritten(key, blob),
       );
     return {
       info: infoOf(key, record),
@@ -529,8 +547,8 @@ export class Objects implements ObjectStore {
         if (isChecked()) return bytes;
         return this.#checks.check(blobs, bytes, async (blob) => {
           // A damaged blob is deleted only if the backing store has it. The backed record may be wrong too.
-          if (!isBackedRecord && backed.sourceOfWritten(key, blob) === undefined) return;
-          backed.forget(key, blob);
+          if (!isBackedRecord && backed.cache.sourceOfWritten(key, blob) === undefined) return;
+          backed.cache.forget(key, blob);
           await this.#garbage.delete([blob]);
         });
       },
@@ -613,7 +631,7 @@ export class Objects implements ObjectStore {
       // The records come first: the store then has each change whose record was gone already.
       const deleted = new Set<string>();
       const changed = await this.#listRecords(bucket, rest, deleted);
-      const stored = await backed.list(rest);
+      const stored = await backed.cache.list(rest);
       const remaining = stored.objects.filter(({ key }) => !deleted.has(key));
       const page = mergePages(changed, { ...stored, objects: remaining }, options.limit);
       if (page.next === undefined || page.objects.length + page.prefixes.length > 0) return page;
@@ -746,14 +764,14 @@ export class Objects implements ObjectStore {
     ) {
       // These writes go straight to the backing store. It alone can decide a condition between several regions, a change
       // record would outlive bytes that are at risk, and a refusal must reach the client.
-      await backed.writeIf(key, record, condition);
+      await backed.writeDirectly(key, record, condition);
       this.#records.write(otherChanges);
     } else {
       const previous = register.get();
       if (backed === undefined) this.#checkCondition(bucket, key, condition);
-      const uploader = backed?.uploaderAfter(previous);
+      const plan = backed?.planUpload(key);
       this.#records.write(() => {
-        register.set({ ...record, ...(uploader !== undefined && { uploader }) });
+        register.set({ ...record, ...plan });
         otherChanges();
       });
       await this.#finishChange(bucket, key, previous);
@@ -779,14 +797,16 @@ export class Objects implements ObjectStore {
     this.#checkTarget(bucket, key);
     const register = this.#records.object(bucket, key);
     const record = register.get();
-    const uploader = this.#backed.get(bucket)?.uploaderAfter(record);
-    // Only a bucket with a backing store has an uploader. There, a record marks the deletion until it is uploaded.
-    if (uploader === undefined) register.delete();
+    const backed = this.#backed.get(bucket);
+    if (backed === undefined) register.delete();
     else {
+      // A record marks the deletion until it is uploaded.
       this.#records.write(() => {
-        register.set({ isDeleted: true, modified: this.#options.now(), uploader });
+        register.set({ isDeleted: true, modified: this.#options.now(), ...backed.planUpload(key) });
         otherChanges?.();
       });
+      // The store may never see the replaced write, but a node that is cut off can still upload it.
+      if (record?.timestamp !== undefined && !isDeletion(record)) backed.tombstones.add(key, record.timestamp);
     }
     await this.#finishChange(bucket, key, record);
   }

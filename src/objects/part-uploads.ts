@@ -53,7 +53,7 @@ interface Storage {
   /** Resolves once the records written so far would survive a crash of this process. */
   readonly saved: () => Promise<unknown>;
   /** Resolves once this node has the records that the reachable nodes have now, or after a timeout. */
-  readonly caughtUp: () => Promise<void>;
+  readonly caughtUp: () => Promise<unknown>;
   /** Resolves once the present version of an object may be acknowledged. */
   finishChange(bucket: string, key: string): Promise<void>;
   /** Errors: NOT_FOUND if there is no such bucket; BAD_KEY if its backing store refuses the key. */

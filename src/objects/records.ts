@@ -6,6 +6,7 @@
  *   obj/object/BUCKET/KEY          the present version of an object. In a bucket with a backing store: a change that
  *                                  the store lacks
  *   obj/backed/BUCKET/KEY          an object as it is in the backing store
+ *   obj/tombstone/BUCKET/KEY       the timestamp of a write that was deleted from the backing store (tombstones.ts)
  *   obj/upload/BUCKET/ID           an object that is being uploaded in parts
  *   obj/part/BUCKET/ID/NUMBER      one of its parts
  *   obj/saved/BUCKET/KEY           the version of a document that the bucket has received (backed-collections.ts)
@@ -31,23 +32,32 @@ const KINDS_WITH_BLOBS = ['part', 'object', 'backed'] as const;
 /** The numbers of parts, up to 10,000, are padded to this length, so that their names sort by number. */
 const PART_DIGITS = 5;
 
-export interface ObjectRecord extends Omit<ObjectInfo, 'key'> {
+/** The fields that a change has only in a bucket with a backing store. */
+export interface UploadPlan {
+  /** The node that writes the change to the backing store, as long as it is up. */
+  readonly uploader?: string;
+  /** Orders the changes of an object in the backing store (write-order.ts). */
+  readonly timestamp?: number;
+}
+
+export interface ObjectRecord extends Omit<ObjectInfo, 'key'>, UploadPlan {
   /** The bytes of the object: one blob, or one for each part of an upload. */
   readonly blobs: readonly Blob[];
   /** One for each part, if the object has a checksum. */
   readonly partChecksums?: readonly string[];
-  /** The node that writes the change to the backing store, as long as it is up. */
-  readonly uploader?: string;
 }
 
 /** Marks an object as deleted, until the backing store has deleted it too. */
-export interface Deletion {
+export interface Deletion extends UploadPlan {
   readonly isDeleted: true;
   readonly modified: number;
-  readonly uploader?: string;
 }
 
 export type ChangeRecord = ObjectRecord | Deletion;
+
+export function isDeletion(record: ChangeRecord): record is Deletion {
+  return 'isDeleted' in record;
+}
 
 export interface BackedRecord extends ObjectRecord {
   /** The ETag in the backing store, which can differ from that of the object. */
@@ -76,7 +86,7 @@ export interface SavedRecord {
 }
 
 /** The kinds of records that can be watched. */
-export type RecordKind = 'object' | 'backed' | 'upload' | 'part' | 'saved';
+export type RecordKind = 'object' | 'backed' | 'tombstone' | 'upload' | 'part' | 'saved';
 
 /** The fields of all records that refer to blobs. */
 type AnyRecord = Partial<Pick<ObjectRecord, 'blobs'> & Pick<PartRecord, 'blob'>>;
@@ -93,6 +103,11 @@ export class Records {
     return this.#store.isFenced;
   }
 
+  /** A new hybrid timestamp: later than those of all writes that this node has made or received (base/hlc.ts). */
+  nextTimestamp(): number {
+    return this.#store.replica.clock.next();
+  }
+
   bucket(bucket: string): Register<{ readonly created: number }> {
     return this.#register(`bucket/${checkBucket(bucket)}`);
   }
@@ -103,6 +118,10 @@ export class Records {
 
   backed(bucket: string, key: string): Register<BackedRecord> {
     return this.#register(`backed/${bucket}/${checkObjectKey(key)}`);
+  }
+
+  tombstone(bucket: string, key: string): Register<number> {
+    return this.#register(`tombstone/${bucket}/${checkObjectKey(key)}`);
   }
 
   /** @param key of the document in the store */
@@ -192,6 +211,10 @@ export class Records {
   /** The keys of all objects in a backing store that have a record. */
   backedKeys(bucket: string): Promise<string[]> {
     return this.#names(`backed/${bucket}/`);
+  }
+
+  tombstoneKeys(bucket: string): Promise<string[]> {
+    return this.#names(`tombstone/${bucket}/`);
   }
 
   /** The buckets and keys of up to `limit` saved documents, as `BUCKET/KEY`. */

@@ -1,49 +1,63 @@
 /**
- * What a node reports about its objects. The types of the package refer to this file, so it uses no types of Node.js:
- * older TypeScript projects compile without them.
+ * The figures about objects in the status of a node, from which the metrics and the console take theirs.
+ *
+ * The published types of the package refer to this file. It uses no types of Node.js, so that projects without them
+ * compile.
  */
 
 export interface ObjectsStatus {
+  /** The bytes of objects in the memory of this node. A node with a disk has the same bytes there too. */
   readonly bytesInMemory: number;
+  /** The bytes of objects in the data folder of this node. */
   readonly bytesOnDisk: number;
-  /** Slices that this node had when a reader needed them, and slices that it had to fetch. */
+  /** How often a client has read a slice (up to 4 MB of an object) that this node had, since its start. */
   readonly hits: number;
+  /** How often the node had to fetch the slice from another node or a backing store instead. */
   readonly misses: number;
-  /** The changes that each backing store lacks, by the name of the bucket. */
+  /** The upload queue of each bucket with a backing store, by the name of the bucket. */
   readonly uploads: Readonly<Record<string, QueueStatus>>;
 }
 
+/** An upload queue: the writes and deletions that this node must still send to a backing store. */
 export interface QueueStatus {
-  /** Number of changes that the store lacks. */
+  /** The number of keys in the queue. Several changes of one key count once. */
   readonly waiting: number;
-  /** When the oldest of them was made, in milliseconds since 1970; undefined if there is none. */
+  /** When the oldest change in the queue was made, in milliseconds since 1970; undefined if the queue is empty. */
   readonly oldest: number | undefined;
-  /** The key whose write has failed for the longest time; undefined if none fails. */
+  /** The key whose upload has been failing for the longest time; undefined if no upload fails. */
   readonly failedKey: string | undefined;
-  /** Why the last attempt for that key has failed. */
+  /** The error message of the last attempt to upload `failedKey`. */
   readonly problem: string | undefined;
 }
 
-/** A change whose last write to the backing store has failed. */
+/** A write or deletion whose last upload to the backing store has failed. The node keeps trying. */
 export interface FailedUpload {
   readonly bucket: string;
-  /** The key of an object, or of a document that could not be stored as an object. */
+  /** The key of an object, or of a collection's document that could not be stored as an object. */
   readonly key: string;
+  /** The error message of the last attempt. */
   readonly cause: string;
 }
 
-/** Combines the queues of each bucket, one for objects and one for documents. The first problem is reported. */
-export function joinQueues(queues: readonly (readonly [string, QueueStatus])[]): Record<string, QueueStatus> {
-  const joined = new Map<string, QueueStatus>();
+/**
+ * Returns one status for each bucket. A bucket can have two queues: one for objects (backed-bucket.ts), and one for
+ * documents that wait to become objects (backed-collections.ts).
+ */
+export function joinQueues(
+  queues: readonly (readonly [bucket: string, queue: QueueStatus])[],
+): Record<string, QueueStatus> {
+  const byBucket = new Map<string, QueueStatus>();
   for (const [bucket, queue] of queues) {
-    const { waiting = 0, oldest, failedKey = queue.failedKey, problem = queue.problem } = joined.get(bucket) ?? {};
-    const times = [oldest, queue.oldest].filter((time) => time !== undefined);
-    joined.set(bucket, {
-      waiting: waiting + queue.waiting,
-      oldest: times.sort((a, b) => a - b)[0],
-      failedKey,
-      problem,
-    });
+    const earlier = byBucket.get(bucket);
+    byBucket.set(bucket, earlier === undefined ? queue : joinTwo(earlier, queue));
   }
-  return Object.fromEntries(joined);
+  return Object.fromEntries(byBucket);
+}
+
+/** If both queues have a failure, the result names that of the first. */
+function joinTwo(first: QueueStatus, second: QueueStatus): QueueStatus {
+  const times = [first.oldest, second.oldest].filter((time) => time !== undefined);
+  const { failedKey, problem } = first.failedKey === undefined ? second : first;
+  const oldest = times.length === 0 ? undefined : Math.min(...times);
+  return { waiting: first.waiting + second.waiting, oldest, failedKey, problem };
 }

@@ -15,8 +15,8 @@ import { MerganserError } from '../base/error.js';
 import { describeFailure } from './backing/failure.js';
 import type { QueueStatus } from './status.js';
 
-/** The number of writes at the same time. */
-const MAX_RUNNING = 8;
+/** The number of writes at the same time. Each begins with a request that sends no bytes (write-order.ts). */
+const MAX_RUNNING = 16;
 /**
  * A new key waits this long. The client's answer needs the confirmation of another node or the disk first, and the
  * preparation of a write would delay it by milliseconds.
@@ -40,7 +40,7 @@ interface Entry {
 }
 
 /** The parts of a queue that reports read. */
-export type QueueState = Pick<UploadQueue, 'status' | 'problems'>;
+export type QueueState = Pick<UploadQueue, 'waiting' | 'status' | 'problems'>;
 
 export class UploadQueue {
   readonly #write: (key: string, signal: AbortSignal) => Promise<void>;

@@ -13,7 +13,9 @@ import { Engine } from '../../src/store/engine.js';
 export const never: AbortSignal = new AbortController().signal;
 export const plain: PutOptions = { headers: {}, signal: never };
 
-export interface Storage extends Partial<Pick<ObjectsOptions, 'cluster' | 'isReady' | 'caughtUp'>> {
+type Replication = 'cluster' | 'isReady' | 'hasMembers' | 'caughtUp' | 'trackDelivery';
+
+export interface Storage extends Partial<Pick<ObjectsOptions, Replication>> {
   readonly store?: Engine;
   /** Undefined for a storage in memory. */
   readonly folder?: string;
@@ -38,7 +40,12 @@ export async function objectStore({
 }: Storage = {}): Promise<Objects> {
   const disk = folder === undefined ? undefined : await DiskTier.open(folder, diskBytes, maxCached);
   const slices = new Slices({ disk, memoryBytes, maxCached });
-  const alone = { saved: () => Promise.resolve(false), hasMembers: () => false, caughtUp: () => Promise.resolve() };
+  const alone = {
+    saved: () => Promise.resolve(false),
+    hasMembers: () => false,
+    caughtUp: () => Promise.resolve(true),
+    trackDelivery: () => () => true,
+  };
   const objects = new Objects({ store, copies: 1, slices, backed, maxCached, now, isReady, ...alone, ...others });
   await objects.buckets.create('box');
   return objects;

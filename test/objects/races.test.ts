@@ -275,8 +275,9 @@ describe('the room for objects', () => {
 describe('a request that needs the records of other nodes', () => {
   it.each([1, 2])('deletes no bucket whose object arrives with wait %i', async (wait) => {
     let waits = 0;
-    const caughtUp = async (): Promise<void> => {
+    const caughtUp = async (): Promise<boolean> => {
       if (++waits === wait) records.object('box', 'k').set(await sendBytes(objects, 1));
+      return true;
     };
     const [objects, records] = await started({ caughtUp });
     await expect(objects.buckets.delete('box')).rejects.toMatchObject({ code: 'BUCKET_NOT_EMPTY' });
@@ -284,8 +285,8 @@ describe('a request that needs the records of other nodes', () => {
   });
 
   it('waits for an upload and a part that another node has received', async () => {
-    const caughtUp = vi.fn<() => Promise<void>>();
-    const [objects, records] = await started({ caughtUp });
+    const caughtUp = vi.fn<() => Promise<void>>(() => Promise.resolve());
+    const [objects, records] = await started({ caughtUp: () => caughtUp().then(() => true) });
     caughtUp.mockImplementationOnce(async () => records.upload('box', 'id').set({ key: 'k', created: 0, headers: {} }));
     const first = await objects.uploads.putPart('box', 'id', 1, inChunks(Buffer.from('a')), plain);
     const second = await sendBytes(objects, 1);

@@ -46,8 +46,11 @@ export interface BackingStore {
   read(key: string, start: number, etag: string | undefined, signal: AbortSignal): Promise<BackedContent | undefined>;
   /** Replaces an object as a whole. Returns its ETag. Errors: VERSION_CHANGED. */
   write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string>;
-  /** Does nothing if the object does not exist. */
-  delete(key: string, signal: AbortSignal): Promise<void>;
+  /**
+   * Does nothing if the object does not exist. Errors: VERSION_CHANGED if it has another ETag than `etag`. A store that
+   * cannot check this may ignore `etag`.
+   */
+  delete(key: string, signal: AbortSignal, etag?: string): Promise<void>;
   /** Returns one page of a listing. The `headers` of its objects may be empty. */
   list(options: ListOptions, signal: AbortSignal): Promise<ObjectPage>;
 }

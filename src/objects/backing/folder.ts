@@ -112,9 +112,13 @@ export class FolderBacking implements BackingStore {
     await rename(file, path);
   }
 
-  async delete(key: string, signal: AbortSignal): Promise<void> {
+  async delete(key: string, signal: AbortSignal, etag?: string): Promise<void> {
     const path = this.#pathOf(key);
-    await this.#changes.run(key, () => {
+    await this.#changes.run(key, async () => {
+      if (etag !== undefined) {
+        const present = await this.info(key);
+        if (present !== undefined) checkCondition(key, present, { ifMatch: [etag] });
+      }
       signal.throwIfAborted();
       return rm(path, { force: true });
     });

@@ -72,6 +72,7 @@ const REFUSALS: Readonly<Partial<Record<string, ErrorCode>>> = {
   InvalidURI: 'BAD_KEY',
   KeyTooLongError: 'BAD_KEY',
   MetadataTooLarge: 'BAD_ARGUMENT',
+  NotImplemented: 'BAD_ARGUMENT',
   RequestHeaderSectionTooLarge: 'BAD_ARGUMENT',
   XMinioInvalidObjectName: 'BAD_KEY',
   XMinioInvalidResourceName: 'BAD_KEY',
@@ -297,8 +298,8 @@ export class S3Backing implements BackingStore {
     }
   }
 
-  async delete(key: string, signal: AbortSignal): Promise<void> {
-    const request = new DeleteObjectCommand(this.#target(key));
+  async delete(key: string, signal: AbortSignal, etag?: string): Promise<void> {
+    const request = new DeleteObjectCommand({ ...this.#target(key), IfMatch: etag && quoted([etag]) });
     // A server has no object whose key it refuses.
     const { $metadata } = (await unless('BAD_KEY', () => this.#client.send(request, { abortSignal: signal }))) ?? {};
     if ($metadata === undefined) return;
@@ -477,7 +478,7 @@ async function withKnownErrors<T>(work: () => Promise<T>): Promise<T> {
     if (status === 412 || status === 409)
       throw new MerganserError('VERSION_CHANGED', 'the object in S3 is not the one that the request expects');
     const { name, message } = error as Error;
-    const code = status === 400 && Object.hasOwn(REFUSALS, name) ? REFUSALS[name] : undefined;
+    const code = (status === 400 || status === 501) && Object.hasOwn(REFUSALS, name) ? REFUSALS[name] : undefined;
     throw code === undefined ? error : new MerganserError(code, `the backing store refuses the object: ${message}`);
   }
 }

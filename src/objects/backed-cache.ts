@@ -1,0 +1,364 @@
+/**
+ * Reads the objects of a backing store ("the store"), and caches their metadata for the whole cluster. Changes that the
+ * store lacks are not seen here: callers look for a change record first (backed-bucket.ts).
+ *
+ * The cache consists of *backed records* (records.ts). Each describes one object in the store, and replicates to all
+ * nodes. Other programs may write to the store, so an old record is *validated*: compared with the store again. Any
+ * node may delete a record at any time; the next reader then asks the store. known-objects.ts limits their number.
+ *
+ *   a client opens an object               `find`, which may call `#validate`
+ *   no node has the bytes                  `sourceOf`, from which fetches.ts reads them
+ *   the bytes are damaged or gone          `forget`
+ *   a collection loads a document          `readUncached`
+ *   the cluster has changed an object      `outdateRequests`; `replace` if this node has written it to the store
+ *   a backed record has changed            `noteRecord`
+ *
+ * Invariant: an answer of the store becomes a record only if this node has learnt of no change since the request.
+ */
+import { hash } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { onAbort } from '../base/abort.js';
+import { MerganserError } from '../base/error.js';
+import type { BackedContent, BackedInfo, BackingStore } from './backing/backing-store.js';
+import { describeFailure } from './backing/failure.js';
+import { readWhole, type StoredObject } from './backing/whole-object.js';
+import type { BlobSource } from './fetches.js';
+import { KnownObjects } from './known-objects.js';
+import type { ListOptions, ObjectPage, Purpose, StoredHeaders } from './object-store.js';
+import type { BackedRecord, Records } from './records.js';
+import type { Blob } from './slices/slice.js';
+import { within } from './within.js';
+import { timestampIn, withoutTimestamp } from './write-order.js';
+
+/** How long a reader waits for the validation of a record, before it receives the old one. */
+const VALIDATION_MS = 1_000;
+const MD5_OF_NOTHING = hash('md5', '');
+/** The beginning of the headers with checksums, which the store does not receive. */
+const CHECKSUM_HEADER_PREFIX = 'x-amz-checksum-';
+
+export interface BackedCacheOptions {
+  readonly bucket: string;
+  readonly backing: BackingStore;
+  /** How long a backed record is served without a validation, in milliseconds. */
+  readonly freshMs: number;
+}
+
+/** The parts of the object storage that the cache uses. */
+export interface CacheStorage {
+  readonly records: Records;
+  /** Begins to read a blob from the store. Returns false if another reader has begun that. */
+  fetch(this: void, blob: Blob, source: BlobSource): boolean;
+  /** Allows the eviction of the bytes of blobs. */
+  release(this: void, blobs: readonly Blob[]): void;
+  /** The most backed records of a bucket. */
+  readonly maxKnown: number;
+}
+
+/** A request to the store for the present version of an object. */
+interface Validation {
+  /** Undefined if the store has no such object. */
+  readonly result: Promise<BackedRecord | undefined>;
+  /** Set when the cluster changes the object, because the answer may then describe the previous version. */
+  isOutdated: boolean;
+}
+
+export class BackedCache {
+  readonly #options: BackedCacheOptions;
+  readonly #storage: CacheStorage;
+  /** Ends all requests to the store. */
+  readonly #closed: AbortSignal;
+  readonly #known: KnownObjects;
+  /** By key: the running validation. Concurrent readers share it. */
+  readonly #validations = new Map<string, Validation>();
+  /** The running calls of `readUncached`. */
+  readonly #uncachedReads = new Set<{ readonly key: string; isOutdated: boolean }>();
+
+  constructor(options: BackedCacheOptions, storage: CacheStorage, closed: AbortSignal) {
+    this.#options = options;
+    this.#storage = storage;
+    this.#closed = closed;
+    this.#known = new KnownObjects(storage.maxKnown, (key) => this.drop(key));
+  }
+
+  // Records.
+
+  /** The backed record of an object, however old it is. */
+  recordOf(key: string): BackedRecord | undefined {
+    return this.#storage.records.backed(this.#options.bucket, key).get();
+  }
+
+  /** Deletes the backed record of an object, so that the next reader asks the store. */
+  drop(key: string): void {
+    this.#storage.records.forgetBacked(this.#options.bucket, key);
+  }
+
+  /**
+   * Writes the backed record of an object. Deletes the previous one instead if `record` is undefined or memory is full.
+   */
+  replace(key: string, record: BackedRecord | undefined): void {
+    const { records } = this.#storage;
+    const isWritten = record && records.tryWrite(() => records.backed(this.#options.bucket, key).set(record));
+    if (isWritten !== true) this.drop(key);
+  }
+
+  /** Deletes the backed record if it still refers to this blob, whose bytes are damaged or gone from the store. */
+  forget(key: string, blob: Blob): void {
+    // A running validation may be about to write that record.
+    this.#outdateValidation(key);
+    if (this.#recordWith(key, blob) !== undefined) this.drop(key);
+  }
+
+  #recordWith(key: string, blob: Blob): BackedRecord | undefined {
+    const record = this.recordOf(key);
+    return record?.blobs.some(({ id }) => id === blob.id) === true ? record : undefined;
+  }
+
+  /** Must be called when this node or another one has written or deleted a backed record. */
+  noteRecord(key: string): void {
+    const concurrent = this.#storage.records.backed(this.#options.bucket, key).values();
+    const [winner] = concurrent;
+    if (winner === undefined) return this.#known.delete(key);
+    this.#known.add(key);
+    // The store has these bytes, so no node needs to keep them.
+    this.#storage.release(concurrent.flatMap(({ blobs }) => blobs));
+    // Nodes have seen different versions, and the later record can describe the earlier version. Only the store knows.
+    if (concurrent.some(({ backedEtag }) => backedEtag !== winner.backedEtag)) this.drop(key);
+  }
+
+  /**
+   * Must be called when the cluster has changed an object. Later readers then do not join the running requests for it,
+   * and the answers to these requests become no record.
+   */
+  outdateRequests(key: string): void {
+    this.#outdateValidation(key);
+    for (const read of this.#uncachedReads) read.isOutdated ||= read.key === key;
+  }
+
+  #outdateValidation(key: string): void {
+    const validation = this.#validations.get(key);
+    if (validation !== undefined) validation.isOutdated = true;
+    this.#validations.delete(key);
+  }
+
+  // Finding objects.
+
+  /**
+   * The backed record of an object; undefined if the store has no such object. Errors: BACKING_STORE_FAILED.
+   *
+   * Without a record, the reader waits for the store. Otherwise the time since the last validation decides. With a
+   * `freshMs` of 60 seconds:
+   *
+   *   under 30 s   the record is returned
+   *   30 to 60 s   the record is returned, and validated in the background, so that regular readers never wait
+   *   over 60 s    the reader waits for the validation. If the store fails or is slow, the old record is returned
+   *
+   * @param purpose with 'read', the request for an object without a record fetches its bytes as well
+   * @param onUnknown called if the object has no record
+   */
+  async find(key: string, purpose: Purpose, onUnknown?: () => void): Promise<BackedRecord | undefined> {
+    const { freshMs } = this.#options;
+    const cached = this.recordOf(key);
+    if (cached === undefined) {
+      onUnknown?.();
+      return this.#validate(key, cached, purpose === 'read');
+    }
+    const local = this.#known.use(key);
+    const age = ageOf(cached, local.checkedAt);
+    if (age < freshMs / 2) return cached;
+    const validation = this.#validate(key, cached, false).catch(() => 'failed' as const);
+    if (age < freshMs) return cached;
+    const found = await within(VALIDATION_MS, validation);
+    if (found !== 'failed' && found !== 'timeout') return found;
+    // With this age, the next readers do not wait for a store that is down.
+    local.checkedAt = Date.now() - freshMs / 2;
+    return cached;
+  }
+
+  /** Whether `find` would return this record without asking the store. Counts as a use of the record. */
+  isFresh(key: string, record: BackedRecord): boolean {
+    if (this.recordOf(key) !== record) return false;
+    return ageOf(record, this.#known.use(key).checkedAt) < this.#options.freshMs / 2;
+  }
+
+  /** Validates a record now, whatever its age. Never rejects. */
+  async refresh(key: string, cached: BackedRecord): Promise<void> {
+    await this.#validate(key, cached, false).catch(() => undefined);
+  }
+
+  /** Asks the store for an object and updates the cache, or joins the request that is under way. */
+  #validate(key: string, cached: BackedRecord | undefined, wantsBytes: boolean): Promise<BackedRecord | undefined> {
+    const running = this.#validations.get(key);
+    if (running !== undefined) return running.result;
+    const finish = (found: BackedRecord | undefined | 'failed'): void => {
+      if (validation.isOutdated) return;
+      this.#validations.delete(key);
+      if (found !== 'failed') this.#cacheAnswer(key, cached, found);
+    };
+    const result = this.#request(key, cached, wantsBytes).then((found) => {
+      const isReaderWaitingForBytes = wantsBytes && found !== undefined;
+      // The first bytes go out before the record is written. If that write fails, the next reader asks the store.
+      if (isReaderWaitingForBytes)
+        nextTurn(found)
+          .then(finish)
+          .catch(() => undefined);
+      else finish(found);
+      return found;
+    });
+    result.catch(() => finish('failed'));
+    const validation: Validation = { result, isOutdated: false };
+    this.#validations.set(key, validation);
+    return result;
+  }
+
+  /** Requests the description of an object, and with `wantsBytes` its bytes too. Returns a record, but writes none. */
+  async #request(
+    key: string,
+    cached: BackedRecord | undefined,
+    wantsBytes: boolean,
+  ): Promise<BackedRecord | undefined> {
+    const { backing, bucket } = this.#options;
+    const request = new AbortController();
+    // `AbortSignal.any` would leak some memory in the bucket's long-lived signal for each request.
+    const removeAbortListener = onAbort(this.#closed, () => request.abort());
+    let info: BackedInfo | undefined;
+    let content: BackedContent | undefined;
+    try {
+      if (wantsBytes) content = await backing.read(key, 0, undefined, request.signal);
+      else info = await backing.info(key, request.signal);
+      info ??= content?.info;
+      // An empty object has no bytes that blob-checks.ts could compare with its MD5.
+      if (info?.size === 0 && (info.md5 ?? MD5_OF_NOTHING) !== MD5_OF_NOTHING)
+        throw new Error(`it sent no bytes for ${key}, which has the MD5 ${info.md5}`);
+    } catch (error) {
+      request.abort();
+      throw describeFailure(error);
+    } finally {
+      removeAbortListener();
+    }
+    const record = info && toBackedRecord(bucket, info, cached);
+    const [blob] = record?.blobs ?? [];
+    if (content !== undefined && record !== undefined && blob !== undefined)
+      this.#fetchFromAnswer(key, record, blob, content, request);
+    return record;
+  }
+
+  /**
+   * Updates the cache with an answer of the store.
+   * @param cached the record at the time of the request
+   * @param found the answer; `cached` itself if the object is unchanged
+   */
+  #cacheAnswer(key: string, cached: BackedRecord | undefined, found: BackedRecord | undefined): void {
+    // A record that has arrived from another node meanwhile may be newer than the answer.
+    if (!isDeepStrictEqual(this.recordOf(key), cached)) return;
+    // An unchanged record is not written again, which would cost a message to all nodes.
+    if (found !== undefined && found === cached) this.#known.use(key).checkedAt = Date.now();
+    else this.replace(key, found);
+  }
+
+  // Reading bytes and listings.
+
+  /**
+   * Passes the open answer of the store on to fetches.ts, so that the bytes need no second request. If the fetch is
+   * interrupted, it continues with a new request.
+   */
+  #fetchFromAnswer(
+    key: string,
+    record: BackedRecord,
+    blob: Blob,
+    content: BackedContent,
+    request: AbortController,
+  ): void {
+    if (blob.size === 0) return request.abort();
+    const source = this.sourceOf(key, record, blob);
+    let isAnswerUsed = false;
+    const isNew = this.#storage.fetch(blob, (start, signal) => {
+      if (isAnswerUsed || start > 0) return source(start, signal);
+      isAnswerUsed = true;
+      onAbort(signal, () => request.abort());
+      return Promise.resolve(content.body);
+    });
+    if (!isNew) request.abort();
+  }
+
+  /** Returns a function that reads a blob from the store, and fails if the object there is no longer this version. */
+  sourceOf(key: string, record: BackedRecord, blob: Blob): BlobSource {
+    const { backing } = this.#options;
+    const index = record.blobs.findIndex(({ id }) => id === blob.id);
+    const blobOffset = record.blobs.slice(0, index).reduce((sum, { size }) => sum + size, 0);
+    return async (start, signal) => {
+      const content = await backing.read(key, blobOffset + start, record.backedEtag, signal).catch((error: unknown) => {
+        if (!(error instanceof MerganserError) || error.code !== 'VERSION_CHANGED') throw error;
+      });
+      if (content !== undefined && content.info.etag === record.backedEtag && content.info.size === record.size)
+        return content.body;
+      this.forget(key, blob);
+      throw new MerganserError('OBJECT_UNAVAILABLE', `${key} has changed in the backing store; read it again`);
+    };
+  }
+
+  /** Like `sourceOf`, for the blob of a change record; undefined until the store has received the change. */
+  sourceOfWritten(key: string, blob: Blob): BlobSource | undefined {
+    const record = this.#recordWith(key, blob);
+    return record && this.sourceOf(key, record, blob);
+  }
+
+  /**
+   * Reads a small object from the store itself, and caches nothing of it. Returns 'changed' if the cluster has changed
+   * the object meanwhile. Errors: BACKING_STORE_FAILED, BAD_CHECKSUM, VALUE_TOO_LARGE.
+   */
+  async readUncached(key: string, maxBytes: number): Promise<StoredObject | undefined | 'changed'> {
+    const read = { key, isOutdated: false };
+    const etagBefore = this.recordOf(key)?.backedEtag;
+    this.#uncachedReads.add(read);
+    try {
+      const found = await readWhole(this.#options.backing, key, maxBytes, this.#closed);
+      // A direct write at another node has no change record, and shows only in a new backed record.
+      const etagAfter = this.recordOf(key)?.backedEtag;
+      const hasNewRecord = etagAfter !== undefined && etagAfter !== etagBefore;
+      return read.isOutdated || hasNewRecord ? 'changed' : found;
+    } finally {
+      this.#uncachedReads.delete(read);
+    }
+  }
+
+  /** Lists the objects in the store, without the changes that it lacks. Errors: BACKING_STORE_FAILED. */
+  async list(options: ListOptions): Promise<ObjectPage> {
+    try {
+      const page = await this.#options.backing.list(options, this.#closed);
+      return { ...page, objects: page.objects.map((info) => ({ ...info, headers: withoutTimestamp(info.headers) })) };
+    } catch (error) {
+      throw describeFailure(error);
+    }
+  }
+}
+
+/** The backed record for the store's description of an object. Returns `cached` itself if nothing has changed. */
+function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord | undefined): BackedRecord {
+  const { key, size, etag, modified, md5 } = info;
+  const headers = withoutTimestamp(info.headers);
+  const timestamp = timestampIn(info.headers);
+  const validated = { checked: Date.now(), ...(timestamp !== undefined && { timestamp }) };
+  if (etag === cached?.backedEtag && size === cached.size) {
+    // The bytes are unchanged, but the ETag does not cover the headers. Only the cluster has the checksum headers.
+    const allHeaders = { ...checksumsIn(cached.headers), ...headers };
+    const hasNewTimestamp = timestamp !== undefined && timestamp !== cached.timestamp;
+    const isUnchanged = !hasNewTimestamp && isDeepStrictEqual(allHeaders, { ...cached.headers });
+    return isUnchanged ? cached : { ...cached, headers: allHeaders, ...validated };
+  }
+  // All nodes give the blob the same name, so they can read it from each other.
+  const id = hash('sha256', JSON.stringify([bucket, key, etag, size])).slice(0, 32);
+  const blobs = [{ id, size, ...(md5 !== undefined && { md5 }) }];
+  return { size, etag, modified, headers, backedEtag: etag, blobs, ...validated };
+}
+
+function checksumsIn(headers: StoredHeaders): StoredHeaders {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith(CHECKSUM_HEADER_PREFIX)));
+}
+
+/** Milliseconds since a record was written or, if that is later, since this node validated it at `checkedAt`. */
+function ageOf({ checked }: BackedRecord, checkedAt: number): number {
+  const now = Date.now();
+  // A time in the future comes from a wrong clock, and must not keep the record fresh until then.
+  return Math.min(Math.abs(now - checked), Math.abs(now - checkedAt));
+}

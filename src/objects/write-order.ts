@@ -1,0 +1,176 @@
+/**
+ * Keeps an old change from replacing a later one in a backing store ("the store"). The nodes cannot ensure that among
+ * themselves, because a node that is cut off still reaches the store, and does not know that its change is outdated.
+ *
+ * Each change has a hybrid timestamp (base/hlc.ts), which the store keeps in the metadata of the object. Before a node
+ * writes or deletes an object, it reads that timestamp. If it is later than that of the change, the change is
+ * *overtaken*, and the node drops it. Otherwise the node sends its request on condition that the object is unchanged.
+ *
+ * Example: `us` accepts a write with the timestamp 5, and loses its links. `eu` has a copy and uploads it, and then a
+ * write with the timestamp 9. When `us` begins its own upload, it finds 9 in the store, and sends nothing.
+ *
+ * Special cases:
+ *
+ *   an object without a timestamp    comes from another program, and counts as older than every change
+ *   a timestamp in the future        may come from a wrong clock, see `#isLater`
+ *   a deleted object                 leaves no timestamp in the store, see tombstones.ts
+ *   a store without conditions       is protected only until the timestamp was read, see `#replace`
+ *
+ * Cost: one more request (HEAD) for each change.
+ */
+import { MerganserError } from '../base/error.js';
+import type { BackedInfo, BackedPart, BackingStore } from './backing/backing-store.js';
+import { describeFailure } from './backing/failure.js';
+import type { Condition, StoredHeaders } from './object-store.js';
+
+const TIMESTAMP_HEADER = 'x-amz-meta-merganser-timestamp';
+/** How often a request is sent with a condition, before the attempt fails or the condition is left out. */
+const CONDITIONAL_ATTEMPTS = 3;
+
+export interface WriteOrderOptions {
+  readonly backing: BackingStore;
+  /** Returns a new hybrid timestamp: later than those of all records that this node has received. */
+  readonly now: () => number;
+  /** Waits for the records of all members. Returns false if a member is down or does not answer. */
+  readonly caughtUp: () => Promise<boolean>;
+}
+
+/** A request that replaces or deletes an object. `stored` is the object in the store; undefined if there is none. */
+interface Replacement<T> {
+  readonly kind: 'write' | 'delete';
+  /** Whether the request should be sent at all. */
+  isWanted(stored: BackedInfo | undefined): boolean | Promise<boolean>;
+  send(condition: Condition): Promise<T>;
+}
+
+export class WriteOrder {
+  readonly #options: WriteOrderOptions;
+  /** The conditions that the store refuses although they hold, such as `delete ifMatch`. They are no longer sent. */
+  readonly #unsupported = new Set<string>();
+
+  constructor(options: WriteOrderOptions) {
+    this.#options = options;
+  }
+
+  /** Writes an object, and returns its ETag. Returns undefined if the write is overtaken. */
+  write(
+    key: string,
+    parts: readonly BackedPart[],
+    headers: StoredHeaders,
+    timestamp: number,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const options = { headers: withTimestamp(headers, timestamp), signal };
+    return this.#replace(key, signal, {
+      kind: 'write',
+      isWanted: async (stored) => !(await this.#isLater(stored, timestamp)),
+      send: (condition) => this.#options.backing.write(key, parts, { ...options, ...condition }),
+    });
+  }
+
+  /**
+   * Deletes an object, unless the deletion is overtaken.
+   * @param beforeRequest receives the timestamp of the object that is about to be deleted, if it has one
+   */
+  delete(key: string, timestamp: number, signal: AbortSignal, beforeRequest: (deleted: number) => void): Promise<void> {
+    return this.#deleteIf(key, signal, async (stored) => {
+      if (await this.#isLater(stored, timestamp)) return false;
+      const deleted = timestampIn(stored.headers);
+      if (deleted !== undefined) beforeRequest(deleted);
+      return true;
+    });
+  }
+
+  /** Deletes an object if a node has written it with this timestamp or an earlier one. */
+  deleteUpTo(key: string, timestamp: number, signal: AbortSignal): Promise<void> {
+    return this.#deleteIf(key, signal, ({ headers }) => (timestampIn(headers) ?? Infinity) <= timestamp);
+  }
+
+  async #deleteIf(
+    key: string,
+    signal: AbortSignal,
+    isWanted: (stored: BackedInfo) => boolean | Promise<boolean>,
+  ): Promise<void> {
+    try {
+      await this.#replace(key, signal, {
+        kind: 'delete',
+        isWanted: (stored) => stored !== undefined && isWanted(stored),
+        send: ({ ifMatch }) => this.#options.backing.delete(key, signal, ifMatch?.[0]),
+      });
+    } catch (error) {
+      // A store has no object whose key it refuses.
+      if (!(error instanceof MerganserError) || error.code !== 'BAD_KEY') throw error;
+    }
+  }
+
+  /**
+   * Whether the object in the store has a later timestamp than a change.
+   *
+   * A timestamp in the future is either that of a change whose record has not arrived here, or it comes from a clock
+   * that was wrong. A wrong clock must not cost an acknowledged change, so the node first waits for all records, which
+   * advance its clock. Errors: BACKING_STORE_FAILED if a member does not answer, so that the change stays queued.
+   */
+  async #isLater(stored: BackedInfo | undefined, timestamp: number): Promise<boolean> {
+    const { now, caughtUp } = this.#options;
+    const storedTimestamp = stored && timestampIn(stored.headers);
+    if (storedTimestamp === undefined || storedTimestamp <= timestamp) return false;
+    if (storedTimestamp <= now()) return true;
+    const hasAllRecords = await caughtUp();
+    if (storedTimestamp <= now()) return true;
+    if (hasAllRecords) return false;
+    throw describeFailure(new Error('its object has a timestamp in the future, and a member does not answer'));
+  }
+
+  /**
+   * Reads the description of an object, and sends a request on condition that the object is still the same. Begins
+   * again if the store refuses the condition. Returns undefined if the request is not wanted.
+   *
+   * Some stores refuse conditions that hold. So after several refusals during which the object has not changed, the
+   * request is sent without a condition.
+   */
+  async #replace<T>(key: string, signal: AbortSignal, request: Replacement<T>): Promise<T | undefined> {
+    const versionsSeen = new Set<string>();
+    for (let refusals = 0; ; refusals++) {
+      const stored = await this.#options.backing.info(key, signal);
+      if (!(await request.isWanted(stored))) return undefined;
+      signal.throwIfAborted();
+      versionsSeen.add(`${stored?.etag} ${stored?.headers[TIMESTAMP_HEADER]}`);
+      const condition = stored === undefined ? { ifNoneMatch: ['*'] } : { ifMatch: [stored.etag] };
+      const conditionName = `${request.kind} ${Object.keys(condition).join()}`;
+      const isLastAttempt = refusals === CONDITIONAL_ATTEMPTS;
+      if (isLastAttempt && versionsSeen.size > 1) throw describeFailure(new Error(`others keep changing ${key}`));
+      if (isLastAttempt || this.#unsupported.has(conditionName)) {
+        const result = await request.send({});
+        this.#unsupported.add(conditionName);
+        return result;
+      }
+      try {
+        return await request.send(condition);
+      } catch (error) {
+        if (!mayConcernCondition(error)) throw error;
+      }
+    }
+  }
+}
+
+/** Whether an error can mean that a condition does not hold, or that the store does not support it. */
+function mayConcernCondition(error: unknown): boolean {
+  return error instanceof MerganserError && (error.code === 'VERSION_CHANGED' || error.code === 'BAD_ARGUMENT');
+}
+
+/** The headers of an object as the store receives them. */
+export function withTimestamp(headers: StoredHeaders, timestamp: number): StoredHeaders {
+  return { ...headers, [TIMESTAMP_HEADER]: String(timestamp) };
+}
+
+/** The headers of an object as clients receive them. */
+export function withoutTimestamp(headers: StoredHeaders): StoredHeaders {
+  const { [TIMESTAMP_HEADER]: timestamp, ...others } = headers;
+  return timestamp === undefined ? headers : others;
+}
+
+/** Undefined if another program has written the object. */
+export function timestampIn(headers: StoredHeaders): number | undefined {
+  const timestamp = Number(headers[TIMESTAMP_HEADER]);
+  return Number.isSafeInteger(timestamp) ? timestamp : undefined;
+}
