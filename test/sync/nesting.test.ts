@@ -84,6 +84,18 @@ describe('nested cells', () => {
     'a set with a state': [[{ wire: 5, type: 'set' }]],
     'a state of a map that is known': [[MAP, COUNTER_FIELD], [{ wire: 1 }]],
     'a state of a set in a field that is known': [[MAP, SET_FIELD, ELEMENT], [{ wire: 2 }]],
+    'a state of a counter whose number then becomes that of a map': [
+      [{ wire: 1, type: 'counter' }],
+      [{ wire: 1 }, MAP, COUNTER_FIELD],
+    ],
+    'a field of a map whose number has just become that of a counter': [
+      [MAP, COUNTER_FIELD],
+      [
+        { wire: 1, type: 'counter' },
+        { wire: 8, type: 'counter', below: 1 },
+      ],
+    ],
+    'one number for a map and a counter': [[MAP, { wire: 1, type: 'counter' }, COUNTER_FIELD]],
     'a map without a field': [[MAP]],
     'a set in a field without an element': [[MAP, SET_FIELD]],
     "a map with another one's child": [[SET, MAP, { wire: 6, type: 'set', below: 5 }]],

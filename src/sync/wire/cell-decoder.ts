@@ -128,8 +128,10 @@ class CellDecoder {
       if (!this.#cellsWithState.add(remote)) throwMalformed('a cell appears twice in a frame');
       this.#heads.push(type.read(staging, r, context));
     }
-    for (const { hasChild } of this.#containers.values())
+    for (const [remote, { hasChild }] of this.#containers) {
       if (!hasChild) throwMalformed('a container is defined without a child');
+      if (this.#cellsWithState.has(remote)) throwMalformed('a container has a state');
+    }
     return true;
   }
 
@@ -205,14 +207,12 @@ class CellDecoder {
       container.hasChild = true;
       return container.type;
     }
+    // The number may have been that of a container, before this message defined it again.
+    if (this.#cellsWithState.has(remote)) throwMisplaced(child);
     const local = this.#toLocal(remote);
-    if (local !== NO_CELL) {
-      if (!this.#replica.isContainer(local)) throwMisplaced(child);
-      return this.#replica.type(local);
-    }
-    // This message has defined the number, but not as a container.
-    if (this.#definitions.has(remote)) throwMisplaced(child);
-    return undefined;
+    if (local === NO_CELL) return undefined;
+    if (!this.#replica.isContainer(local)) throwMisplaced(child);
+    return this.#replica.type(local);
   }
 
   /**
@@ -304,6 +304,18 @@ class DistinctNumbers {
     this.#last = n;
     this.list.push(n);
     return true;
+  }
+
+  has(n: number): boolean {
+    if (this.#all !== undefined) return this.#all.has(n);
+    // The list ascends, so a binary search finds the number.
+    let low = 0;
+    for (let high = this.list.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if ((this.list[middle] as number) < n) low = middle + 1;
+      else high = middle;
+    }
+    return low < this.list.length && this.list[low] === n;
   }
 }
 

@@ -65,10 +65,4 @@ export class CellDefinitions {
   keyEnd(i: number): number {
     return this.#records[i * FIELDS + KEY_END] as number;
   }
-
-  /** Whether the message defines this number. Cost: proportional to the number of definitions. */
-  has(number: number): boolean {
-    for (let i = 0; i < this.count; i++) if (this.number(i) === number) return true;
-    return false;
-  }
 }
