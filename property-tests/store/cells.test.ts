@@ -77,7 +77,7 @@ class CellsAndMap {
 test('a cell is found by its name, type and parent after any sequence of creations and removals', () => {
   const step = fc.record({ name, tag: fc.integer({ min: 1, max: 2 }), of: fc.nat(5), drop: fc.boolean() });
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
+    fc.property(fc.array(step, { maxLength: 120, size: 'max' }), (steps) => {
       const both = new CellsAndMap();
       const answers = steps.map((s) => both.step(s));
       expect(answers.map(([found]) => found)).toEqual(answers.map(([, expected]) => expected));
@@ -91,10 +91,37 @@ test('a name in bytes finds the cell that was created with the same name as a st
   fc.assert(
     fc.property(name, fc.nat(3), (text, parent) => {
       const cells = new Cells();
+      for (const each of 'abc') cells.create(2, cells.encode(each, 0), 0, 0);
       const bytes = new TextEncoder().encode(text);
       const made = cells.create(1, cells.encode(text, parent), parent, 0);
       expect(cells.find(1, cells.encodeBytes(bytes, parent), parent)).toBe(made);
       expect([...cells.keyBytes(made)]).toEqual([...bytes]);
+    }),
+    RUNS,
+  );
+});
+
+test('a container knows whether its children are exactly the cells after it', () => {
+  const owners = fc.array(fc.oneof({ weight: 30, arbitrary: fc.constant(true) }, fc.constant(false)), {
+    maxLength: 20,
+  });
+  fc.assert(
+    fc.property(fc.nat(17), owners, fc.nat(30), (first, rest, dropped) => {
+      const cells = new Cells();
+      const parent = cells.create(1, cells.encode('parent', 0), 0, 0);
+      const children = new Set<number>();
+      for (const [i, isChild] of [...Array<boolean>(first).fill(true), ...rest.slice(0, 2)].entries()) {
+        const above = isChild ? parent : 0;
+        const cell = cells.create(1, cells.encode(`${i}`, above), above, 0);
+        if (isChild) children.add(cell);
+      }
+      const isSmall = [...children].every((cell) => cell <= parent + 15);
+      if (children.delete(dropped)) cells.drop(dropped);
+      const areNext = isSmall && [...children].every((cell) => cell <= parent + children.size);
+      const counts = Array.from({ length: 40 }, (_, count) => count);
+      expect(counts.filter((count) => cells.hasOnlyNextChildren(parent, count))).toEqual(
+        areNext ? [children.size] : [],
+      );
     }),
     RUNS,
   );

@@ -12,7 +12,7 @@ import { runs } from '../runs.js';
 /** Times of one, four, five, seven and eight bytes. The first ones lie within seconds after the start of 2020. */
 const TIMES = [0, 1_577_836_810_000, 1_577_836_900_000, 1_700_000_000_000, 1_800_000_000_000];
 const NAMES = ['state', 'statf', 'é', 'a name that does not fit into the record'];
-const IDS = ['a', 'b'];
+const IDS = ['a', 'b', 'c', 'é'];
 
 const primitive = fc.oneof(
   fc.stringMatching(/^[ab]{0,11}$/),
@@ -23,7 +23,10 @@ const primitive = fc.oneof(
 );
 const value = fc.oneof({ weight: 20, arbitrary: primitive }, fc.constantFrom([1], undefined, 'x'.repeat(9000)));
 const id = fc.constantFrom(...IDS);
-const field = fc.constantFrom(...NAMES);
+const field = fc.oneof(
+  { weight: 20, arbitrary: fc.constantFrom(...NAMES) },
+  fc.constantFrom('', '__proto__', '\ud800', 'n'.repeat(70_000)),
+);
 const step = fc.oneof(
   { weight: 12, arbitrary: fc.record({ kind: fc.constant('change'), id, field, value }) },
   fc.record({ kind: fc.constantFrom('delete', 'expire', 'persist', 'set with ttl', 'reverse', 'snapshot'), id }),
@@ -55,7 +58,8 @@ class Subject {
     }
     const doc = this.#calls.get(each.id);
     const found = [{ order: 'state' }, { order: 'statf' }].map((query) => this.#calls.find(query));
-    return [result, doc, found, this.store.ttl(`c:${each.id}`), this.store.vv()];
+    const key = `c:${each.id}`;
+    return [result, doc, found, this.store.ttl(key), this.store.map(key).fields(), this.store.keys(), this.store.vv()];
   }
 
   #act({ kind, id: name, field: fieldName = '', value: given, time = 0 }: Step): unknown {
@@ -83,15 +87,19 @@ class Subject {
 
 test('set has the same results with and without its fast path', () => {
   const overwrite = vi.spyOn(PlainFields.prototype, 'overwrite');
+  const create = vi.spyOn(PlainFields.prototype, 'create');
   const run = (now: number, steps: readonly Step[]): unknown[] => {
     const subject = new Subject(now);
     return steps.map((each) => subject.run(each));
   };
-  let overwritten = 0;
+  let [overwritten, created] = [0, 0];
   fc.assert(
     fc.property(fc.constantFrom(...TIMES), fc.array(step, { maxLength: 40, size: 'max' }), (now, steps) => {
       overwrite.mockReset();
+      create.mockReset();
       const fast = run(now, steps);
+      created += create.mock.results.filter((result) => result.value === true).length;
+      create.mockReturnValue(false);
       overwritten += overwrite.mock.results.filter((result) => result.value === true).length;
       overwrite.mockReturnValue(false);
       expect(fast).toEqual(run(now, steps));
@@ -99,7 +107,9 @@ test('set has the same results with and without its fast path', () => {
     runs(150),
   );
   overwrite.mockRestore();
+  create.mockRestore();
   expect(overwritten).toBeGreaterThan(20);
+  expect(created).toBeGreaterThan(20);
 });
 
 function twoRegions(): { lab: Lab; us: Engine; eu: Engine } {

@@ -101,17 +101,38 @@ export class ByteArena {
     if (owner === NO_OWNER && this.#disk?.takesNew(length) === true)
       return this.#disk.add(bytes.subarray(start, start + length), owner);
     if (length > MAX_BLOCK_BYTES) return this.#keepLong(bytes.slice(start, start + length), owner);
-    const sizeClass = this.#classFor(blockWordsFor(length));
-    const { withFreeBlocks } = sizeClass;
-    // Addresses reach 16 GiB of blocks. Beyond that, short strings are kept like long ones.
-    if (withFreeBlocks.length === 0 && this.#segments.length - this.#freeIds.length === MAX_SEGMENTS)
-      return this.#keepLong(bytes.slice(start, start + length), owner);
-    if (this.#disk?.isMemoryShort === true) this.excessBytes += length;
-    const segment = withFreeBlocks[withFreeBlocks.length - 1] ?? this.#addSegment(sizeClass);
+    const segment = this.#segmentFor(length);
+    if (segment === undefined) return this.#keepLong(bytes.slice(start, start + length), owner);
     const offset = takeBlock(segment);
     segment.words[offset] = owner;
     copyBytes(bytes, start, length, segment.bytes, contentStart(offset));
     return length * TWO_32 + addressOf(segment, offset);
+  }
+
+  /**
+   * Like `store` for a short string with an owner, and faster, because it copies four bytes at a time.
+   * @param start the word with which the string begins @param length in bytes
+   */
+  storeWords(words: Int32Array, start: number, length: number, owner: number): number {
+    const segment = this.#segmentFor(length);
+    if (segment === undefined) return this.store(new Uint8Array(words.buffer), start * 4, length, owner);
+    const offset = takeBlock(segment);
+    const block = segment.words;
+    block[offset] = owner;
+    for (let i = 0; i * 4 < length; i++) block[offset + HEADER_WORDS + i] = words[start + i] as number;
+    return length * TWO_32 + addressOf(segment, offset);
+  }
+
+  /**
+   * A segment with a free block for a string that is about to be stored. Undefined if all addresses are in use, at
+   * 16 GiB of blocks; short strings are then kept like long ones.
+   */
+  #segmentFor(length: number): Segment | undefined {
+    const sizeClass = this.#classFor(blockWordsFor(length));
+    const { withFreeBlocks } = sizeClass;
+    if (withFreeBlocks.length === 0 && this.#segments.length - this.#freeIds.length === MAX_SEGMENTS) return undefined;
+    if (this.#disk?.isMemoryShort === true) this.excessBytes += length;
+    return withFreeBlocks.length > 0 ? withFreeBlocks[withFreeBlocks.length - 1] : this.#addSegment(sizeClass);
   }
 
   /**

@@ -58,6 +58,9 @@ import { WriteGuard } from './write-guard.js';
 const YJS_CLIENT_SEED = 0x79646f63;
 const COUNTER = counters.counter.tag;
 
+/** A result of `plainCell`. */
+export const UNUSED_NAME: number = -1;
+
 export class Access {
   readonly replica: Replica;
   readonly guard: WriteGuard;
@@ -134,14 +137,16 @@ export class Access {
 
   /**
    * A fast path: the cell of a live key that is the only cell of its name, so that it has no expiry cell
-   * either. NO_CELL in all other cases. Errors: BAD_KEY, KEY_TOO_LONG.
+   * either. UNUSED_NAME if no cell has the name, and NO_CELL in all other cases. Errors: BAD_KEY, KEY_TOO_LONG.
    * @param fields the number of children that the caller is about to use; their records are prefetched
    */
   plainCell(tag: number, key: string, fields: number): number {
     const { cells, overlay } = this.replica;
     this.guard.checkReadable();
     const cell = cells.findSole(tag, this.#encodeKey(key), fields);
-    return overlay === undefined && (cells.flags(cell) & (CHECKED | LIVE)) === LIVE ? cell : NO_CELL;
+    if (overlay !== undefined) return NO_CELL;
+    if (cell === NO_CELL) return cells.rival === NO_CELL ? UNUSED_NAME : NO_CELL;
+    return (cells.flags(cell) & (CHECKED | LIVE)) === LIVE ? cell : NO_CELL;
   }
 
   /**

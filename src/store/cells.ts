@@ -7,14 +7,15 @@
  *   0        META: the length of KEY in bytes (high 16 bits), the tag (8 bits), the flags (low 8 bits); 0 if free
  *   1        FEED_ENTRY: the cell's place in the list of cells by their last change (changes.ts)
  *   2        HEAD: the first slot of the state, which is a chain of slots (crdt/slots.ts)
- *   3 to 7   the *home slot*: room for one of these slots, so that most writes touch only the record
+ *   3 to 7   the *home slot*: room for one of these slots, so that most writes touch only the record. A container
+ *            has no state, and keeps a directory of its first children there (indexes/adjacent-children.ts)
  *   8 to 15  KEY, padded with zeros, so that keys of equal length can be compared word by word. Of a key over 32 bytes,
  *            the first 28 and a reference to the rest (key-arena.ts)
  *
  * KEY holds the *encoded name* of any cell, not only of a user's key. For a child cell, such as a set element, it
  * starts with the number of the parent cell. Example: the set `tags` is cell 7. The cell of its element `red` has the
- * encoded name (7, `red`). One hash index (indexes/key-index.ts) finds all cells. It hashes only the name, so a lookup
- * also encounters cells of other types under the same name.
+ * encoded name (7, `red`). One hash index (indexes/key-index.ts) finds all cells, except the children in
+ * such a directory. Both hash only the name, so a lookup also encounters cells of other types under the same name.
  *
  * Records lie in arrays of equal size, the *segments*. The record of a cell begins at the word `recordAt(cell)` of the
  * segment `cell >>> RECORDS_BITS`.
@@ -34,6 +35,7 @@
  */
 import { assert } from '../base/assert.js';
 import type { Writer } from '../base/bytes.js';
+import { lowestBit, withoutLowestBit } from '../base/bits.js';
 import { fromUtf8 } from '../base/text.js';
 import { MAX_CELLS } from '../base/limits.js';
 import {
@@ -54,6 +56,16 @@ import {
 import { NO_SLOT } from '../crdt/slots.js';
 import type { ChildName } from './child-name.js';
 import { NameBuffer, PARENT_BYTES } from './name-buffer.js';
+import {
+  addAdjacent,
+  adjacentWithHash,
+  areOnlyAdjacent,
+  clearAdjacent,
+  isAdjacent,
+  mayHaveIndexedChildren,
+  noteIndexedChild,
+  removeAdjacent,
+} from './indexes/adjacent-children.js';
 import { KeyArena } from './indexes/key-arena.js';
 import { beginHash, finishHash, FREE_ENTRY, hashWord, KeyIndex } from './indexes/key-index.js';
 
@@ -121,6 +133,8 @@ export class Cells {
   #end = 1;
   /** Head of the free list. The word HEAD of a free record has the number of the next free cell. */
   #free = NO_CELL;
+  /** Number of children that are in the directory of their parent, and not in the hash index. */
+  #adjacentCount = 0;
   /** Number of cells that can still be created. */
   room: number;
   #arena = new KeyArena();
@@ -159,6 +173,11 @@ export class Cells {
     return this.#name.encodePart(message, start, end, parent);
   }
 
+  /** Like `encode` for the name of a field, and faster. The name must be valid. */
+  encodeChild(name: ChildName, parent: number): number {
+    return this.#name.encodeWords(name.words, name.length, parent);
+  }
+
   /**
    * Loads the parts of the index that look-ups of these hashes will need. The processor then waits for memory once
    * instead of once per look-up.
@@ -174,14 +193,35 @@ export class Cells {
 
   /** The cell of the encoded name with this type, or NO_CELL. Sets `rival`. */
   find(tag: number, length: number, parent: number): number {
+    this.rival = NO_CELL;
+    // `nameBitsOf` is written out here, because the call makes each increment slower.
+    if (parent === NO_PARENT) return this.#findIndexed(tag, length << LENGTH_SHIFT);
+    return this.#findBelow(tag, nameBitsOf(length, parent), parent);
+  }
+
+  /** `find` for a child. @param nameBits the result of `nameBitsOf` */
+  #findBelow(tag: number, nameBits: number, parent: number): number {
+    const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
+    for (
+      let left = adjacentWithHash(segment, recordAt(parent), this.#name.hash);
+      left !== 0;
+      left = withoutLowestBit(left)
+    ) {
+      const cell = parent + lowestBit(left);
+      const tagOfName = cell < this.#end ? this.#tagIfNamed(cell, nameBits) : NO_TAG;
+      if (tagOfName === tag) return cell;
+      if (tagOfName !== NO_TAG) this.rival = cell;
+    }
+    return mayHaveIndexedChildren(segment, recordAt(parent)) ? this.#findIndexed(tag, nameBits) : NO_CELL;
+  }
+
+  /** `find` in the hash index. */
+  #findIndexed(tag: number, nameBits: number): number {
     const hash = this.#name.hash;
     const entries = this.#index.table(hash);
     const fingerprint = KeyIndex.fingerprint(hash);
     const capacity = entries.length;
-    // `nameBitsOf` and `KeyIndex.after` are written out here, because the calls make each increment a tenth slower.
-    const nameBits = (length << LENGTH_SHIFT) | (parent === NO_PARENT ? 0 : CHILD);
-    this.rival = NO_CELL;
-    // Linear probing, up to the first empty entry.
+    // Linear probing, up to the first empty entry. `KeyIndex.after` is written out for the same reason as in `find`.
     for (let at = KeyIndex.startOf(hash, capacity); ; at = at + 1 === capacity ? 0 : at + 1) {
       const entry = entries[at] as number;
       if (entry === FREE_ENTRY) return NO_CELL;
@@ -241,6 +281,7 @@ export class Cells {
 
   /**
    * The cell of the encoded key if it has this type and certainly shares its name with no other cell, otherwise NO_CELL.
+   * Sets `rival`.
    * @param following the number of records after the cell's record to prefetch. The fields of a map often lie there, so
    *   the processor waits for memory only once
    */
@@ -251,6 +292,7 @@ export class Cells {
     const nameBits = nameBitsOf(length, NO_PARENT);
     const capacity = entries.length;
     let sole = NO_CELL;
+    this.rival = NO_CELL;
     for (let at = KeyIndex.startOf(hash, capacity); ; at = KeyIndex.after(at, capacity)) {
       const entry = entries[at] as number;
       if (entry === FREE_ENTRY) return sole;
@@ -259,7 +301,10 @@ export class Cells {
       this.#prefetchRecords(cell, 1 + following);
       const tagOfName = this.#tagIfNamed(cell, nameBits);
       if (tagOfName === tag) sole = cell;
-      else if (tagOfName !== NO_TAG) return NO_CELL;
+      else if (tagOfName !== NO_TAG) {
+        this.rival = cell;
+        return NO_CELL;
+      }
     }
   }
 
@@ -278,6 +323,14 @@ export class Cells {
     const entries = this.#index.table(hash);
     const nameBits = nameBitsOf(length, parent);
     const cells: number[] = [];
+    if (parent !== NO_PARENT) {
+      const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
+      for (let left = adjacentWithHash(segment, recordAt(parent), hash); left !== 0; left = withoutLowestBit(left)) {
+        const cell = parent + lowestBit(left);
+        if (cell < this.#end && this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
+      }
+      if (!mayHaveIndexedChildren(segment, recordAt(parent))) return cells;
+    }
     const capacity = entries.length;
     for (let at = KeyIndex.startOf(hash, capacity); entries[at] !== FREE_ENTRY; at = KeyIndex.after(at, capacity)) {
       const cell = KeyIndex.cellOf(entries[at] as number);
@@ -296,24 +349,52 @@ export class Cells {
     segment[base + FEED_ENTRY] = 0;
     segment[base + HEAD] = NO_SLOT;
     segment[base + HOME_WORD + NEXT] = VACANT;
+    clearAdjacent(segment, base);
     const size = wordsOf(length);
     const inline = inlineWords(size);
     for (let i = 0; i < inline; i++) segment[base + KEY + i] = this.#name.words[i] as number;
     if (inline < size) segment[base + TAIL] = this.#arena.store(this.#name.words, inline, size - inline);
-    this.#index.insert(this.#name.hash, cell);
+    if (parent === NO_PARENT) this.#index.insert(this.#name.hash, cell);
+    else this.#listChild(cell, parent);
     return cell;
   }
 
-  /** Prepares for this many further cells. */
-  reserve(more: number): void {
-    this.#index.reserve(this.#end + more);
+  /** Lets `find` find a new child, which has the encoded name. */
+  #listChild(cell: number, parent: number): void {
+    const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
+    const base = recordAt(parent);
+    assert(segment[base + HOME_WORD + NEXT] === VACANT, 'a cell with children has no state');
+    if (isAdjacent(parent, cell)) {
+      addAdjacent(segment, base, cell - parent, this.#name.hash);
+      this.#adjacentCount++;
+    } else {
+      noteIndexedChild(segment, base);
+      this.#index.insert(this.#name.hash, cell);
+    }
   }
 
-  /** Releases a cell. It must have left the feed, and its state must have been released. */
+  /** Whether the children of a cell are exactly the `count` cells after it. Reads only the cell's own record. */
+  hasOnlyNextChildren(parent: number, count: number): boolean {
+    return areOnlyAdjacent(this.#segments[parent >>> RECORDS_BITS] as Int32Array, recordAt(parent), count);
+  }
+
+  /** Prepares for this many further cells, of which the same share needs the hash index as of the present ones. */
+  reserve(more: number): void {
+    this.#index.reserve((this.#end + more) * (1 - this.#adjacentCount / this.#end));
+  }
+
+  /**
+   * Releases a cell. It must have left the feed, and its state must have been released. The cell that is dropped last is
+   * reused first.
+   */
   drop(cell: number): void {
     this.lookupVersion++;
     this.room++;
-    this.#index.remove(this.#hashOf(cell), cell);
+    const parent = this.parent(cell);
+    if (parent !== NO_PARENT && isAdjacent(parent, cell)) {
+      removeAdjacent(this.#segments[parent >>> RECORDS_BITS] as Int32Array, recordAt(parent), cell - parent);
+      this.#adjacentCount--;
+    } else this.#index.remove(this.#hashOf(cell), cell);
     const size = wordsOf(this.keyLength(cell));
     if (size > INLINE) this.#arena.release(this.#get(cell, TAIL), size - inlineWords(size));
     this.#set(cell, META, 0);
@@ -411,6 +492,17 @@ export class Cells {
     if (i < INLINE - 1 || this.keyLength(cell) <= INLINE * 4) return this.#get(cell, KEY + i);
     const tail = this.#get(cell, TAIL);
     return this.#arena.words(tail)[KeyArena.within(tail) + i - (INLINE - 1)] as number;
+  }
+
+  /** Whether the name of a key begins with these bytes. */
+  keyStartsWith(key: number, prefix: Uint8Array): boolean {
+    const { length } = prefix;
+    if (length > this.keyLength(key)) return false;
+    for (let i = 0, word = 0; i < length; i++, word >>>= 8) {
+      if ((i & 3) === 0) word = this.keyWord(key, i >>> 2);
+      if ((word & 0xff) !== prefix[i]) return false;
+    }
+    return true;
   }
 
   /** The name without the parent number. The result may be a view, which is only valid while the cell exists. */

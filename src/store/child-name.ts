@@ -15,6 +15,8 @@ export interface ChildName {
   readonly text: string;
   /** Bytes of the key, including the parent. An invalid name has a length above the limit, so it matches no cell. */
   readonly length: number;
+  /** Whether a field can have this name. */
+  readonly isValid: boolean;
   /** The words of the key after the parent. */
   readonly words: readonly number[];
 }
@@ -31,12 +33,12 @@ export function childName(text: string): ChildName {
   const known = CACHE.get(text);
   if (known !== undefined) return known;
   const length = buffer.encode(text, ANY_PARENT);
-  const isValid = length <= MAX_ELEMENT_BYTES + PARENT_BYTES;
-  const wordCount = isValid ? Math.ceil(length / 4) : 0;
+  const isEncoded = length <= MAX_ELEMENT_BYTES + PARENT_BYTES;
+  const wordCount = isEncoded ? Math.ceil(length / 4) : 0;
   const words: number[] = [];
   // Word 0 is the parent.
   for (let i = 1; i < wordCount; i++) words.push(buffer.words[i] as number);
-  const name = { text, length, words };
+  const name = { text, length, isValid: isEncoded && text !== '__proto__', words };
   if (text.length > MAX_CACHED_CHARACTERS) return name;
   if (CACHE.size === MAX_CACHED) CACHE.clear();
   CACHE.set(text, name);

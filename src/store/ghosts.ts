@@ -153,11 +153,10 @@ export class Ghosts {
   /** Removes the cells from the indexes of names, so that their numbers can be reused. */
   #freeCells(dropped: ReadonlySet<number>): void {
     const { cells } = this.#replica;
-    const children = [...dropped].filter((cell) => cells.isChild(cell));
-    const keys = [...dropped].filter((cell) => !cells.isChild(cell));
-    for (const cell of keys) this.#keyOrderOf(cell).forget(cell);
-    // Children first, because the name of a child contains the number of its parent.
-    for (const cell of [...children, ...keys]) cells.drop(cell);
+    for (const cell of dropped) if (!cells.isChild(cell)) this.#keyOrderOf(cell).forget(cell);
+    // The highest number first, so that the numbers are reused in ascending order. The fields of a new document then
+    // follow its cell again (indexes/adjacent-children.ts).
+    for (const cell of Int32Array.from(dropped).sort().reverse()) cells.drop(cell);
   }
 
   #keyOrderOf(cell: number): KeyOrder {

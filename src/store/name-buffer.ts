@@ -77,6 +77,20 @@ export class NameBuffer {
     return length;
   }
 
+  /** Encodes a name whose words are known from an earlier call with another parent. Returns `length`. */
+  encodeWords(nameWords: readonly number[], length: number, parent: number): number {
+    const words = this.words;
+    words[0] = parent;
+    let hash = hashWord(beginHash(length, parent), parent);
+    for (let i = 0; i < nameWords.length; i++) {
+      const word = nameWords[i] as number;
+      words[i + 1] = word;
+      hash = hashWord(hash, word);
+    }
+    this.hash = finishHash(hash);
+    return length;
+  }
+
   /** Encodes a name that is already UTF-8. Returns its length in bytes. */
   encodeBytes(bytes: Uint8Array, parent: number): number {
     return this.encodePart(bytes, 0, bytes.length, parent);

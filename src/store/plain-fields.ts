@@ -1,6 +1,6 @@
 /**
- * Overwrites the fields of a map in place: the fast path of `set` in a collection. It applies if each field is *plain*,
- * and gets a short primitive value. A plain field is a register whose only write was made by this node, without an
+ * Creates a map with its fields, or overwrites them in place: the fast path of `set` in a collection. It applies if each
+ * field gets a short primitive value, and is new or *plain*. A plain field is a register whose only write was made by this node, without an
  * expiry or increments. All other writes go through register-fields.ts, with the same result; a test compares both.
  *
  * This file accesses memory directly, because that takes half as many instructions as the methods of cells and slots.
@@ -16,22 +16,27 @@
  * of both fields, `#encode` writes both values after the new timestamp, `#markUnchanged` finds that `at` is the same,
  * and `#write` copies the words of `state` over the old ones.
  *
- * Invariant: nothing changes before `#write`, which cannot fail.
+ * Invariant: nothing changes before `#write` or `#writeNew`, which cannot fail.
  * Cost: about 0.2 microseconds per field, without cache misses.
  */
 import { MAX_PRIMITIVE_BYTES, NOT_WRITTEN, writeShortPrimitive } from '../base/encoded-primitive.js';
 import { Writer } from '../base/bytes.js';
 import { HEADER_WORDS, OFFSET_MASK } from '../crdt/arena-segments.js';
+import { map } from '../crdt/map.js';
 import { register } from '../crdt/register.js';
 import { ACTOR, DOT, HEAD, HOME, HOME_VALUE, HOME_WORD, NEXT, recordAt, RECORDS_BITS } from '../crdt/slot-layout.js';
 import { NO_SLOT } from '../crdt/slots.js';
-import { CONTESTED, LIVE, META, NO_CELL } from './cells.js';
+import { CONTESTED, LIVE, META, NO_CELL, NO_PARENT } from './cells.js';
 import { type ChildName, childName } from './child-name.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
 
+const MAP = map.tag;
 const REGISTER = register.tag;
+const NO_FLAGS = 0;
 const MAX_FIELDS = 64;
+/** Cells that a new map can need besides those of its fields: the map, its expiry, and one that must stay free. */
+const OTHER_CELLS = 3;
 const TWO_32 = 2 ** 32;
 /** A timestamp takes up to two words. */
 const TIME_BYTES = 8;
@@ -72,6 +77,27 @@ export class PlainFields {
   }
 
   /**
+   * Creates a map with at least one field. Returns false without changing anything if a name or value does not allow it.
+   * @param key a valid key that no cell has, of any type
+   */
+  create(key: string, names: readonly string[], values: readonly unknown[]): boolean {
+    const count = names.length;
+    const replica = this.#replica;
+    const { cells } = replica;
+    if (count > MAX_FIELDS || cells.room < count + OTHER_CELLS || !this.#guard.admitsAtOnce(count)) return false;
+    for (let i = 0; i < count; i++) if (!this.#nameAt(i, names[i] as string).isValid) return false;
+    TIME.restart();
+    TIME.uint(replica.clock.next());
+    if (!this.#encode(values, TIME.length)) return false;
+    replica.slots.compact();
+    const mapCell = cells.create(MAP, cells.encode(key, NO_PARENT), NO_PARENT, NO_FLAGS);
+    this.#writeNew(mapCell, count);
+    replica.containers.fill(mapCell, CELLS, count);
+    replica.reindex(mapCell);
+    return true;
+  }
+
+  /**
    * Sets all fields of a map. Returns false without changing anything if the map has other fields, if a field or value
    * does not allow it, or if the store has no room for the expiry that the caller may set next.
    * @param mapCell the cell of the map
@@ -82,7 +108,9 @@ export class PlainFields {
     if (count > MAX_FIELDS || overlay !== undefined || cells.room < 1 || !this.#guard.admitsAtOnce(count)) return false;
     this.#replica.slots.compact();
     if (!this.#locate(mapCell, names)) return false;
-    const hasOtherFields = this.#replica.containers.live(mapCell) !== count;
+    // The first test saves a cache miss for most documents.
+    const hasOtherFields =
+      !cells.hasOnlyNextChildren(mapCell, count) && this.#replica.containers.live(mapCell) !== count;
     if (hasOtherFields) return false;
     this.#prefetch(count);
     TIME.restart();
@@ -95,16 +123,20 @@ export class PlainFields {
     return true;
   }
 
+  /** Encodes the name of the field at this index, unless the last call had the same name there. */
+  #nameAt(i: number, text: string): ChildName {
+    const names = this.#names;
+    if (i === names.length || (names[i] as ChildName).text !== text) names[i] = childName(text);
+    return names[i] as ChildName;
+  }
+
   /** Finds the cells and blocks of the fields. Returns false if one is not plain. */
   #locate(mapCell: number, texts: readonly string[]): boolean {
     const { cells, self } = this.#replica;
-    const names = this.#names;
     let cell = mapCell;
     for (let i = 0; i < texts.length; i++) {
-      const text = texts[i] as string;
-      if (i === names.length || (names[i] as ChildName).text !== text) names[i] = childName(text);
       // Fields that were created together usually have consecutive cell numbers.
-      cell = cells.findChild(cell + 1, REGISTER, names[i] as ChildName, mapCell);
+      cell = cells.findChild(cell + 1, REGISTER, this.#nameAt(i, texts[i] as string), mapCell);
       if (cell === NO_CELL) return false;
       const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
       const at = recordAt(cell);
@@ -179,13 +211,11 @@ export class PlainFields {
 
   /** Writes each changed field under a new dot. */
   #write(count: number): void {
-    const { cells, changes, self, slots, vv } = this.#replica;
+    const { cells, slots } = this.#replica;
     const { arena } = slots;
     for (let i = 0; i < count; i++) {
       const length = NEW_LENGTHS[i] as number;
       if (length === UNCHANGED) continue;
-      // Only counts the write: after `admitsAtOnce`, it cannot throw.
-      this.#guard.checkMemory();
       const cell = CELLS[i] as number;
       const address = ADDRESSES[i] as number;
       const values = cells.records.values[cell >>> RECORDS_BITS] as Float64Array;
@@ -204,14 +234,39 @@ export class PlainFields {
         const old = values[(at >>> 1) + HOME_VALUE] as number;
         values[(at >>> 1) + HOME_VALUE] = arena.replace(old, BYTES, start * 4, length, cell);
       }
-      const dot = (vv.dots[self] as number) + 1;
-      vv.dots[self] = dot;
-      const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
-      // A dot has 48 bits: 32 in a word of their own, and 16 above the actor.
-      record[at + HOME_WORD + DOT] = dot | 0;
-      record[at + HOME_WORD + ACTOR] = ((dot * (1 / TWO_32)) << 16) | self;
-      changes.touch(cell);
+      this.#commit(cell);
     }
+  }
+
+  /** Creates the cell of each field, with the write in its home slot. */
+  #writeNew(mapCell: number, count: number): void {
+    const { cells, slots } = this.#replica;
+    for (let i = 0; i < count; i++) {
+      const cell = cells.create(REGISTER, cells.encodeChild(this.#names[i] as ChildName, mapCell), mapCell, LIVE);
+      const reference = slots.arena.storeWords(WORDS, i * WRITE_WORDS, NEW_LENGTHS[i] as number, cell);
+      const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
+      const at = recordAt(cell);
+      record[at + HEAD] = HOME + cell;
+      record[at + HOME_WORD + NEXT] = NO_SLOT;
+      (cells.records.values[cell >>> RECORDS_BITS] as Float64Array)[(at >>> 1) + HOME_VALUE] = reference;
+      CELLS[i] = cell;
+      this.#commit(cell);
+    }
+  }
+
+  /** Gives the write in the home slot of a cell a new dot, and records the change. */
+  #commit(cell: number): void {
+    const { cells, changes, self, vv } = this.#replica;
+    // Only counts the write: after `admitsAtOnce`, it cannot throw.
+    this.#guard.checkMemory();
+    const dot = (vv.dots[self] as number) + 1;
+    vv.dots[self] = dot;
+    const record = cells.records.words[cell >>> RECORDS_BITS] as Int32Array;
+    const at = recordAt(cell);
+    // A dot has 48 bits: 32 in a word of their own, and 16 above the actor.
+    record[at + HOME_WORD + DOT] = dot | 0;
+    record[at + HOME_WORD + ACTOR] = ((dot * (1 / TWO_32)) << 16) | self;
+    changes.touch(cell);
   }
 }
 

@@ -23,6 +23,16 @@ describe('cells', () => {
     expect(find(cells, 'calls:agent:')).toBe(0);
   });
 
+  it('need no memory in the hash index if they directly follow their parent', () => {
+    const [keysOnly, withFields] = [new Cells(), new Cells()];
+    for (let i = 0; i < 5000; i++) {
+      make(keysOnly, `call ${i}`);
+      const parent = make(withFields, `call ${i}`);
+      for (const field of ['state', 'from', 'at']) make(withFields, field, REGISTER, parent);
+    }
+    expect(withFields.bytes - withFields.recordBytes).toBe(keysOnly.bytes - keysOnly.recordBytes);
+  });
+
   it('are found whatever cell the caller expects', () => {
     const cells = new Cells();
     const parent = make(cells, 'document');

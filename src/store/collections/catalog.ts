@@ -73,6 +73,8 @@ export class Catalog {
   readonly #collections = new ListedCollections();
   readonly #memberships = new Memberships(this.#collections);
   #queryCount = 0;
+  /** The number of the collection that `#collectionByName` has found last. */
+  #lastFound = 0;
   /** Changed cells that are not examined yet. */
   #changedCells: ChangesReader;
   /**
@@ -512,8 +514,14 @@ export class Catalog {
   }
 
   #collectionByName(key: number): ListedCollection | undefined {
-    const [name = ''] = readDocumentKey(this.#access.replica.cells.name(key)) ?? [];
-    return this.#collections.named(name);
+    const { cells } = this.#access.replica;
+    // New documents usually belong to the same collection as the last one, which saves decoding their keys.
+    const last = this.#collections.numbered(this.#lastFound);
+    if (last !== undefined && cells.keyStartsWith(key, last.prefix)) return last;
+    const [name = ''] = readDocumentKey(cells.name(key)) ?? [];
+    const collection = this.#collections.named(name);
+    if (collection !== undefined) this.#lastFound = collection.number;
+    return collection;
   }
 
   /** Lists a document, unless it is listed, and puts its present values into the indexes. */

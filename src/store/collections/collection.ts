@@ -34,7 +34,7 @@ import { finish, LATER, type Batches, ITEMS_PER_STEP, type Steps } from '../../b
 import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { toStorable, type Value } from '../../base/value.js';
 import { map } from '../../crdt/map.js';
-import type { Access } from '../access.js';
+import { type Access, UNUSED_NAME } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import { expireIfLive, removeExpiry, requestedExpiry, writeExpiring } from '../expiry/key-expiry.js';
 import { MapHandle } from '../handles/map.js';
@@ -179,10 +179,14 @@ export class Collection<T extends object = AnyDocument> {
     const { ttl } = this.#catalog.policyOf(this.name);
     const time = requestedExpiry(access, options) ?? this.#usualExpiry(key, ttl);
     const plain = access.plainCell(map.tag, key, names.length);
-    const found = plain === NO_CELL ? access.readableCell(map.tag, key) : plain;
+    const isNew = plain === UNUSED_NAME;
+    const found = isNew ? NO_CELL : plain === NO_CELL ? access.readableCell(map.tag, key) : plain;
     // The fast paths, for documents whose fields are all registers. They cannot fail halfway, and need no rollback.
-    if (found !== NO_CELL && access.plainFields.overwrite(found, names, values)) {
-      // A plain document has no expiry that must be removed.
+    const isWritten = isNew
+      ? access.plainFields.create(key, names, values)
+      : found !== NO_CELL && access.plainFields.overwrite(found, names, values);
+    if (isWritten) {
+      // A new or plain document has no expiry that must be removed.
       if (plain === NO_CELL || time !== undefined) this.#replaceExpiry(key, time);
       return;
     }

@@ -6,7 +6,9 @@
  * Each collection has a number, by which keys refer to it (memberships.ts). A new collection does not reuse the number
  * of the one that it replaces.
  */
+import { documentPrefix } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
+import { utf8 } from '../../base/text.js';
 import { CellSet } from '../indexes/cell-set.js';
 import type { LiveQueries } from './live-queries.js';
 import type { StoredPolicy } from './policy.js';
@@ -19,6 +21,8 @@ const MAX_NUMBER = 2 ** 30 - 1;
 /** A collection in use. */
 export class ListedCollection {
   readonly name: string;
+  /** The beginning of the keys of its documents, in UTF-8. */
+  readonly prefix: Uint8Array;
   /** The first collection in use has 1, the next one 2, and so on. */
   readonly number: number;
   /** The sequence number of its last query, counted over all collections; 0 if it was never queried. */
@@ -37,6 +41,7 @@ export class ListedCollection {
 
   constructor(name: string, number: number) {
     this.name = name;
+    this.prefix = utf8(documentPrefix(name));
     this.number = number;
   }
 

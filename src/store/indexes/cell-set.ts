@@ -11,6 +11,7 @@
  * otherwise. Adding and deleting cost two binary searches and move at most 2 KiB.
  * Source: a two-level B-tree with the leaves of Roaring bitmaps (Chambi et al. 2016).
  */
+import { countBits, lowestBit, withoutLowestBit } from '../../base/bits.js';
 
 /** Maximum length of a sorted list; it then takes as much memory as a bitmap. */
 const MAX_LIST = 512;
@@ -222,20 +223,4 @@ function nthInBitmap({ first, words }: Leaf, rank: number): number {
   let bits = words[i] as number;
   for (; toSkip > 0; toSkip--) bits = withoutLowestBit(bits);
   return first + i * WORD_BITS + lowestBit(bits);
-}
-
-/** The position of the lowest set bit: 2 for 0b1100. */
-function lowestBit(word: number): number {
-  return 31 - Math.clz32(word & -word);
-}
-
-function withoutLowestBit(word: number): number {
-  return word & (word - 1);
-}
-
-/** The number of set bits. Adds neighbouring bits, then pairs, then groups of four, then all bytes. */
-function countBits(word: number): number {
-  const pairs = word - ((word >>> 1) & 0x55555555);
-  const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
-  return Math.imul((fours + (fours >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
 }

@@ -50,6 +50,18 @@ export class Containers {
     large.size++;
   }
 
+  /** Lists the first elements of a container: at least 1 and at most 64, all of them live. */
+  fill(parent: number, elements: Int32Array, count: number): void {
+    let previous = elements[count - 1] as number;
+    this.#counts.set(parent, count * (ONE_LISTED + 1));
+    this.#last.set(parent, previous);
+    for (let i = 0; i < count; i++) {
+      const element = elements[i] as number;
+      this.#next.set(previous, element);
+      previous = element;
+    }
+  }
+
   /** Records that an element became live, or was removed. */
   setLive(parent: number, element: number, isLive: boolean): void {
     const counts = this.#counts.get(parent);
