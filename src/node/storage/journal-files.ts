@@ -90,13 +90,21 @@ export class JournalFiles {
     return changedBytes > Math.max(leastBytes, this.#checkpointBytes) || this.#older.length >= MAX_FILES;
   }
 
-  /** Continues a folder whose files were read into the replica. Errors: those of the disk. */
-  async continueAfter({ files, checkpointBytes, lastNumber, isAppendable }: Recovered): Promise<void> {
+  /**
+   * Takes over the files that were read into the replica. Syncs them and their names, because the process that wrote
+   * them may have ended before it did so. Errors: those of the disk.
+   */
+  async syncRecovered({ files, checkpointBytes, lastNumber }: Recovered): Promise<void> {
+    const { disk } = this.#options;
     this.#older = [...files];
     this.#lastNumber = lastNumber;
     this.#checkpointBytes = checkpointBytes;
-    // The process that wrote the last changes may have ended before it synced them.
-    for (const { number } of files) await this.#options.disk.syncFile(journalName(number));
+    for (const { number } of files) await disk.syncFile(journalName(number));
+    if (files.length > 0) await disk.sync();
+  }
+
+  /** Opens the file for new changes. Call it after `syncRecovered`. Errors: those of the disk. */
+  async continueAfter({ isAppendable }: Recovered): Promise<void> {
     // Nothing can be appended after damage, or in an empty folder.
     if (isAppendable) this.#current = await this.#create(this.#replica.vv);
     else await this.beginCheckpoint();

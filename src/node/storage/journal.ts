@@ -181,8 +181,10 @@ export class Journal implements DiskPort {
     const recovered = await this.#recovery.run();
     this.#recovery = undefined;
     this.#damage = recovered.damage;
-    this.synced = this.#replica.vv.clone();
+    const vv = this.#replica.vv.clone();
     try {
+      await this.#files.syncRecovered(recovered);
+      this.synced = vv;
       await this.#files.continueAfter(recovered);
     } catch (error) {
       await this.#handleFailure(error as Error);

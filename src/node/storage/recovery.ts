@@ -131,6 +131,8 @@ export class Recovery {
     if (damage !== undefined && !this.#options.acceptDamage) throw refusal(damage);
     // The node will start, so the folder may change: unfinished checkpoints and replaced files are removed.
     for (const name of names) if (name.endsWith('.checkpoint')) await disk.remove(name);
+    // The name of the checkpoint that replaces them may not be durable yet.
+    if (outdated.length > 0) await disk.sync();
     for (const { number } of outdated) await disk.remove(journalName(number));
     const torn = files.flatMap((file) => file.torn ?? []);
     return {

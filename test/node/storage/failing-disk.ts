@@ -2,6 +2,7 @@
  * A disk that loses power: what was not synced is lost, torn or reordered. Each write is kept apart until a sync, and a
  * crash keeps a random part of them, possibly later ones without earlier ones.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { Disk, DiskFile, ReadableFile } from '../../../src/node/storage/disk.js';
 import type { Random } from '../../../src/testing/random.js';
 
@@ -86,18 +87,19 @@ export class FailingDisk implements Disk {
 
   async syncFile(name: string): Promise<void> {
     const content = this.#names.get(name) as Content;
-    await this.#operate();
+    await this.#operate(content.pending.length > 0);
     content.synced = joined([content.synced, ...content.pending.splice(0)]);
   }
 
   async sync(): Promise<void> {
-    await this.#operate();
+    await this.#operate(!isDeepStrictEqual(this.#synced.names, this.#names));
     this.#synced.names = new Map(this.#names);
   }
 
-  async #operate(): Promise<void> {
+  /** @param writes false for a sync without any change, which even a full disk confirms */
+  async #operate(writes = true): Promise<void> {
     await this.silence;
-    if (this.error !== undefined) throw this.error;
+    if (writes && this.error !== undefined) throw this.error;
     if (this.left-- <= 0) throw new Error('no power');
   }
 

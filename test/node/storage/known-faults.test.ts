@@ -255,3 +255,17 @@ it('reports a hole between two files, and does not apply the changes behind it',
   expect(found.damage).toContain('a part of the journal is missing');
   expect(store.counter('calls').value()).toBeLessThan(3);
 });
+
+it('does not count the changes of the process before as synced until the disk has confirmed them', async () => {
+  const disk = new FailingDisk(Random.seeded(1));
+  const first = await Machine.start(disk, { fsync: 'off' });
+  first.store.increment('calls', 5);
+  await first.settle();
+  disk.error = new Error('EIO');
+  const { journal, store } = await Machine.start(disk);
+  expect(journal.synced.covers(store.replica.vv)).toBe(false);
+  expect(await journal.save()).toBe(false);
+  disk.error = undefined;
+  expect(await journal.save()).toBe(true);
+  expect(calls(await Machine.start(disk.restarted()))).toBe(5);
+});
