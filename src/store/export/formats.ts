@@ -25,9 +25,10 @@ import {
 } from '../../base/limits.js';
 import { isSteps, listInSteps, mapInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import { compareText } from '../../base/text-order.js';
+import { toStorable } from '../../base/value.js';
 import * as logs from '../../crdt/log.js';
 import * as quantileSketches from '../../crdt/quantiles.js';
-import { FIRST_ID } from '../../crdt/stream-id.js';
+import { FIRST_ID, sortKeyOf } from '../../crdt/stream-id.js';
 import * as uniques from '../../crdt/unique.js';
 import * as windows from '../../crdt/window.js';
 import type { Access } from '../access.js';
@@ -42,12 +43,13 @@ import { Register } from '../handles/register.js';
 import type { SetHandle } from '../handles/set.js';
 import type { Sorted } from '../handles/sorted.js';
 import type { Stream } from '../handles/stream.js';
-import type { Trace } from '../handles/stream-cells.js';
+import { checkId, StreamCells, type Trace } from '../handles/stream-cells.js';
 import type { PendingEntry, Progress } from '../handles/stream-group.js';
 import type { Top } from '../handles/top.js';
 import { addEstimate, type Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
 import { scaleName } from '../scale-conflicts.js';
+import { ascendingIds, compatibleFields, safeBuckets } from './element-checks.js';
 import { bytesIn, fromJson, toLazyJson } from './json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
 
@@ -127,7 +129,7 @@ export const listFormat: KeyFormat<List> = {
  *   { group, id, consumer, … }   a pending entry of the group
  */
 export const streamFormat: KeyFormat<Stream> = {
-  elements: LIST,
+  elements: { ...LIST, newCheck: ascendingIds },
   *read(stream) {
     const value: unknown[] = yield* mapInSteps(stream.rangeInSteps(0, stream.size()), (entry) => [
       entry.id,
@@ -149,10 +151,24 @@ export const streamFormat: KeyFormat<Stream> = {
     }
     return { value };
   },
-  write(stream, { value }) {
-    for (const element of listOf(value)) writeStreamElement(stream, element);
+  write(stream, { value }, access) {
+    const entries = new ImportedEntries(access, stream.key);
+    for (const element of listOf(value)) {
+      if (Array.isArray(element)) entries.insert(element[0] as string, fromJson(element[1]));
+      else writeStreamMetadata(stream, element);
+    }
   },
 };
+
+/**
+ * Unlike `Stream.add`, accepts an identifier before the newest one, because a client can append to a stream while an
+ * import writes it. `ascendingIds` has checked the order of the imported entries.
+ */
+class ImportedEntries extends StreamCells {
+  insert(id: string, value: unknown): void {
+    this.writeValue(sortKeyOf(checkId(id)), toStorable(value));
+  }
+}
 
 const STREAM_FIELDS = Object.fromEntries(
   'last deleted removed group after read consumer seenAt activeAt id deliveredAt deliveries'
@@ -160,12 +176,7 @@ const STREAM_FIELDS = Object.fromEntries(
     .map((name) => [name, true]),
 );
 
-function writeStreamElement(stream: Stream, element: unknown): void {
-  if (Array.isArray(element)) {
-    const [id, value] = element as unknown as readonly [string, unknown];
-    stream.add(fromJson(value), { id });
-    return;
-  }
+function writeStreamMetadata(stream: Stream, element: unknown): void {
   if (!isPlainObject(element)) throw wrongArgument('an element of a stream must be a pair or an object', element);
   const { group: name, after, ...rest } = checkKnown(element, STREAM_FIELDS, 'field');
   if (name === undefined) {
@@ -214,7 +225,7 @@ export const windowFormat: KeyFormat<Window> = {
     differ(keep, windows.keepOf(access.replica.slots, anyHeadOf(access, windows.window.tag, key))),
   // `write` uses only the key of this handle. A bucket as wide as `keep` is valid for every retention.
   optionsFor: ({ keep }) => ({ keep, bucket: keep }),
-  elements: LIST,
+  elements: { ...LIST, newCheck: (_, isReplacement) => (isReplacement ? safeBuckets() : undefined) },
   *read({ key }, access) {
     const { slots } = access.replica;
     const head = headOf(access, windows.window.tag, key);
@@ -301,6 +312,7 @@ export const mapFormat: KeyFormat<MapHandle> = {
     // An object is easier to read than a list of fields.
     show: (fields) => Object.fromEntries(fields as readonly Field[]),
     writesFor: (field) => writesForField(field as Field),
+    newCheck: (_, isReplacement) => (isReplacement ? compatibleFields() : undefined),
   },
   *read(map) {
     const fields: Field[] = [];

@@ -51,7 +51,15 @@ export interface ElementFormat {
   show(elements: readonly unknown[]): unknown;
   /** Number of writes that an element takes. */
   writesFor(element: unknown): number;
+  /**
+   * Returns a check of the conditions between the elements of a key (element-checks.ts); undefined if none is needed.
+   * @param isReplacement whether the key exists. Otherwise a write may fail instead, because nothing is lost then
+   */
+  newCheck?(key: string, isReplacement: boolean): ElementCheck | undefined;
 }
+
+/** Receives the elements of one key in order, and throws if one contradicts an earlier one. */
+export type ElementCheck = (element: unknown) => void;
 
 /** Errors: BAD_ARGUMENT. */
 export function listOf<T>(value: unknown): readonly T[] {

@@ -21,7 +21,7 @@ import type { Access } from '../access.js';
 import { checkCapacity } from '../capacity.js';
 import { isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
 import { ContainerHandle } from '../handles/container.js';
-import { checkSetting, isImportable, plainWrites } from './plain-key.js';
+import { checkSetting, isImportable, newCheckOfParts, plainWrites } from './plain-key.js';
 import type { PlainKey } from './key-format.js';
 import type { Store } from '../store.js';
 
@@ -51,6 +51,8 @@ export class KeyImport {
   #continued: { readonly key: string; readonly type: string; readonly outcome: Outcome } | undefined;
   /** The objects of a key that will replace an existing one, while more of it follows. */
   #replacement: PlainKey[] | undefined;
+  /** Checks that an object of the last key fits the earlier ones. */
+  #checkPart: ReturnType<typeof newCheckOfParts> | undefined;
   /** The new key that this import has written in part, and that `abandon` must remove. */
   #incomplete: string | undefined;
   /** The keys that this and other imports have written in part. */
@@ -123,9 +125,11 @@ export class KeyImport {
     // An existing key is replaced only after all of the new one has arrived and was checked.
     if (isFirst && this.#store.type(plain.key) !== undefined) this.#replacement = [];
     const replacement = this.#replacement;
+    const checkPart = (this.#checkPart ??= newCheckOfParts(plain, replacement !== undefined));
+    yield* checkPart(plain);
     if (this.#isTrial || replacement !== undefined) yield* this.#tryWriting(plain);
     replacement?.push(plain);
-    if (plain.more !== true) this.#replacement = undefined;
+    if (plain.more !== true) this.#replacement = this.#checkPart = undefined;
     if (this.#isTrial) return;
     if (replacement === undefined) yield* this.#create(plain);
     else if (plain.more !== true) yield* this.#replace(replacement);
@@ -183,10 +187,7 @@ export class KeyImport {
     });
   }
 
-  /**
-   * Replaces a large key. Its parts were checked one by one; only ids of a stream that fall between two parts can still
-   * fail.
-   */
+  /** Replaces a key whose old or new content is large. The parts were checked alone, and against each other. */
   *#replaceInSteps(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
     const { guard, replica } = this.#access;
     checkCapacity(replica.cells, writes.length * MAX_TRANSACTION_CHANGES);
@@ -208,9 +209,16 @@ export class KeyImport {
   }
 
   *#rewrite(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
-    yield* this.#delete(last.key);
-    for (const write of writes) {
-      this.#access.guard.withReservedMemory(() => this.#store.transaction(write));
+    const isLarge = this.#isLarge(last.key);
+    if (isLarge) yield* this.#delete(last.key);
+    for (const [i, write] of writes.entries()) {
+      this.#access.guard.withReservedMemory(() =>
+        this.#store.transaction(() => {
+          // The first write fails if a part of the old key remains. The transaction then undoes the deletion.
+          if (i === 0 && !isLarge) finish(this.#delete(last.key));
+          write();
+        }),
+      );
       yield;
     }
     this.#complete(last);

@@ -14,7 +14,7 @@ import { MerganserError } from '../../base/error.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { checkKnown } from '../../base/known-options.js';
 import { MAX_TRANSACTION_WRITES } from '../../base/limits.js';
-import { isSteps, type Steps } from '../../base/steps.js';
+import { forEachInSteps, isSteps, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
 import { expiryTime } from '../expiry/key-expiry.js';
@@ -49,6 +49,24 @@ export function checkSetting(access: Access, plain: PlainKey): void {
   if (format?.hasOtherSetting?.(plain, access) !== true) return;
   const cause = `${describeValue(plain.key)} has or had another ${format.setting}, which cannot change`;
   throw new MerganserError('CONFIG_CONFLICT', `${cause}; use another name`);
+}
+
+/**
+ * Returns a function that receives each object of a key, beginning with `first`, and checks that it fits the earlier
+ * ones. Its errors: BAD_ARGUMENT; those in element-checks.ts.
+ */
+export function newCheckOfParts(first: PlainKey, isReplacement: boolean): (plain: PlainKey) => Steps<void> {
+  const { key, type } = first;
+  const { setting, elements } = dataTypeOf(type).format as KeyFormat;
+  const firstSetting = setting && first[setting];
+  const check = elements?.newCheck?.(key, isReplacement);
+  return function* checkPart(plain) {
+    if (elements === undefined && plain.more === true)
+      throw new MerganserError('BAD_ARGUMENT', `a ${type} takes one line, without "more"`);
+    if (setting !== undefined && (plain[setting] ?? firstSetting) !== firstSetting)
+      throw new MerganserError('BAD_ARGUMENT', `the lines of ${describeValue(key)} differ in "${setting}"`);
+    if (elements !== undefined && check !== undefined) yield* forEachInSteps(elements.parse(plain.value), check);
+  };
 }
 
 /**

@@ -455,3 +455,62 @@ it('an export has the exact maximum of quantiles, the last id of a stream, and a
   const shown = [copy.quantiles('latency').summary()?.max, copy.stream('events').history().last, members.length];
   expect(shown).toEqual([100, '9-9', 1200]);
 });
+
+const ENTRIES = Array.from({ length: 1000 }, (_, i) => [`${i + 2}-0`, i]);
+const HALF = 2 ** 52;
+
+it.each([
+  ['ids that fall between two parts of a line', 'stream', [{ value: [...ENTRIES, ['1-0', 0]] }]],
+  ['ids that fall between two lines', 'stream', [{ value: [['2-0', 0]] }, { value: [['2-0', 0]] }]],
+  [
+    'an entry before the last id',
+    'stream',
+    [{ value: [{ last: '9-0', deleted: '0-0', removed: 1 }] }, { value: [['2-0', 0]] }],
+  ],
+  ['a field with two types', 'map', [{ value: { a: { register: 1 } } }, { value: { a: { set: ['x'] } } }]],
+  ['a field that overflows', 'map', [{ value: { a: { counter: HALF } } }, { value: { a: { counter: HALF } } }]],
+  ['a bucket that overflows', 'window', [{ value: [[NOW, HALF]] }, { value: [[NOW, HALF]] }]],
+  ['a counter in two lines', 'counter', [{ value: HALF }, { value: HALF }]],
+  [
+    'two caps',
+    'log',
+    [
+      { cap: 5, value: [[NOW, 1]] },
+      { cap: 6, value: [[NOW, 2]] },
+    ],
+  ],
+])('a key remains, and a dry run fails too, if its replacement has %s', async (_, type, parts) => {
+  const db = store();
+  db.stream('k').add('old');
+  const before = await exported(db);
+  const text = parts
+    .map((part, i) => JSON.stringify({ key: 'k', type, ...part, more: i < parts.length - 1 }))
+    .join('\n');
+  for (const dryRun of [false, true]) {
+    await expect(importKeys(db, bytesOf(text), { replace: true, dryRun })).rejects.toThrow(MerganserError);
+    expect(await exported(db)).toBe(before);
+  }
+});
+
+it('a gauge keeps its own share if the shares of other nodes prevent its replacement', async () => {
+  const [db, other] = [store(), store('b')];
+  db.gauge('k').set(1);
+  other.gauge('k').set(2);
+  replicate(other, db);
+  const text = JSON.stringify({ key: 'k', type: 'stream', value: [...ENTRIES, ['5000-0', 0]] });
+  await expect(importKeys(db, bytesOf(text), { replace: true, dryRun: false })).rejects.toThrow(MerganserError);
+  expect(db.gauge('k').value()).toBe(3);
+});
+
+it('a stream is replaced completely although a client appends to it meanwhile', () => {
+  const db = store();
+  db.stream('k').add('old');
+  const steps = db.importKeys(true, false).add({ key: 'k', type: 'stream', value: [...ENTRIES, ['5000-0', 'last']] });
+  while (steps.next().done !== true) if (db.stream('k').size() === ENTRIES.length) db.stream('k').add('appended');
+  expect(
+    db
+      .stream('k')
+      .last(2)
+      .map(({ value }) => value),
+  ).toEqual(['last', 'appended']);
+});

@@ -1,0 +1,59 @@
+/**
+ * Checks the conditions between the elements of a key that an import writes in several parts. A trial writes each part
+ * alone (key-import.ts), so it cannot find these errors, and a replacement would meet them after it has deleted the old
+ * content.
+ *
+ * Each function returns a check that receives all elements of one key, in order. It ignores elements of a wrong form,
+ * which the write refuses.
+ */
+import { describeValue, isPlainObject } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
+import { FIRST_ID, isAfter } from '../../crdt/stream-id.js';
+import { checkId, laterOf } from '../handles/stream-cells.js';
+import type { ElementCheck } from './key-format.js';
+
+/** Errors of the check: BAD_ARGUMENT unless the identifiers of a stream's entries ascend. */
+export function ascendingIds(key: string): ElementCheck {
+  let [lastEntry, lastOfTrace] = [FIRST_ID, FIRST_ID];
+  return (element) => {
+    if (isPlainObject(element) && element['group'] === undefined && 'last' in element)
+      lastOfTrace = checkId(element['last'] as string);
+    if (!Array.isArray(element)) return;
+    const last = laterOf(lastEntry, lastOfTrace);
+    lastEntry = checkId(element[0] as string);
+    if (!isAfter(lastEntry, last))
+      throw new MerganserError('BAD_ARGUMENT', `${describeValue(key)} already has the identifier ${last}`);
+  };
+}
+
+/** Errors of the check: COUNTER_OVERFLOW if the sums for one bucket of a window exceed the safe integers together. */
+export function safeBuckets(): ElementCheck {
+  const sums = new Map<unknown, number>();
+  return (element) => {
+    if (Array.isArray(element)) addTo(sums, element[0], element[1]);
+  };
+}
+
+/** Errors of the check: TYPE_CONFLICT if a field of a map occurs with two types; COUNTER_OVERFLOW. */
+export function compatibleFields(): ElementCheck {
+  const types = new Map<string, string>();
+  const sums = new Map<unknown, number>();
+  return (element) => {
+    const [name, typed] = element as readonly [string, Readonly<Record<string, unknown>>];
+    for (const [type, content] of Object.entries(typed)) {
+      const earlier = types.get(name) ?? type;
+      if (earlier !== type)
+        throw new MerganserError('TYPE_CONFLICT', `the field ${describeValue(name)} is a ${earlier}, not a ${type}`);
+      types.set(name, type);
+      if (type === 'counter') addTo(sums, name, content);
+    }
+  };
+}
+
+function addTo(sums: Map<unknown, number>, name: unknown, n: unknown): void {
+  if (!Number.isSafeInteger(n)) return;
+  const sum = (sums.get(name) ?? 0) + (n as number);
+  if (!Number.isSafeInteger(sum))
+    throw new MerganserError('COUNTER_OVERFLOW', `the sum for ${describeValue(name)} would leave the safe integers`);
+  sums.set(name, sum);
+}
