@@ -20,6 +20,7 @@
  * Cost: about 200 bytes of heap per row; an operation replaces a row.
  */
 import { MerganserError } from '../base/error.js';
+import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { canonical, read, write } from './bounded-codec.js';
 import { type BoundedState, copyState, stateOf, stateWithoutRows } from './bounded-state.js';
 import { addObject, objectInCell, recordDot } from './cell-object.js';
@@ -39,9 +40,9 @@ const ZERO_LIMITS: Limits = { down: 0, up: 0 };
 export function value(slots: Slots, head: number, initial: number): number {
   const state = stateOf(slots, head);
   if (state === undefined) return initial;
-  let sum = state.bounds?.initial ?? initial;
-  for (const { net } of state.rows.values()) sum += net;
-  return sum;
+  let sum: ExactSum = state.bounds?.initial ?? initial;
+  for (const { net } of state.rows.values()) sum = addExactly(sum, net);
+  return clamp(sum);
 }
 
 /** The declared bounds; undefined if this generation has no operations yet. */

@@ -26,14 +26,13 @@
  */
 import type { Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
+import { clamp } from '../base/exact-sum.js';
 import { actorsInOrder, cloneChain } from './chain.js';
 import { isSentWhole, readChain, writeActor, writeChain } from './chain-codec.js';
 import type { Crdt } from './crdt.js';
 import { dropRemoved, hasUnresetSum, type MergeBase, mergeSums } from './resettable-sums.js';
 import { baseKindOf, isBaseKind, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
-
-const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
 
 /**
  * While no sum or base exceeds this limit, the total is a safe integer, even with every actor that a replica can hold:
@@ -124,12 +123,6 @@ function exactSum(slots: Slots, head: number): bigint {
     sum += isBaseKind(slots.actor(slot)) ? -number : number;
   }
   return sum;
-}
-
-/** Returns the sum, or the limit of the safe integers if it is beyond. */
-export function clamp(sum: bigint): number {
-  if (sum > MAX_SAFE) return Number(MAX_SAFE);
-  return Number(sum < -MAX_SAFE ? -MAX_SAFE : sum);
 }
 
 function isLive(slots: Slots, head: number): boolean {

@@ -15,6 +15,7 @@
  * Cost: 20 bytes per actor.
  */
 import { MerganserError } from '../base/error.js';
+import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { actorsInOrder, cloneChain, mergeLatest } from './chain.js';
 import { readChain, writeActor, writeChain } from './chain-codec.js';
 import type { Crdt } from './crdt.js';
@@ -42,14 +43,14 @@ export function share(slots: Slots, head: number, actor: number): number {
   return slot === NO_SLOT || isVoid(slots, slot) ? 0 : slots.value(slot);
 }
 
-/** The sum of all shares whose owners are alive. */
+/** The sum of all shares whose owners are alive, clamped to the safe integers. */
 export function value(slots: Slots, head: number): number {
-  let sum = 0;
+  let sum: ExactSum = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const isAlive = !isVoid(slots, slot) && !slots.actors.isHidden(slots.actor(slot));
-    if (isAlive) sum += slots.value(slot);
+    if (isAlive) sum = addExactly(sum, slots.value(slot));
   }
-  return sum;
+  return clamp(sum);
 }
 
 export const gauge: Crdt = {

@@ -15,6 +15,7 @@
  * A state is passed as `slots` and `head` (slots.ts).
  */
 import { MerganserError } from '../base/error.js';
+import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { NEVER } from '../base/expiry-time.js';
 import { FIRST_TIMESTAMP } from '../base/hlc.js';
 import type { Value } from '../base/value.js';
@@ -63,7 +64,7 @@ function addToWrite(slots: Slots, head: number, shown: number, actor: number, do
 
 /** Errors: COUNTER_OVERFLOW. @param added the sum of the actor's increments, including `n` */
 function checkSum(shown: number | string, n: number, added: number): void {
-  if (!Number.isSafeInteger(added) || !isInteger(plus(shown, n)))
+  if (!Number.isSafeInteger(added) || !isInteger(typeof shown === 'number' ? shown + n : plus(shown, n)))
     throw new MerganserError('COUNTER_OVERFLOW', `adding ${n} would leave the safe integers`);
 }
 
@@ -83,12 +84,12 @@ export function mayHaveSums(written: Value): written is number | string {
 }
 
 /** The sum of all increments of the write with this time. */
-export function sumOfIncrements(slots: Slots, head: number, time: number): number {
-  let sum = 0;
+export function sumOfIncrements(slots: Slots, head: number, time: number): ExactSum {
+  let sum: ExactSum = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (!hasValue(slots, slot)) continue;
     const header = headerOf(slots, slot);
-    if (header.time === time) sum += header.added;
+    if (header.time === time) sum = addExactly(sum, header.added);
   }
   return sum;
 }
@@ -104,11 +105,13 @@ export function isIncremented(slots: Slots, head: number, time: number): boolean
 }
 
 /**
- * Adds increments to a written number. A number that was written as a text stays a text, and may have 64 bits. Any
- * other text stays as it is: the increments then belong to a different write that happens to have the same time.
+ * Adds increments to a written number; the result is clamped to the safe integers. A number that was written as a text
+ * stays a text, and may have 64 bits. Any other text stays as it is: the increments then belong to a different write
+ * that happens to have the same time.
  */
-export function plus(written: number | string, sum: number): number | string {
+export function plus(written: number | string, sum: ExactSum): number | string {
   if (sum === 0) return written;
-  if (typeof written === 'number') return written + sum;
+  if (typeof written === 'number')
+    return Number.isSafeInteger(written) ? clamp(addExactly(written, sum)) : written + Number(sum);
   return INTEGER.test(written) ? `${BigInt(written) + BigInt(sum)}` : written;
 }

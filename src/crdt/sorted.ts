@@ -52,7 +52,9 @@ export function remove(slots: Slots, head: number, actor: number, dot: number): 
 export function add(slots: Slots, head: number, actor: number, dot: number, n: number, wasDropped: boolean): number {
   const slot = slots.find(head, actor);
   const sum = slot === NO_SLOT ? n : slots.value(slot) + n;
-  if (Math.abs(sum) > MAX_SCORE || Math.abs(score(slots, head) + n) > MAX_SCORE)
+  const before = score(slots, head);
+  // Concurrent additions may have pushed the score beyond the limit. Changes towards zero are then accepted.
+  if (Math.abs(sum) > MAX_SCORE || (Math.abs(before + n) > MAX_SCORE && before * n >= 0))
     throw new MerganserError('COUNTER_OVERFLOW', `adding ${n} would take a score beyond ±2^53`);
   if (slot !== NO_SLOT) {
     slots.setValue(slot, sum);

@@ -30,6 +30,7 @@
  * others once.
  */
 import { MerganserError } from '../base/error.js';
+import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { WINDOW_GRACE_MS } from '../base/limits.js';
 import { finish, type Steps } from '../base/steps.js';
 import { addObject, cellObject, objectInCell, recordDot, versionByMods } from './cell-object.js';
@@ -134,7 +135,7 @@ export function keepOf(slots: Slots, head: number): number | undefined {
   return cellObject<WindowState>(slots, head)?.keep;
 }
 
-/** Sums per bucket start in [from, to), unordered. */
+/** Sums per bucket start in [from, to), unordered, and clamped to the safe integers. */
 export function buckets(slots: Slots, head: number, from: number, to: number): Map<number, number> {
   return finish(bucketsInSteps(slots, head, from, to));
 }
@@ -142,10 +143,17 @@ export function buckets(slots: Slots, head: number, from: number, to: number): M
 /** Like `buckets`, with pauses. Additions that are made during a pause may be included. */
 export function* bucketsInSteps(slots: Slots, head: number, from: number, to: number): Steps<Map<number, number>> {
   const sumsByStart = new Map<number, number>();
+  // The exact sums of the buckets that have left the safe integers.
+  let large: Map<number, ExactSum> | undefined;
   let visited = 0;
   for (const { sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? []) {
-    for (const [start, sum] of sums) {
-      if (start >= from && start < to) sumsByStart.set(start, (sumsByStart.get(start) ?? 0) + sum.n);
+    for (const [start, { n }] of sums) {
+      if (start >= from && start < to) {
+        const sum = addExactly(large?.get(start) ?? sumsByStart.get(start) ?? 0, n);
+        if (typeof sum === 'bigint') (large ??= new Map()).set(start, sum);
+        else large?.delete(start);
+        sumsByStart.set(start, clamp(sum));
+      }
       if (++visited % BUCKETS_PER_STEP === 0) yield;
     }
   }

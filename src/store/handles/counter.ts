@@ -10,6 +10,7 @@ import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { unitsOf } from '../../base/decimal.js';
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
+import { clamp } from '../../base/exact-sum.js';
 import * as type from '../../crdt/counter.js';
 import { checkRanges } from '../../crdt/settings.js';
 import { type Access, checkCount } from '../access.js';
@@ -108,7 +109,7 @@ export class Counter extends Handle {
     const { sessionSums, slots } = this.access.replica;
     if (sessionSums.size === 0) return type.value(slots, this.head);
     if (this.liveCell === NO_CELL) return 0;
-    return type.clamp(BigInt(type.value(slots, this.head)) + this.#sums.total());
+    return clamp(BigInt(type.value(slots, this.head)) + this.#sums.total());
   }
 
   /** The increments of client sessions with `exactlyOnce`, which are stored outside the counter's cell. */

@@ -11,6 +11,7 @@ import {
 } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
+import { addExactly, clamp, type ExactSum } from '../../base/exact-sum.js';
 import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS, MAX_BUCKETS, MAX_DAYS } from '../../base/limits.js';
 import { finish, type Steps } from '../../base/steps.js';
 import { checkBuckets, spansIn } from '../../crdt/settings.js';
@@ -85,9 +86,9 @@ export class Window extends Handle {
   }
 
   *sumInSteps(from: number, to: number): Steps<number> {
-    let sum = 0;
-    for (const n of (yield* this.#buckets(from, to)).values()) sum += n;
-    return sum;
+    let sum: ExactSum = 0;
+    for (const n of (yield* this.#buckets(from, to)).values()) sum = addExactly(sum, n);
+    return clamp(sum);
   }
 
   /** One sum per `step` milliseconds from `from` to `to`, for a chart. */
@@ -105,12 +106,12 @@ export class Window extends Handle {
         `a series has up to ${MAX_BUCKETS} steps; this one would have ${length}`,
       );
     }
-    const series = Array.from({ length }, () => 0);
+    const series = Array.from({ length }, (): ExactSum => 0);
     for (const [start, n] of yield* this.#buckets(from, to)) {
       const i = Math.floor((start - from) / step);
-      series[i] = (series[i] ?? 0) + n;
+      series[i] = addExactly(series[i] ?? 0, n);
     }
-    return series;
+    return series.map(clamp);
   }
 
   /**
@@ -154,16 +155,16 @@ export class Window extends Handle {
     checkWhole('count', count, 1, MAX_DAYS);
     const spans = days(timeZone, this.access.replica.clock.wall, count);
     this.#checkDays(timeZone, spans);
-    const sums = spans.map(() => 0);
+    const sums = spans.map((): ExactSum => 0);
     const first = (spans[0] as Span).from;
     for (const [start, n] of yield* this.#buckets(first, (spans.at(-1) as Span).to)) {
       // Days have 23 to 25 hours, so the estimate is at most one day off.
       let i = Math.min(Math.floor((start - first) / DAY_MS), spans.length - 1);
       if (start < (spans[i] as Span).from) i--;
       else if (start >= (spans[i] as Span).to) i++;
-      sums[i] = (sums[i] as number) + n;
+      sums[i] = addExactly(sums[i] as ExactSum, n);
     }
-    return spans.map(({ from, to }, i) => ({ from, to, sum: sums[i] as number }));
+    return spans.map(({ from, to }, i) => ({ from, to, sum: clamp(sums[i] as ExactSum) }));
   }
 
   /** Removes all visible sums. */
