@@ -6,7 +6,7 @@
  * `yield`. `yield LATER` waits for other work, here until no large frame is partly merged (`replica.overlay`).
  */
 import { checkString, checkWhole } from '../base/argument.js';
-import type { MerganserError } from '../base/error.js';
+import { MerganserError } from '../base/error.js';
 import { type ExpiryOptions, NEVER } from '../base/expiry-time.js';
 import { MAX_CELLS } from '../base/limits.js';
 import { isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
@@ -30,7 +30,14 @@ import { Register } from './handles/register.js';
 import { SessionSums } from './handles/session-sums.js';
 import { counterOfSums } from './session-entries.js';
 import { addEstimate } from './handles/unique.js';
-import { expireIfLive, expiryTime, expiryVersion, removeExpiry, requestedExpiry } from './expiry/key-expiry.js';
+import {
+  expireIfLive,
+  expiryTime,
+  expiryVersion,
+  isPastExpiry,
+  removeExpiry,
+  requestedExpiry,
+} from './expiry/key-expiry.js';
 import { SnapshotView } from './snapshots/snapshot-view.js';
 import type { Rights } from './escrow/rights.js';
 import { ExpiryCleanup } from './expiry/expiry-cleanup.js';
@@ -230,22 +237,41 @@ export class Engine extends Store {
    * Moves the sums of an ended session into the counters, as increments of this node, and removes the entries of the
    * session. Only one node may call this, and only when it has all writes of the session and no node can add more.
    * Waits until large frames are merged.
+   *
+   * Returns false if it must be repeated later, because a counter has expired. Another node may be removing that
+   * counter. Its removal would miss the increment, and the counter would return without an expiry.
    */
-  *takeOverSums(session: string): Steps<void> {
+  *takeOverSums(session: string): Steps<boolean> {
     const { cells, sessionSums } = this.replica;
+    let isComplete = true;
     let count = 0;
     for (const sumsCell of sessionSums.keys()) {
       if (++count % ITEMS_PER_STEP === 0) yield;
       while (this.replica.overlay !== undefined) yield LATER;
       // The cell may have been dropped during a `yield`.
       if (!sessionSums.has(sumsCell)) continue;
-      const key = counterOfSums(cells.name(sumsCell));
-      this.#access.guard.atomically(() => {
-        const rest = new SessionSums(this.#access, key).take(session);
-        // The counter's cell exists even if the counter has just expired. An expired counter stays hidden.
-        if (rest !== 0) this.#access.incrementCell(cells.findKey(counter.tag, key), rest);
-      });
+      if (!this.#takeOverSum(counterOfSums(cells.name(sumsCell)), session)) isComplete = false;
     }
+    return isComplete;
+  }
+
+  /** `takeOverSums` for one counter. */
+  #takeOverSum(key: string, session: string): boolean {
+    const access = this.#access;
+    const sums = new SessionSums(access, key);
+    const rest = sums.contribution(session);
+    if (rest === undefined) return true;
+    if (rest !== 0 && isPastExpiry(access, key)) return false;
+    try {
+      access.guard.atomically(() => {
+        sums.removeEntry(session);
+        if (rest !== 0) access.incrementCell(this.replica.cells.findKey(counter.tag, key), rest);
+      });
+    } catch (error) {
+      // A sum that does not fit stays in its entry, where it counts until the counter is reset.
+      if (!(error instanceof MerganserError) || error.code !== 'COUNTER_OVERFLOW') throw error;
+    }
+    return true;
   }
 
   /**

@@ -152,3 +152,36 @@ describe('a counter with the sum of a session', () => {
     expect(calls(a)).toBe(1);
   });
 });
+
+describe('the takeover of the sums of an ended session', () => {
+  it('does not revive an expired counter that another node removes at the same moment', () => {
+    const { lab, a, b } = pair();
+    add(a.store, 1, 5);
+    a.store.expire('calls', 1000);
+    lab.run(100);
+    lab.cut(a, b);
+    lab.run(2000);
+    finish(b.store.takeOverSums(SESSION));
+    // A write removes an expired key without waiting for other nodes.
+    a.store.increment('calls');
+    lab.link(a, b);
+    lab.run(1000);
+    expect([calls(a), calls(b)]).toEqual([1, 1]);
+  });
+
+  it('keeps a sum that does not fit into the counter, and continues with other counters', () => {
+    const { store } = pair().a;
+    store.increment('calls', Number.MAX_SAFE_INTEGER);
+    add(store, 1, 5);
+    store.incrementOnce(store.counter('seconds'), SESSION, 2, 60);
+    finish(store.takeOverSums(SESSION));
+    store.increment('calls', -10);
+    expect([store.counter('calls').value(), store.counter('seconds').value()]).toEqual([
+      Number.MAX_SAFE_INTEGER - 5,
+      60,
+    ]);
+    store.counter('calls').reset();
+    forgetExpired(store, 0, 0, { isForgotten: () => false, close: () => undefined });
+    expect([...store.replica.sessionSums.values()].map(({ value }) => value)).not.toContain(5n);
+  });
+});

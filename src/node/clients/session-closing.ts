@@ -15,7 +15,7 @@
  * last writes. Then `us` adds the session's sum of 12 to its own sum, and deletes the record.
  *
  * While a member is unreachable, nothing is removed. If the responsible node ends meanwhile, another node closes the
- * session again (result-window.ts).
+ * session again (result-window.ts). A sum for an expired counter waits until that counter is removed or extended.
  */
 import { LATER, type Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
@@ -34,7 +34,9 @@ interface Closing {
   /** The number of the write of this node that marked the session as closed. */
   readonly dot: number;
   /** The transfer of its sums, once it has begun. */
-  steps: Steps<void> | undefined;
+  steps: Steps<boolean> | undefined;
+  /** Whether the transfer must be repeated after a pause. */
+  isPostponed?: boolean;
 }
 
 export class SessionClosing {
@@ -92,21 +94,29 @@ export class SessionClosing {
     for (let first = this.#closings[0]; first !== undefined; first = this.#closings[0]) {
       // A fenced store accepts no writes, because the node stops or was evicted.
       if (this.#store.isFenced || !cluster.isKnownToAll(first.dot)) return this.#runAfter(INTERVAL_MS);
+      if (first.isPostponed === true) {
+        for (const closing of this.#closings) closing.isPostponed = false;
+        return this.#runAfter(INTERVAL_MS);
+      }
       // Another node may have taken over since the last slice.
-      if (first.session.isClosedHere && !this.#removeRemains(first, end)) return this.#runAfter(SLICE_PAUSE_MS);
+      const outcome = first.session.isClosedHere ? this.#removeRemains(first, end) : 'done';
+      if (outcome === 'paused') return this.#runAfter(SLICE_PAUSE_MS);
       this.#closings.shift();
-      this.#onRemoved(first.session);
+      if (outcome === 'done') this.#onRemoved(first.session);
+      else this.#closings.push({ ...first, steps: undefined, isPostponed: true });
     }
   }
 
-  /** Takes over the session's sums and deletes its record. Returns false if that must continue after the time `end`. */
-  #removeRemains(closing: Closing, end: number): boolean {
+  /** Takes over the session's sums and deletes its record. Pauses at the time `end`. */
+  #removeRemains(closing: Closing, end: number): 'done' | 'paused' | 'postponed' {
     const { session } = closing;
     closing.steps ??= this.#store.takeOverSums(session.id);
-    for (let step = closing.steps.next(); step.done !== true; step = closing.steps.next())
-      if (step.value === LATER || performance.now() >= end) return false;
+    let step = closing.steps.next();
+    for (; step.done !== true; step = closing.steps.next())
+      if (step.value === LATER || performance.now() >= end) return 'paused';
+    if (!step.value) return 'postponed';
     session.refresh();
     session.deleteWindow();
-    return true;
+    return 'done';
   }
 }

@@ -109,6 +109,13 @@ export function timeLeft(access: Access, key: string): number | undefined {
   return time === NEVER ? Number.POSITIVE_INFINITY : Math.max(1, time - index.timeToCompareWith(expiryCell));
 }
 
+/** Whether the time of a key that is not a register has come, and the key was not removed yet. */
+export function isPastExpiry(access: Access, key: string): boolean {
+  const { expiryIndex: index } = access.replica;
+  const cell = access.expiryCell(key);
+  return cell !== NO_CELL && index.timeOf(cell) <= index.timeToCompareWith(cell);
+}
+
 /** When an existing key expires, in milliseconds since 1970, or NEVER. */
 export function expiryTime(access: Access, type: TypeName, key: string): number {
   const expiryCell = expiryCellOf(access, type, key);

@@ -77,18 +77,19 @@ export class SessionSums extends ContainerHandle {
     return container !== NO_CELL && this.isLive(this.access.elementCell(registers.register.tag, container, session));
   }
 
-  /** Removes the entry of a session. Returns its contribution to the counter. */
-  take(session: string): number {
-    if (!this.has(session)) return 0;
-    const cell = this.access.elementCell(registers.register.tag, this.readableCell(), session);
-    const contribution = contributionOf(this.#read(cell));
-    this.removeElement(cell);
-    return contribution;
+  /** The amount that a session adds to the counter; undefined if the session has no entry. */
+  contribution(session: string): number | undefined {
+    return this.has(session) ? contributionOf(this.#read(this.#entry(session))) : undefined;
+  }
+
+  /** Requires that the session has an entry. */
+  removeEntry(session: string): void {
+    this.removeElement(this.#entry(session));
   }
 
   /**
    * Removes the empty entries of ended sessions. Such an entry survives if one node resets the counter while another
-   * node removes the entry.
+   * node removes the entry, or if its sum did not fit into the counter before a reset.
    */
   dropRemains(isEnded: (session: string) => boolean): void {
     for (const cell of this.#entries())
@@ -104,6 +105,10 @@ export class SessionSums extends ContainerHandle {
   #entries(): number[] {
     const container = this.mergedContainer();
     return Array.from(this.access.replica.containers.children(container)).filter((cell) => this.isLive(cell));
+  }
+
+  #entry(session: string): number {
+    return this.access.elementCell(registers.register.tag, this.readableCell(), session);
   }
 
   #writableEntry(session: string): number {

@@ -179,6 +179,29 @@ describe("a client's session", () => {
     expect(() => open('one more', 'shop')).not.toThrow();
   });
 
+  it('keeps its record, but delays no other session, while a counter with its sum is expired', () => {
+    const { store, timers, sessions } = setUp();
+    const counters = ['expired', 'lasting'];
+    for (const name of counters) {
+      const carrier = new Carrier();
+      const { session } = sessions.find(name);
+      session.countsOnce = true;
+      sessions.attach(session, carrier);
+      session.save();
+      store.incrementOnce(store.counter(name), name, 1, 5);
+      sessions.detach(session, carrier);
+    }
+    store.expire('expired', 1000);
+    const stored = (): string[] => counters.filter((id) => store.reservedRegister(`session/${id}`).get() !== undefined);
+    for (let passed = 0; passed < 2 * HOUR; passed += SWEEP) timers.pass(SWEEP);
+    expect(stored()).toEqual(['expired']);
+    // This write removes the expired counter.
+    store.increment('expired');
+    for (let i = 0; i < 2; i++) timers.pass(SWEEP);
+    expect(stored()).toEqual([]);
+    expect(counters.map((name) => store.counter(name).value())).toEqual([1, 5]);
+  });
+
   it('is not forgotten here while another node continues it', () => {
     const { store, timers, sessions } = setUp();
     const carrier = new Carrier();
