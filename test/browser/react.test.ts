@@ -143,6 +143,35 @@ it('a query that changes with each rendering ends its component with an error', 
   page.close();
 });
 
+it('a component can select many documents in a row that other components show already', async () => {
+  const ids = Array.from({ length: 60 }, (_, i) => `${i}`);
+  for (const id of ids) node.store.collection('rows').set(id, { id });
+  const page = await pageWith(`
+    import { useState } from 'react';
+    import { flushSync } from 'react-dom';
+    import { createRoot } from 'react-dom/client';
+    import { createClient } from 'merganser/client';
+    import { useDocument } from 'merganser/react';
+    const rows = createClient('${node.url}').collection('rows');
+    function Row({ id }) {
+      return <li>{useDocument(rows, id)?.id}</li>;
+    }
+    function Detail() {
+      const [selected, select] = useState('0');
+      globalThis.select = (id) => flushSync(() => select(id));
+      return <p>{useDocument(rows, selected)?.id}</p>;
+    }
+    createRoot(document.getElementById('root')).render(
+      <>{${JSON.stringify(ids)}.map((id) => <Row key={id} id={id} />)}<Detail /></>);`);
+  const tab = await chromium.context.newPage();
+  await tab.goto(page.url);
+  await expect.poll(() => tab.locator('li').allTextContents()).toEqual(ids);
+  await tab.evaluate(`${JSON.stringify(ids)}.forEach(select)`);
+  expect(await tab.locator('p').allTextContents()).toEqual(['59']);
+  await tab.close();
+  page.close();
+});
+
 it('a component that was hidden for long shows each new value without a gap', async () => {
   const page = await pageWith(`
     import { Activity, useState } from 'react';

@@ -1,10 +1,11 @@
 /** Tests how unanswered calls end, and that errors point to the caller. */
 import { getEventListeners } from 'node:events';
-import { setFlagsFromString } from 'node:v8';
+import { promiseHooks, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, createClient, type Database, type MerganserError } from '../../src/client/index.js';
 import { createNode, type MerganserNode } from '../../src/node/index.js';
+import { nextTurn } from '../next-turn.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 
@@ -293,4 +294,20 @@ describe('the stack of an error', () => {
       Array(errors.length).fill(expect.stringContaining('limits.test.ts')),
     );
   });
+});
+
+it('the deletions of a transaction leave nothing in memory', async () => {
+  const db = await aClient(urlOf(await aNode()));
+  // A function that awaits a promise stays in memory as long as that promise. So does the promise that it returns.
+  const promises: WeakRef<object>[] = [];
+  const stop = promiseHooks.onInit((promise) => void promises.push(new WeakRef(promise))) as () => void;
+  const done = db.transaction((tx) => {
+    for (let i = 0; i < 100; i++) tx.delete(`key ${i}`);
+    stop();
+  });
+  await done;
+  await nextTurn();
+  collectGarbage();
+  expect(promises.length).toBeGreaterThan(100);
+  expect(promises.filter((promise) => promise.deref() !== undefined).length).toBeLessThan(10);
 });

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { MerganserError } from '../../../src/base/error.js';
 import { Gateway } from '../../../src/node/clients/gateway.js';
@@ -11,9 +11,11 @@ import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js'
 import { type NodeMessageHandler, readNodeMessage } from '../../../src/protocol/answer.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { Engine } from '../../../src/store/engine.js';
+import { Members } from '../../../src/sync/membership/members.js';
+import { Rejection } from '../../../src/sync/membership/rejection.js';
 import { openAccess } from '../open-access.js';
 import { ManualTimers } from '../manual-timers.js';
-import { atTheEnd } from '../nodes.js';
+import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { operation, RawClient } from '../raw-client.js';
 
 const SWEEP_MS = 15_000;
@@ -64,6 +66,24 @@ it('serves clients again after a time in which it was suspended and the store re
   gateway.store.removeTemporaryFence();
   gateway.resume();
   expect((await RawClient.to(url)).welcome.done).toBe(1);
+});
+
+it('a node disconnects its clients while all peers refuse it, and serves them again afterwards', async () => {
+  const us = await aNode({ region: 'us' });
+  const ticks = vi.spyOn(Rejection.prototype, 'tick');
+  atTheEnd(() => ticks.mockRestore());
+  await vi.waitFor(() => expect(ticks).toHaveBeenCalled());
+  await (await aNode({ region: 'eu', join: [urlOf(us)] })).ready();
+  const db = await aClient(urlOf(us));
+  const disconnected = new Promise((resolve) => void db.on('disconnected', resolve));
+  const links = vi.spyOn(Members.prototype, 'isAnyLinked', 'get').mockReturnValue(false);
+  atTheEnd(() => links.mockRestore());
+  const longAgo = Number.NEGATIVE_INFINITY;
+  (ticks.mock.contexts[0] as Rejection).noteRefusal('STALE_INCARNATION', 'a later one is known', longAgo);
+  await disconnected;
+  links.mockRestore();
+  await db.counter('calls').increment();
+  expect(us.store.counter('calls').value()).toBe(1);
 });
 
 it('confirms no write when it closes a connection and drops the message with the error of that write', () => {
