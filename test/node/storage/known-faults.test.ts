@@ -233,6 +233,8 @@ it('does not start with data of a type that the program does not know, and chang
 it('keeps what the disk confirmed, although the process before had not synced its last changes', async () => {
   const disk = new FailingDisk(Random.seeded(1));
   const first = await Machine.start(disk, { fsync: 'off' });
+  // The first checkpoint is synced under every policy.
+  await first.settle();
   first.store.increment('calls', 5);
   await first.settle();
   // The process is killed, and the next one uses the same disk. Then the power fails.
@@ -259,6 +261,8 @@ it('reports a hole between two files, and does not apply the changes behind it',
 it('does not count the changes of the process before as synced until the disk has confirmed them', async () => {
   const disk = new FailingDisk(Random.seeded(1));
   const first = await Machine.start(disk, { fsync: 'off' });
+  // The first checkpoint is synced under every policy.
+  await first.settle();
   first.store.increment('calls', 5);
   await first.settle();
   disk.error = new Error('EIO');
