@@ -17,17 +17,18 @@ import { packedSchema } from './packed-schema.js';
  * name that is missing here only costs a few bytes.
  */
 const INTERNAL_NAMES = `
-  abandon acked any areWaiting attach buffered byte calledAt calls cancel cancelTimeout catchUp check closed
-  closeSnapshot closingError conditions confirm connectionProblem declaration declareCollection define deliver
-  detach document done emit encoded end endMove endTurn events executed expiry failed failures field finish flush flushSoon
-  flushWhenRoom found handle ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty
-  isInternal isKnown isNested isObject isResumed keep keyOf kind label lastProblem listener newBatch noteCall
-  noteCalled noteExecuted noteReceived noteRefused numberOf operation pause ping pong position problem
-  problems promise promised readDone readFailed readOfKey readToken ready received refuse refused release
-  removeAbortListener repeatShare repeatShares request rest restart result resume scheduleSearch sendBye sent sequence
-  setDocument settle silent sink snapshotRead start stateSum stop string subscriptionInterrupted subscriptionRefused
-  subscriptionValue target targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom
-  welcome welcomed whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone`;
+  abandon acked addWrite answeredUpTo any areWaiting attach beginSession buffered byte calledAt calls cancel
+  cancelTimeout catchUp check closed closeSnapshot closingError conditions confirm connectionProblem declaration
+  declareCollection define deliver detach document done drop dropIfUnwanted effect emit encoded end endMove endTurn
+  events executedUpTo expiry failed failures field finish flush flushSoon flushWhenRoom forget found handle
+  highestAnswered ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty isInternal
+  isKnown isNested isObject isResumed keep keyOf kind label lastId lastProblem listener newBatch noteCall noteCalled
+  noteExecuted noteReceived numberOf operation pause ping pong position problem problems promise promised readDone
+  readFailed readOfKey readToken ready received refuse refused release removeAbortListener removeCall repeatShare
+  repeatShares request rest restart result resume scheduleSearch sendBye sent sequence setDocument settle shareRecord
+  silent sink snapshotRead start stateSum stop string subscriptionInterrupted subscriptionRefused subscriptionValue
+  sumRecord target targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom welcome welcomed
+  whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone`;
 
 /** States and kinds that the client only compares, and that become numbers. None may be part of the API or of a message. */
 const INTERNAL_STRINGS = 'accepted dialling greeted paused pausing stopped subscription waiting'.split(' ');

@@ -238,15 +238,15 @@ export class Database extends KeyWrites {
 
   status(options: NoOptions = NO_OPTIONS): DatabaseStatus {
     checkKnown(options, NO_OPTIONS);
-    const { last, acked } = this.#session.position;
+    const { lastId, answeredUpTo } = this.#session.position;
     return {
       state: this.#state,
       session: this.#session.name,
       connected: this.#connected,
       queued: this.#session.queued,
       subscriptions: this.#session.subscriptions,
-      lastWrite: last,
-      ackedWrite: acked,
+      lastWrite: lastId,
+      ackedWrite: answeredUpTo,
     };
   }
 

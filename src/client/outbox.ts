@@ -10,7 +10,8 @@
  */
 import type { Operation } from '../protocol/operands.js';
 import { BatchWriter } from '../protocol/request.js';
-import type { Call, PendingCalls } from './pending.js';
+import type { Call } from './pending.js';
+import type { PendingWrites } from './pending-writes.js';
 import type { Subscription } from './subscriptions.js';
 import { TargetNumbers, type Target } from './target.js';
 
@@ -32,17 +33,14 @@ const MAX_BATCH_BYTES = 1024 * 1024;
 const MAX_BUFFERED_BYTES = 1024 * 1024;
 
 export class Outbox {
-  readonly #writes: PendingCalls;
-  readonly #dropsWrite: (write: Call) => boolean;
+  readonly #writes: PendingWrites;
   #items: Item[] = [];
   #targets = new TargetNumbers();
   /** The number of this turn of the event loop, counting only turns with calls. */
   #turn = 0;
 
-  /** @param dropsWrite called before a write is sent; returns true if the session has dropped the write instead */
-  constructor(writes: PendingCalls, dropsWrite: (write: Call) => boolean) {
+  constructor(writes: PendingWrites) {
     this.#writes = writes;
-    this.#dropsWrite = dropsWrite;
   }
 
   /** Notes the turn of an item, and queues it if there is a connection. Otherwise `restart` receives the item later. */
@@ -85,10 +83,10 @@ export class Outbox {
   }
 
   /** Begins a batch. @param first the number of its first write */
-  newBatch(durable = 0, first: number = this.#writes.last + 1): BatchWriter {
+  newBatch(durable = 0, first: number = this.#writes.lastId + 1): BatchWriter {
     // The node keeps only so many errors and results. A write that waits for another region must not make it keep more.
-    const { acked, executed } = this.#writes;
-    return new BatchWriter(first, Math.max(acked, executed), durable);
+    const { answeredUpTo, executedUpTo } = this.#writes;
+    return new BatchWriter(first, Math.max(answeredUpTo, executedUpTo), durable);
   }
 
   /**
@@ -97,7 +95,8 @@ export class Outbox {
   #sendBatch(channel: Channel, items: readonly Item[], from: number): number {
     // The head of the batch has the number and the `durable` of the first write that is not dropped, if there is one.
     let at = from;
-    while (at < items.length && (items[at]?.kind !== 'write' || this.#dropsWrite(items[at] as Call))) at += 1;
+    while (at < items.length && (items[at]?.kind !== 'write' || this.#writes.dropIfUnwanted(items[at] as Call)))
+      at += 1;
     const firstWrite = items[at] as Call | undefined;
     const batch = this.newBatch(firstWrite?.durable, firstWrite?.id);
     let i = from;
@@ -106,7 +105,8 @@ export class Outbox {
     for (; i < items.length; i += 1) {
       const item = items[i] as Item;
       // A cancelled call is left out. The end of a subscription must be sent.
-      if (item.kind === 'write' ? this.#dropsWrite(item) : item.kind === 'read' && item.isCancelled) continue;
+      if (item.kind === 'write' ? this.#writes.dropIfUnwanted(item) : item.kind === 'read' && item.isCancelled)
+        continue;
       // The writes of a batch are numbered consecutively. Repeated or cancelled writes can leave gaps, which start a
       // new batch.
       if (item.kind === 'write' && (item.durable !== firstWrite?.durable || item.id !== nextWriteId)) break;

@@ -1,12 +1,6 @@
 /**
- * The calls of a client that wait for an answer. A session has one table for its writes and one for its reads. Each
- * table numbers its calls from 1.
- *
- * Answers can arrive out of order: a write that waits for another region does not delay later ones. `acked` is the
- * number before the oldest unanswered write. `executed` may be higher, because a node executes writes in order.
- *
- * Example: the writes 1 to 4 were sent. 2 and 3 are answered, while 1 still waits for another region, so `acked` is 0
- * and `executed` is 3. When 1 is answered as well, `acked` becomes 3.
+ * The calls of a client that wait for an answer. A session has one table for its reads and one for its writes
+ * (pending-writes.ts). Each table numbers its calls from 1.
  *
  * Cost: one object and one promise per call.
  */
@@ -93,23 +87,16 @@ export function rejectAll(calls: readonly Call[], code: ErrorCode, message: (cal
 export class PendingCalls {
   /** In the order of the calls. */
   readonly #calls = new Map<number, Call>();
-  readonly #kind: Call['kind'];
   /** The number of the last call. */
-  last = 0;
-  /** The present node has executed the writes up to this number, and their errors and results have arrived. */
-  executed = 0;
-
-  constructor(kind: Call['kind']) {
-    this.#kind = kind;
-  }
+  lastId = 0;
 
   get size(): number {
     return this.#calls.size;
   }
 
-  /** All calls up to this number are answered. */
-  get acked(): number {
-    const [oldest = this.last + 1] = this.#calls.keys();
+  /** No call up to this number waits for an answer. For writes, the protocol calls it `acked`. */
+  get answeredUpTo(): number {
+    const [oldest = this.lastId + 1] = this.#calls.keys();
     return oldest - 1;
   }
 
@@ -118,8 +105,8 @@ export class PendingCalls {
     return [...this.#calls.values()];
   }
 
-  add(target: Target, operation: Operation, durable = 0): Call {
-    const call = new Call(this.#kind, (this.last += 1), target, operation, durable);
+  add(kind: Call['kind'], target: Target, operation: Operation, durable = 0): Call {
+    const call = new Call(kind, (this.lastId += 1), target, operation, durable);
     this.#calls.set(call.id, call);
     return call;
   }
@@ -129,9 +116,16 @@ export class PendingCalls {
   }
 
   /** Removes and returns a call that is answered or will not be sent again; undefined if it was removed before. */
-  remove(id: number): Call | undefined {
+  removeCall(id: number): Call | undefined {
     const call = this.#calls.get(id);
     this.#calls.delete(id);
     return call;
+  }
+
+  /** Rejects and removes the selected calls, which will not be sent again. */
+  drop(code: ErrorCode, message: string, isSelected: (call: Call) => boolean): void {
+    const calls = this.all().filter(isSelected);
+    rejectAll(calls, code, () => message);
+    for (const call of calls) this.removeCall(call.id);
   }
 }

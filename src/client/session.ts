@@ -2,18 +2,9 @@
  * A client session: numbers the calls of a client, and assigns the node's answers to them. It outlives connections.
  *
  * Reads and writes are numbered separately, and a write keeps its number (`id`) for ever. After a reconnect, the node's
- * first answer, the *welcome*, reports `done`: the number of the last write that the node has executed. The client
- * sends the unanswered writes above `done` again, in their original order with the reads, except those that were
- * aborted or have timed out. Unanswered writes up to `done` are complete; if they require durability, the client
- * requests only the confirmation again.
- *
- * Example: the session has sent the writes 1 to 5, and the connection breaks after the answer to 2. The next welcome
- * reports 4. Then 3 and 4 are done, and the client sends 5 again.
- *
- * After a move to another node, session-reads.ts decides when reads are sent. The new node's `done` covers only the
- * writes that replication has brought to it, so unanswered writes still in transit are executed again there
- * (docs/client.md), unless later writes have overtaken them (`#rejectOvertaken`). With `exactlyOnce`, a session that the nodes may have ended gets a new id (`#renew`). `done` then
- * begins at 0, so the writes that were sent under the old id are rejected instead of repeated.
+ * first answer, the *welcome*, reports the last write that the node has executed. The session then sends the later
+ * writes and all reads again, in their original order. pending-writes.ts has a picture of this, and the exceptions.
+ * After a move to another node, session-reads.ts decides when reads are sent.
  *
  *   the application makes a call   `write`, `read`, `subscribe`: queue it in the outbox (outbox.ts)
  *   the turn ends                  `flush`: sends the queued calls
@@ -30,16 +21,16 @@ import type { ExpiryOptions } from '../base/expiry-time.js';
 import { EXACTLY_ONCE_MS } from '../base/limits.js';
 import { errorOf, type NodeMessageHandler, type Welcome } from '../protocol/answer.js';
 import { CLIENT_PROTOCOL, encodeBye, encodeHello, ON_DISK } from '../protocol/request.js';
-import { isShare, Op } from '../protocol/methods.js';
+import { Op } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import type { Operation } from '../protocol/operands.js';
 import { type CallOptions, isFulfilledWithin, type KeyWriteOptions } from './call-options.js';
 import { CallTimeouts } from './call-timeouts.js';
 import { randomId, type Settings } from './connect-options.js';
 import { Outbox, type Channel } from './outbox.js';
-import { type Call, PendingCalls, rejectAll } from './pending.js';
+import { type Call, PendingCalls } from './pending.js';
+import { PendingWrites } from './pending-writes.js';
 import { SessionReads } from './session-reads.js';
-import { Shares } from './shares.js';
 import { type Subscription, SubscriptionTable } from './subscriptions.js';
 import { STORE_TARGET, type Target } from './target.js';
 
@@ -85,19 +76,15 @@ export class Session implements NodeMessageHandler {
   readonly #options: SessionOptions;
   readonly #events: SessionEvents;
   readonly #timeouts: CallTimeouts;
-  readonly #writes = new PendingCalls('write');
-  readonly #reads = new PendingCalls('read');
+  readonly #writes = new PendingWrites();
+  /** How far the writes have come, for `status`. */
+  readonly position: Readonly<Pick<PendingWrites, 'lastId' | 'answeredUpTo'>> = this.#writes;
+  readonly #reads = new PendingCalls();
   readonly #sessionReads: SessionReads;
-  /** This session's *shares*: its contributions to gauges and presences. It must send them again to a new node. */
-  readonly #shares = new Shares();
-  /** With `exactlyOnce`: the sum of this session's increments of each counter, sent again in the same way. */
-  #sums: Shares | undefined;
-  /** Whether the shares and sums were sent again, and the connection may have lost them. A pong ends the doubt. */
+  /** Whether the node may lack the shares and sums (shares.ts). A pong proves that their repetition arrived. */
   #areSharesInDoubt = false;
   readonly #subscriptions: SubscriptionTable;
-  readonly #outbox = new Outbox(this.#writes, (write) => this.#dropIfUnwanted(write));
-  /** The errors of refused declarations of policies, by their promises (`Target.declaration`). */
-  readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
+  readonly #outbox = new Outbox(this.#writes);
   #channel: Channel | undefined;
   #state: SessionState = 'waiting';
   /** The process of the node that last accepted the session, as `node@incarnation`. */
@@ -116,15 +103,13 @@ export class Session implements NodeMessageHandler {
   #turnTime: number | undefined;
   /** The `sequence` of the last call. Unlike ids, it counts reads and writes together. */
   #lastSequence = 0;
-  /** The highest write number that a node has answered. */
-  #highestAnswered = 0;
   /** The functions with which `#whenAnswered` checks its condition after each answer. */
   readonly #answerListeners = new Set<() => void>();
 
   constructor(options: SessionOptions, events: SessionEvents) {
     this.#options = options;
     this.#events = events;
-    if (options.exactlyOnce) this.#sums = new Shares();
+    if (options.exactlyOnce) this.#writes.beginSession();
     this.#sessionReads = new SessionReads(options.read === 'session', {
       request: (code, operands) => this.#request(code, operands),
       release: (waiting, error) => this.#release(waiting, error),
@@ -157,11 +142,6 @@ export class Session implements NodeMessageHandler {
     return this.#subscriptions.size;
   }
 
-  /** `last` is the number of the last write. All writes up to the number `acked` are answered. */
-  get position(): { readonly last: number; readonly acked: number } {
-    return this.#writes;
-  }
-
   /** Sends HELLO on a new connection. Everything else waits for the welcome. */
   attach(channel: Channel, token?: string): void {
     if (this.#nodeProcess !== undefined && Date.now() - this.#receivedAt > RENEW_AFTER_MS) this.#renew();
@@ -171,9 +151,9 @@ export class Session implements NodeMessageHandler {
         version: CLIENT_PROTOCOL,
         session: this.#id,
         page: this.#options.session,
-        acked: this.#writes.acked,
-        isResumed: this.#nodeProcess !== undefined && this.#writes.last > 0,
-        exactlyOnce: this.#sums !== undefined,
+        acked: this.#writes.answeredUpTo,
+        isResumed: this.#nodeProcess !== undefined && this.#writes.lastId > 0,
+        exactlyOnce: this.#options.exactlyOnce,
         token,
       }),
     );
@@ -195,15 +175,9 @@ export class Session implements NodeMessageHandler {
   close(error: MerganserError): void {
     this.#closeError = error;
     this.#timeouts.stop();
-    this.#drop(this.#unanswered(), error);
+    for (const calls of [this.#writes, this.#reads]) calls.drop(error.code, error.message, () => true);
     this.#subscriptions.clear();
     this.#noteAnswer();
-  }
-
-  /** Rejects calls, which will not be sent again. */
-  #drop(calls: readonly Call[], { code, message }: MerganserError): void {
-    rejectAll(calls, code, () => message);
-    for (const { kind, id } of calls) (kind === 'write' ? this.#writes : this.#reads).remove(id);
   }
 
   /** Resolves once no operation waits for an answer. */
@@ -234,17 +208,14 @@ export class Session implements NodeMessageHandler {
     if (refusal !== undefined) return Promise.reject(refusal);
     const durable = options?.durable ?? this.#options.durable;
     operation.expiry = expiryIn(options);
-    const write = this.#writes.add(target, operation, durable === 'disk' ? ON_DISK : durable);
-    if (isShare(operation.code)) this.#shares.noteCalled(write);
-    else if (operation.code === Op.counter.increment) this.#sums?.noteCalled(write);
-    return this.#startCall(write, options);
+    return this.#startCall(this.#writes.addWrite(target, operation, durable === 'disk' ? ON_DISK : durable), options);
   }
 
   /** Queues a read. The options must be checked, and the caller must not change the operation afterwards. */
   read<T>(target: Target, operation: Operation, options: CallOptions | undefined): Promise<T> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
-    return this.#startCall(this.#reads.add(target, operation), options);
+    return this.#startCall(this.#reads.add('read', target, operation), options);
   }
 
   /** Opens a subscription, and returns the function that ends it. The options must be checked. */
@@ -277,9 +248,9 @@ export class Session implements NodeMessageHandler {
 
   /** Why no further operation is accepted; undefined if one is. */
   #refusal(): MerganserError | undefined {
-    if (this.#closeError !== undefined || this.queued < this.#options.maxQueued)
-      return this.#closeError?.withNewStack();
-    return new MerganserError('QUEUE_FULL', `${this.queued} operations wait for an answer`);
+    const isFull = this.#closeError === undefined && this.queued >= this.#options.maxQueued;
+    if (isFull) return new MerganserError('QUEUE_FULL', `${this.queued} operations wait for an answer`);
+    return this.#closeError?.withNewStack();
   }
 
   /** Queues a call of the application, and applies its timeout and its signal. */
@@ -324,19 +295,20 @@ export class Session implements NodeMessageHandler {
     this.#turnTime = undefined;
     if (this.#isAccepted) this.#sessionReads.endTurn();
     this.#outbox.endTurn();
-    const channel = this.#channel;
-    // The outbox returns false if the socket has filled up before everything was sent.
-    if (channel !== undefined && this.#state === 'accepted' && !this.#outbox.flush(channel))
-      this.#events.flushWhenRoom();
+    if (this.#channel === undefined || this.#state !== 'accepted') return;
+    const isAllSent = this.#outbox.flush(this.#channel);
+    if (!isAllSent) this.#events.flushWhenRoom();
+    // The outbox may have dropped unwanted writes, for which no answer will come.
+    this.#noteAnswer();
   }
 
   /** Queues a read for the session's own use. A reconnect drops the read, and its promise then never settles. */
   #request<T>(code: number, operands: readonly unknown[]): Promise<T> {
-    const read = this.#reads.add(STORE_TARGET, operationOf(code, operands));
+    const read = this.#reads.add('read', STORE_TARGET, operationOf(code, operands));
     read.isInternal = true;
     const isConnected = true;
     this.#outbox.push(read, isConnected);
-    // A token is requested just before a flush.
+    // Only `flush` and `pause` request a token, and both send it at once.
     if (code !== Op.store.token) this.#scheduleFlush();
     return read.promise as Promise<T>;
   }
@@ -347,7 +319,7 @@ export class Session implements NodeMessageHandler {
    * because they would count at both nodes for a while.
    */
   async pause(ms: number): Promise<boolean> {
-    if (!this.#isAccepted || this.#sessionReads.areWaiting || !this.#shares.isEmpty) return false;
+    if (!this.#isAccepted || this.#sessionReads.areWaiting || !this.#writes.shareRecord.isEmpty) return false;
     const tokenRead = this.#sessionReads.readToken();
     this.flush();
     this.#state = 'paused';
@@ -367,23 +339,12 @@ export class Session implements NodeMessageHandler {
     this.#scheduleFlush();
   }
 
-  /**
-   * With `exactlyOnce`, continues under a new session id, because the nodes may have ended the old session. Ending it
-   * adds its sums to the counters, so sending the sums again would count them twice. Writes that were sent but not
-   * answered are rejected, because no node can tell the new session whether they were executed. Only writes of shares
-   * are repeated: the shares of the old session end with it.
-   */
+  /** With `exactlyOnce`, continues under a new session id, because the nodes may have ended the old session. */
   #renew(): void {
-    if (this.#sums === undefined) return;
+    if (!this.#options.exactlyOnce) return;
     this.#id = randomId();
-    this.#sums = new Shares();
     this.#nodeProcess = undefined;
-    this.#highestAnswered = 0;
-    const inDoubt = this.#writes.all().filter(({ sent, operation }) => sent && !isShare(operation.code));
-    const message = 'the nodes have ended the session; the write may be done';
-    this.#drop(inDoubt, new MerganserError('SESSION_EXPIRED', message));
-    for (const write of this.#writes.all())
-      if (write.operation.code === Op.counter.increment) this.#sums.noteCalled(write);
+    this.#writes.beginSession();
   }
 
   #unanswered(): Call[] {
@@ -393,30 +354,9 @@ export class Session implements NodeMessageHandler {
   /** Removes a cancelled call. A write that was sent stays until it is known whether the node has executed it. */
   #cancel(call: Call): void {
     call.isCancelled = true;
-    if (call.kind === 'read') this.#reads.remove(call.id);
-    else if (!call.sent || call.id <= this.#writes.executed) this.#forget(call);
+    if (call.kind === 'read') this.#reads.removeCall(call.id);
+    else if (!call.sent || call.id <= this.#writes.executedUpTo) this.#writes.forget(call.id);
     this.#noteAnswer();
-  }
-
-  /**
-   * Removes a queued write that is cancelled, or whose policy the node has refused, because no answer will come for a
-   * write that is not sent. Returns whether it did so.
-   */
-  #dropIfUnwanted(write: Call): boolean {
-    const { declaration } = write.target;
-    const refusal = declaration && this.#refusedPolicies.get(declaration);
-    if (refusal === undefined && !write.isCancelled) return false;
-    if (refusal !== undefined) write.reject(() => refusal.withNewStack());
-    write.isCancelled = true;
-    this.#forget(write);
-    this.#noteAnswer();
-    return true;
-  }
-
-  /** Removes a write that needs no answer. Unless it is known to be executed, it does not count for the shares. */
-  #forget({ id }: Call): void {
-    this.#noteRefused(id);
-    this.#writes.remove(id);
   }
 
   // From here on, the handlers of the node's messages (`NodeMessageHandler`) and their helpers.
@@ -424,46 +364,24 @@ export class Session implements NodeMessageHandler {
   welcome(welcome: Welcome): void {
     const channel = this.#channel;
     if (channel === undefined || this.#isAccepted) return;
-    for (const { from, to, code, message } of welcome.failures) {
-      for (let id = Math.max(from, this.#writes.acked + 1); id <= to; id += 1) this.writeFailed(id, code, message);
-    }
-    this.#rejectOvertaken(welcome.done);
-    // The failures come first, so that refused writes do not count as executed.
-    this.#noteExecuted(welcome.done);
-    this.#writes.executed = welcome.done;
+    this.#writes.welcome(welcome);
     this.#state = 'accepted';
     this.#resume(channel, welcome);
     this.#noteAnswer();
-    // If another process has answered writes after `done`, this node lacks them, and they are not sent again.
-    this.#events.welcomed(welcome, Math.max(0, this.#highestAnswered - welcome.done));
+    // Another process may have answered writes that this node lacks. They are not sent again.
+    this.#events.welcomed(welcome, Math.max(0, this.#writes.highestAnswered - welcome.done));
     this.#scheduleFlush();
   }
 
   /**
-   * Rejects the writes that the new node lacks, but that cannot be repeated. They have waited for durability at the
-   * previous node. A write would overwrite later ones that were answered there, except an increment of a counter. A
-   * write of a share would count twice if `#shares` contains it already.
-   */
-  #rejectOvertaken(done: number): void {
-    const isOvertaken = ({ id, operation: { code } }: Call): boolean =>
-      isShare(code) ? id <= this.#writes.executed : id < this.#highestAnswered && code !== Op.counter.increment;
-    const overtaken = this.#writes.all().filter((write) => write.id > done && isOvertaken(write));
-    this.#drop(
-      overtaken,
-      new MerganserError('DISCONNECTED', 'the connection to the node is lost; the write may be done'),
-    );
-  }
-
-  /**
-   * Continues after a reconnect. `done` is the last write that the node has executed, and `isKnown` whether its process
-   * already holds this session.
+   * Sends everything that the node lacks after a reconnect. `done` is the last write that the node has executed, and
+   * `isKnown` whether its process already holds this session.
    */
   #resume(channel: Channel, { node, incarnation, isKnown, done }: Welcome): void {
-    for (const { isInternal, id } of this.#reads.all()) if (isInternal) this.#reads.remove(id);
+    for (const read of this.#reads.all()) if (read.isInternal) this.#reads.removeCall(read.id);
     const process = `${node}@${incarnation}`;
     const isOtherProcess = process !== this.#nodeProcess;
     this.#nodeProcess = process;
-    for (const write of this.#writes.all()) if (write.isCancelled) this.#forget(write);
     const executed = this.#writes.all().filter(({ id }) => id <= done);
     const missing = this.#writes.all().filter(({ id }) => id > done);
     // A repeated write can have another result, or none.
@@ -473,7 +391,8 @@ export class Session implements NodeMessageHandler {
     // shares there may be outdated.
     this.#areSharesInDoubt ||= !isKnown || isOtherProcess;
     if (this.#areSharesInDoubt)
-      for (const shares of [this.#shares, this.#sums]) if (shares) this.#outbox.repeatShares(channel, shares.all());
+      for (const shares of [this.#writes.shareRecord, this.#writes.sumRecord])
+        if (shares) this.#outbox.repeatShares(channel, shares.all());
     this.#confirm(channel, executed);
     if (this.#sessionReads.areWaiting) void this.#sessionReads.catchUp();
   }
@@ -486,9 +405,8 @@ export class Session implements NodeMessageHandler {
     const subscriptions = [...this.#subscriptions.all()];
     const reads = this.#reads.all();
     this.#sessionReads.resume(isOtherProcess, [...subscriptions, ...reads]);
-    if (this.#sessionReads.areWaiting) return this.#outbox.restart(writes);
     const calls = [...reads, ...writes].sort((a, b) => a.sequence - b.sequence);
-    return this.#outbox.restart([...subscriptions, ...calls]);
+    this.#outbox.restart(this.#sessionReads.areWaiting ? writes : [...subscriptions, ...calls]);
   }
 
   /** Sends the reads that waited for the node. @param error rejects them instead */
@@ -533,35 +451,13 @@ export class Session implements NodeMessageHandler {
   }
 
   writesDone(from: number, to: number): void {
-    const last = Math.min(to, this.#writes.last);
-    this.#noteExecuted(last);
-    this.#highestAnswered = Math.max(this.#highestAnswered, last);
-    for (let id = Math.max(from, this.#writes.acked + 1); id <= last; id += 1) {
-      const write = this.#writes.remove(id);
-      write?.settle(write.result);
-    }
+    this.#writes.writesDone(from, to);
     this.#noteAnswer();
   }
 
   writeFailed(id: number, code: string, message: string): void {
-    this.#noteRefused(id);
-    const write = this.#writes.remove(id);
-    write?.reject(() => errorOf(code, message));
-    if (write?.operation.code === Op.store.declareCollection)
-      this.#refusedPolicies.set(write.promise, errorOf(code, message));
+    this.#writes.writeFailed(id, code, message);
     this.#noteAnswer();
-  }
-
-  /** Adds the writes up to `id` to the shares and sums, which are sent again after a reconnect. */
-  #noteExecuted(id: number): void {
-    this.#writes.executed = Math.max(this.#writes.executed, id);
-    this.#shares.noteExecuted(id);
-    this.#sums?.noteExecuted(id);
-  }
-
-  #noteRefused(id: number): void {
-    this.#shares.noteRefused(id);
-    this.#sums?.noteRefused(id);
   }
 
   /** Stores the value that a write returns. `writesDone` later resolves the write's promise with it. */
@@ -571,12 +467,12 @@ export class Session implements NodeMessageHandler {
   }
 
   readDone(id: number, value: unknown): void {
-    this.#reads.remove(id)?.settle(value);
+    this.#reads.removeCall(id)?.settle(value);
     this.#noteAnswer();
   }
 
   readFailed(id: number, code: string, message: string): void {
-    this.#reads.remove(id)?.reject(() => errorOf(code, message));
+    this.#reads.removeCall(id)?.reject(() => errorOf(code, message));
     this.#noteAnswer();
   }
 

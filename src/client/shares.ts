@@ -36,8 +36,8 @@ export class Shares {
     this.#waiting.set(write.id, write);
   }
 
-  /** Drops a refused write, which has no effect. */
-  noteRefused(id: number): void {
+  /** Drops a write that was refused or cancelled, and so has no effect. */
+  forget(id: number): void {
     this.#waiting.delete(id);
   }
 

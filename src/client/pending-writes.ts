@@ -1,0 +1,123 @@
+/**
+ * The unanswered writes of a session, and how far the nodes have come with them. Writes are numbered from 1 and
+ * executed in this order, but answered in any order: a write that waits for another region does not delay later ones.
+ *
+ * Example: of six writes, the node has executed four. Write 2 has the option `durable`, and waits for another region.
+ *
+ *   write               1          2          3          4          5       6
+ *                       answered   executed   answered   answered   sent    queued
+ *   `answeredUpTo`      ^  no write up to here waits for an answer
+ *   `executedUpTo`                                       ^  the present node has executed all writes up to here
+ *   `highestAnswered`                                    ^  the latest write that any node has answered
+ *   `lastId`                                                                ^
+ *
+ * After a reconnect, the node's first answer (the *welcome*) reports its own `executedUpTo`, which the protocol calls
+ * `done`. Another node has only the writes that replication has brought to it, so the position can fall:
+ *
+ *   `done` 5   write 5 is complete, although its answer was lost. Write 2 still needs a confirmation of its durability
+ *   `done` 4   write 5 is sent again. If a previous node has executed it too, it can count twice (docs/client.md)
+ *   `done` 1   the node lacks 3 and 4, which are answered and so never sent again. Write 2 is rejected if a
+ *              repetition could overwrite them (`#isOvertaken`)
+ */
+import type { MerganserError } from '../base/error.js';
+import { errorOf, type Welcome } from '../protocol/answer.js';
+import { isShare, Op } from '../protocol/methods.js';
+import type { Operation } from '../protocol/operands.js';
+import { type Call, PendingCalls } from './pending.js';
+import { Shares } from './shares.js';
+import type { Target } from './target.js';
+
+export class PendingWrites extends PendingCalls {
+  /** The errors and results of the writes up to this number have arrived, even if their answers have not. */
+  executedUpTo = 0;
+  highestAnswered = 0;
+  /** The session's *shares*: its contributions to gauges and presences. It must send them again to a new node. */
+  readonly shareRecord: Shares = new Shares();
+  /** With `exactlyOnce`: the sum of the session's increments of each counter, sent again in the same way. */
+  sumRecord: Shares | undefined;
+  /** The errors of refused declarations of policies, by their promises (`Target.declaration`). */
+  readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
+
+  addWrite(target: Target, operation: Operation, durable: number): Call {
+    const write = this.add('write', target, operation, durable);
+    if (isShare(operation.code)) this.shareRecord.noteCalled(write);
+    else if (operation.code === Op.counter.increment) this.sumRecord?.noteCalled(write);
+    return write;
+  }
+
+  /** Resolves the writes `from` to `to`, except those that have failed or were answered before. */
+  writesDone(from: number, to: number): void {
+    const last = Math.min(to, this.lastId);
+    this.#noteExecuted(last);
+    this.highestAnswered = Math.max(this.highestAnswered, last);
+    for (let id = Math.max(from, this.answeredUpTo + 1); id <= last; id += 1) {
+      const write = this.removeCall(id);
+      write?.settle(write.result);
+    }
+  }
+
+  writeFailed(id: number, code: string, message: string): void {
+    const write = this.forget(id);
+    write?.reject(() => errorOf(code, message));
+    if (write?.operation.code === Op.store.declareCollection)
+      this.#refusedPolicies.set(write.promise, errorOf(code, message));
+  }
+
+  /** Takes over the position of the node that has accepted the session, and removes writes that must not be sent. */
+  welcome({ failures, done }: Welcome): void {
+    // The failures come first, so that refused writes do not count for the shares.
+    for (const { from, to, code, message } of failures)
+      for (let id = Math.max(from, this.answeredUpTo + 1); id <= to; id += 1) this.writeFailed(id, code, message);
+    const message = 'the connection to the node is lost; the write may be done';
+    this.drop('DISCONNECTED', message, (write) => write.id > done && this.#isOvertaken(write));
+    this.#noteExecuted(done);
+    this.executedUpTo = done;
+    for (const write of this.all()) if (write.isCancelled) this.forget(write.id);
+  }
+
+  /** Whether a write that the new node lacks would do harm if it were repeated there. */
+  #isOvertaken({ id, operation: { code } }: Call): boolean {
+    // The share would count twice, because `shareRecord` includes the write already.
+    if (isShare(code)) return id <= this.executedUpTo;
+    // The write would overwrite later ones. Only increments of counters have the same effect in any order.
+    return id < this.highestAnswered && code !== Op.counter.increment;
+  }
+
+  /**
+   * With `exactlyOnce`, called for each new session id. The nodes add the sums of an old session to the counters, so
+   * sending these sums again would count them twice. Sent writes are rejected, because no node can tell the new session
+   * whether they were executed. Writes of shares stay, because the shares of the old session end with it.
+   */
+  beginSession(): void {
+    this.sumRecord = new Shares();
+    this.highestAnswered = 0;
+    const message = 'the nodes have ended the session; the write may be done';
+    this.drop('SESSION_EXPIRED', message, ({ sent, operation }) => sent && !isShare(operation.code));
+    for (const write of this.all()) if (write.operation.code === Op.counter.increment) this.sumRecord.noteCalled(write);
+  }
+
+  /** Removes a queued write that is cancelled, or whose policy the node has refused. Returns whether it did so. */
+  dropIfUnwanted(write: Call): boolean {
+    const { declaration } = write.target;
+    const refusal = declaration && this.#refusedPolicies.get(declaration);
+    if (refusal !== undefined) {
+      write.reject(() => refusal.withNewStack());
+      write.isCancelled = true;
+    }
+    if (write.isCancelled) this.forget(write.id);
+    return write.isCancelled;
+  }
+
+  /** Removes and returns a write. Unless it is known to be executed, it does not count for the shares and sums. */
+  forget(id: number): Call | undefined {
+    this.shareRecord.forget(id);
+    this.sumRecord?.forget(id);
+    return this.removeCall(id);
+  }
+
+  #noteExecuted(id: number): void {
+    this.executedUpTo = Math.max(this.executedUpTo, id);
+    this.shareRecord.noteExecuted(id);
+    this.sumRecord?.noteExecuted(id);
+  }
+}
