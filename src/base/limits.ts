@@ -151,9 +151,7 @@ export const DEFAULT_MAX_QUEUED: number = 500_000;
  * one, whose reads then fail with SNAPSHOT_CLOSED.
  */
 export const MAX_CLIENT_SNAPSHOTS: number = 4;
-/**
- * How long a snapshot stays open. A longer report should read an export. node/clients/snapshots.ts: SNAPSHOT_CLOSED.
- */
+/** How long a snapshot stays open. A longer report needs an export. node/clients/snapshots.ts: SNAPSHOT_CLOSED. */
 export const MAX_SNAPSHOT_MS: number = 600_000;
 /**
  * How long nodes keep a session with `exactlyOnce` after its client was lost. Afterwards the sums of its increments
@@ -182,9 +180,7 @@ export const MAX_RELAYED_ACTORS: number = MAX_ACTORS - 2048;
 export const MAX_DOT: number = 2 ** 48 - 1;
 /** One message from a peer. A larger frame arrives in fragments, or as a bulk transfer. */
 export const MAX_PEER_MESSAGE_BYTES: number = 4 << 20;
-/**
- * The most memory that the fragments of one frame may take until they are assembled.
- */
+/** The most memory that the fragments of one frame may take until they are assembled. */
 export const MAX_STAGED_FRAME_BYTES: number = 1 << 30;
 /** Memory for the bulk transfers of one peer until they are applied: a full store at 500 bytes per cell. */
 export const MAX_STAGED_BULK_BYTES: number = 2 ** 35;

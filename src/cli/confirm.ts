@@ -1,7 +1,4 @@
-/**
- * Asks the user questions on the terminal: for settings, and before a command that can lose data. Scripts pass flags
- * instead.
- */
+/** Interactive prompts, for settings and before a command that can lose data. Scripts pass flags instead. */
 import { createInterface } from 'node:readline/promises';
 import { MerganserError } from '../base/error.js';
 
@@ -13,7 +10,7 @@ export interface Confirmation {
   readonly question: string;
 }
 
-/** Returns whether the user agreed. Errors: BAD_ARGUMENT without a terminal and without `--yes`. */
+/** Returns whether the user agreed; a refusal sets exit code 1. Errors: BAD_ARGUMENT without a terminal or `--yes`. */
 export async function confirm({ yes = false, consequence, question }: Confirmation): Promise<boolean> {
   if (yes) return true;
   if (!process.stdin.isTTY) throw new MerganserError('BAD_ARGUMENT', `${consequence} Confirm it with --yes`);
@@ -24,10 +21,10 @@ export async function confirm({ yes = false, consequence, question }: Confirmati
   return false;
 }
 
-/** Asks one question after the other, and returns the answers. Errors: BAD_ARGUMENT if the user ends the input. */
+/** Prompts for each answer in turn, and returns the answers. Errors: BAD_ARGUMENT if the user ends the input. */
 export async function ask(questions: readonly string[]): Promise<string[]> {
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
-  // An iterator, because it keeps lines that were typed or pasted before their question.
+  // Unlike `terminal.question`, the iterator buffers lines that the user types or pastes ahead of their prompt.
   const lines = terminal[Symbol.asyncIterator]();
   const answers: string[] = [];
   for (const question of questions) {

@@ -36,9 +36,7 @@ export type ReplicatorEvent = Extract<Output, { readonly kind: 'event' }>;
 export interface DriverOptions {
   readonly store: Engine;
   readonly replicator: Replicator;
-  /**
-   * The longest delay before a write is sent, in milliseconds; cheap frames are sent earlier. 0 sends in the next turn.
-   */
+  /** The longest pause before a requested step, and so before a write is sent. 0 sends in the next turn. */
   readonly flushMs: number;
   readonly journal: Journal | undefined;
   /** Whether a backup is being written. Tombstones then stay in memory, because the backup may still need them. */
@@ -56,14 +54,12 @@ export interface DriverOptions {
   readonly finishStep: () => void;
 }
 
-/** The next step begins after this many times the duration of the last one, and after at least LEAST_PAUSE_MS. */
+/** The next step begins after this many times the duration of the last one, and after at least MIN_PAUSE_MS. */
 const PAUSE_FACTOR = 20;
-const LEAST_PAUSE_MS = 1;
+const MIN_PAUSE_MS = 1;
 /** Interval of steps without other cause. Heartbeats, silence and lag are measured in seconds. */
 const IDLE_MS = 100;
-/**
- * A large frame is merged in *slices*, one per turn of the event loop. Their size adapts, to take at most this long.
- */
+/** A large frame is merged in *slices*, one per turn of the event loop. Their size adapts to this time limit. */
 const SLICE_MS = 6;
 const FIRST_SLICE_CELLS = 1000;
 /** A version vector that covers no removal, so that `collectGhosts` drops no tombstone. */
@@ -76,7 +72,7 @@ export class Driver implements TransportEvents {
   /** A requested step that runs after the pause. */
   #delayedStep: NodeJS.Timeout | undefined;
   /** Runs a step after IDLE_MS without one. Each step restarts this timer. */
-  #idleSteps: NodeJS.Timeout | undefined;
+  #idleTimer: NodeJS.Timeout | undefined;
   /** The next notification of watchers outside a step. */
   #nextNotification: NodeJS.Immediate | undefined;
   /** The next part of work that is too large for one step. */
@@ -95,9 +91,9 @@ export class Driver implements TransportEvents {
 
   start(): void {
     this.#options.store.onDirty = () => this.wake();
-    this.#idleSteps = setInterval(() => this.step(), IDLE_MS);
+    this.#idleTimer = setInterval(() => this.step(), IDLE_MS);
     // A timer must not keep the process alive; open sockets do.
-    this.#idleSteps.unref();
+    this.#idleTimer.unref();
   }
 
   /** Ends all activity. */
@@ -107,7 +103,7 @@ export class Driver implements TransportEvents {
     this.#cancelRequestedStep();
     clearImmediate(this.#nextNotification);
     clearImmediate(this.#nextLargeWork);
-    clearInterval(this.#idleSteps);
+    clearInterval(this.#idleTimer);
   }
 
   /**
@@ -118,14 +114,14 @@ export class Driver implements TransportEvents {
     const { store, replicator, journal, flushMs } = this.#options;
     this.#cancelRequestedStep();
     if (this.#isStopped) return;
-    this.#idleSteps?.refresh();
+    this.#idleTimer?.refresh();
     this.#steppedAt = performance.now();
     this.#runReportingErrors(() => store.runBackgroundWork(this.now()));
     replicator.tick(this.now());
     this.#carryOutOutputs();
     journal?.step();
     const tookMs = performance.now() - this.#steppedAt;
-    this.#pauseMs = Math.min(flushMs, Math.max(LEAST_PAUSE_MS, PAUSE_FACTOR * tookMs));
+    this.#pauseMs = Math.min(flushMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * tookMs));
     this.#notify();
     // A comparison of replicas continues in the next turn of the event loop if a caller waits, or if it is behind.
     if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());

@@ -376,7 +376,7 @@ export class NodeParts {
       refusal: () => this.endpoints.exclusion,
       diallingMember: () => (needsData() ? this.endpoints.diallingMember : undefined),
       untriedMembers: () => (this.isAlone || joinsNone ? [] : this.#untriedMembers()),
-      reusesActor: () => actorReuse.shouldWait(this.driver.now()),
+      awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
       transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
@@ -401,7 +401,7 @@ export class NodeParts {
     this.transferMemory.check(now);
     this.endpoints.sendChanges();
     this.waits.check();
-    if (!this.readiness.isReady) this.readiness.check();
+    if (!this.readiness.isReady) this.readiness.update();
     this.memberDialler.check(now);
   }
 }

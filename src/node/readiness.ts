@@ -22,7 +22,7 @@
  *   5. other joining nodes that may still find a serving member, if this one has found none
  *   6. its own preparations: the reuse of an earlier actor (sync/replication/actor-reuse.ts), and indexes
  *
- * `check` evaluates this list from the top, after each step of the driver and after each timer. Steps 1 to 4 are the
+ * `update` evaluates this list from the top, after each step of the driver and after each timer. Steps 1 to 4 are the
  * *search* for data (`#searchBlocker`); steps 5 and 6 are in `#blockerAfterSearch`. Each node publishes whether it
  * still searches, for step 5 of the others. A search does not depend on the searches of other nodes, so nodes never
  * wait for each other in a circle.
@@ -52,10 +52,10 @@ const LOG_MS = 3_000;
 /** The states in which a member that has become ready still serves. */
 const SERVING: ReadonlySet<string> = new Set(['alive', 'stopping', 'leaving']);
 /**
- * After these codes, the node dials the seed again: the seed is stopping, or its address led to this node itself and
- * may lead to another one next time.
+ * These refusals count like a failed connection: the seed is stopping, or its address led to this node itself and may
+ * lead to another one next time.
  */
-const TRANSIENT_CODES: ReadonlySet<string> = new Set(['PEER_LEFT', 'SELF_LINK']);
+const UNREACHABLE_CODES: ReadonlySet<string> = new Set(['PEER_LEFT', 'SELF_LINK']);
 /**
  * A seed that knows a later incarnation of this node refuses the first attempt with this code. The node then takes a
  * higher number and dials again.
@@ -99,7 +99,7 @@ export interface ReadinessOptions {
   /** Members that the disk names, and that this node has neither reached nor failed to reach yet. */
   readonly untriedMembers: () => readonly string[];
   /** Whether to wait because this node may soon reuse the actor of an earlier run. Becomes false after a timeout. */
-  readonly reusesActor: () => boolean;
+  readonly awaitsActorReuse: () => boolean;
   /** Whether the indexes of collections are not complete: queries would fail or wait. */
   readonly buildsIndexes: () => boolean;
   /** The progress of the data transfer; undefined if there is none. */
@@ -119,9 +119,9 @@ export class Readiness {
   #isSearching = true;
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
   #mayBeRedialled = true;
-  /** Whether no data arrived in the last period of `joinMs`; also true if no transfer has ever begun. */
+  /** Whether no bulk transfer has advanced in the last period of `joinMs`; also true if none has ever begun. */
   #hasReceivedNothingForJoinMs = false;
-  #waiting: { readonly resolve: () => void; readonly reject: (error: MerganserError) => void }[] = [];
+  #waiters: { readonly resolve: () => void; readonly reject: (error: MerganserError) => void }[] = [];
   /** When the node became ready; infinite before. */
   #readyAt = Number.POSITIVE_INFINITY;
   /** The reason why the node is not ready. */
@@ -146,10 +146,10 @@ export class Readiness {
    */
   waitUntilReady(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ resolve, reject });
+      this.#waiters.push({ resolve, reject });
       if (this.isReady) this.#settle(undefined);
       else if (this.#isStopped) this.stop();
-      else this.check();
+      else this.update();
     });
   }
 
@@ -164,12 +164,12 @@ export class Readiness {
       });
     }
     this.#watchTransfer();
-    this.check();
+    this.update();
     if (!this.isReady) this.#logPeriodically();
   }
 
   /** Makes the node ready if nothing blocks it any more, and otherwise updates `reason`. */
-  check(): void {
+  update(): void {
     if (this.isReady || !this.#hasBegun) return;
     const searchBlocker = this.#searchBlocker();
     const isSearching = searchBlocker !== undefined;
@@ -199,7 +199,7 @@ export class Readiness {
 
   /** Resolves or rejects all pending promises. */
   #settle(error: MerganserError | undefined): void {
-    for (const { resolve, reject } of this.#waiting.splice(0)) {
+    for (const { resolve, reject } of this.#waiters.splice(0)) {
       if (error === undefined) resolve();
       else reject(error);
     }
@@ -209,7 +209,7 @@ export class Readiness {
   #after(ms: number, task: () => void): void {
     const run = (): void => {
       task();
-      this.check();
+      this.update();
     };
     this.#cancelTimers.push(this.#options.timers.after(ms, run));
   }
@@ -317,12 +317,12 @@ export class Readiness {
 
   /** What must still happen after the search for data. */
   #blockerAfterSearch(): string | undefined {
-    const { buildsIndexes, searching, reusesActor } = this.#options;
+    const { buildsIndexes, searching, awaitsActorReuse } = this.#options;
     // Step 5: other joining nodes.
     const joining = this.#isSupplied() ? [] : searching();
     if (joining.length > 0) return `waiting for ${joining.join(', ')}, which may still find a member that has data`;
     // Step 6: the preparations of this node.
-    if (reusesActor()) return 'waiting for the other nodes to confirm the end of an earlier incarnation';
+    if (awaitsActorReuse()) return 'waiting for the other nodes to confirm the end of an earlier incarnation';
     return buildsIndexes() ? 'building the indexes of collections' : undefined;
   }
 
@@ -343,7 +343,7 @@ type SeedPhase =
   | 'sending'
   /** It accepts connections, and has not answered on them. */
   | 'unanswered'
-  /** No attempt has succeeded so far: the connection failed or broke, or ended with one of TRANSIENT_CODES. */
+  /** No attempt has succeeded so far: the connection failed or broke, or ended with one of UNREACHABLE_CODES. */
   | 'unreachable'
   /** It has refused this node with RETRIED_CODE. */
   | 'retrying'
@@ -358,7 +358,7 @@ function phaseOf({ state, code, synced, failures, isSilent }: SeedStatus): SeedP
   if (code === 'DUPLICATE_LINK') return 'duplicate';
   if (state === 'connected') return 'sending';
   if (isSilent) return 'unanswered';
-  if (code === undefined || TRANSIENT_CODES.has(code)) return 'unreachable';
+  if (code === undefined || UNREACHABLE_CODES.has(code)) return 'unreachable';
   if (code === RETRIED_CODE && failures < ATTEMPTS) return 'retrying';
   return code === 'PEER_SILENT' ? 'timedOut' : 'refused';
 }

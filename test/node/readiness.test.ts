@@ -79,7 +79,7 @@ function joining(
     untriedMembers: () => around.untriedMembers,
     searching: () => around.searching,
     announceSearch: search,
-    reusesActor: () => false,
+    awaitsActorReuse: () => false,
     buildsIndexes: () => around.buildsIndexes,
     transfer: () => undefined,
     log,
@@ -105,7 +105,7 @@ describe('a joining node is not ready', () => {
     pass(RETURN_MS);
     expect([readiness.isReady, readiness.reason]).toEqual([false, 'waiting for the data of us']);
     around.peers = live;
-    readiness.check();
+    readiness.update();
     expect(readiness.isReady).toBe(true);
   });
 
@@ -114,7 +114,7 @@ describe('a joining node is not ready', () => {
     pass(RETURN_MS);
     expect([readiness.isReady, readiness.reason]).toEqual([false, 'building the indexes of collections']);
     around.buildsIndexes = false;
-    readiness.check();
+    readiness.update();
     expect(readiness.isReady).toBe(true);
   });
 
@@ -143,7 +143,7 @@ describe('a joining node is not ready', () => {
     pass(RETURN_MS);
     expect([readiness.isReady, readiness.reason]).toEqual([false, 'CLOCK_SKEW: 40 s']);
     around.refusal = undefined;
-    readiness.check();
+    readiness.update();
     expect(readiness.isReady).toBe(true);
   });
 
@@ -154,7 +154,7 @@ describe('a joining node is not ready', () => {
     pass(RETURN_MS);
     expect([readiness.isReady, readiness.reason]).toEqual([false, 'waiting for a link to us, which has the data']);
     around.members = [{ node: 'eu', state: 'alive' }];
-    readiness.check();
+    readiness.update();
     expect(readiness.isReady).toBe(true);
   });
 
@@ -168,7 +168,7 @@ describe('a joining node is not ready', () => {
     expect(search.mock.calls).toEqual([[false]]);
     expect([readiness.isReady, readiness.reason]).toEqual([false, expect.stringContaining('eu, which may still find')]);
     around.searching = [];
-    readiness.check();
+    readiness.update();
     expect(readiness.isReady).toBe(true);
   });
 
@@ -214,13 +214,13 @@ describe('a joining node is not ready', () => {
     pass(RETURN_MS);
     expect([readiness.isReady, readiness.reason]).toEqual([false, expect.stringContaining('10.0.0.2')]);
     around.peers = live;
-    readiness.check();
+    readiness.update();
     expect(readiness.isReady).toBe(true);
   });
 
   it('before all seeds are known', () => {
     const { readiness } = joining({ members: serving, peers: live }, { begins: false });
-    readiness.check();
+    readiness.update();
     expect(readiness.isReady).toBe(false);
     readiness.begin();
     expect(readiness.isReady).toBe(true);
@@ -233,10 +233,10 @@ describe('a joining node is not ready', () => {
       const { around, readiness, ready } = joining({ seeds, members: serving });
       expect(readiness.isReady).toBe(false);
       around.peers = syncing;
-      readiness.check();
+      readiness.update();
       expect(readiness.isReady).toBe(false);
       around.peers = live;
-      readiness.check();
+      readiness.update();
       expect(readiness.isReady).toBe(true);
       expect(ready).toHaveBeenCalledWith([]);
     },
@@ -261,11 +261,11 @@ describe('a joining node', () => {
     pass(3_000);
     expect(log.mock.calls).toEqual([['waiting for the data of us']]);
     around.peers = [{ node: 'eu', state: 'syncing', arriving: undefined }];
-    readiness.check();
+    readiness.update();
     pass(3_000);
     expect(log.mock.calls[1]).toEqual(['waiting for the data of eu']);
     around.peers = live;
-    readiness.check();
+    readiness.update();
     pass(3_000);
     expect(log).toHaveBeenCalledTimes(2);
   });

@@ -16,15 +16,15 @@
  *   a message arrives            `receive`: executes it, or adds it to `#waitingMessages`
  *   the outlet is ready again    `#continue`: resumes the work that waits
  *   a subscribed value changes   `requestPush`, and `push` in the next step of the driver
- *   the process was suspended    `verify`, then `receivePong`
+ *   the process was suspended    `requirePong`, then `receivePong`
  *   the node ends a connection   `fail` (with an error for the client), `terminate` (without)
  *   the socket has closed        `closed`
  *
  * Example: a client sends the messages [read a large set, increment] and [get]. After 5 ms, the unfinished read is
  * `#interruptedOperation`, and `#waitingMessages` has the rest of the first message and the whole second one. They
- * continue in this order. If changed values of subscriptions also wait, one value and one message take turns.
+ * continue in this order. If changed values of subscriptions also wait, values and messages alternate.
  *
- * Invariant: no request waits unless the outlet is busy, or the client must first answer a ping (`verify`).
+ * Invariant: no request waits unless the outlet is busy, or the client must first answer a ping (`requirePong`).
  *
  * When the connection ends, everything that waits is dropped, except a write that is half done (long-writes.ts).
  *
@@ -48,7 +48,7 @@ export interface ConnectionGateway extends RequestGateway {
   readonly turns: TurnQueue;
   /** Receives the duration of each message, in seconds; undefined until metrics are first requested. */
   readonly durations: { observe(seconds: number): void } | undefined;
-  /** Calls `verify` of all connections if the process was suspended (suspension.ts). */
+  /** Calls `requirePong` of all connections if the process was suspended (suspension.ts). */
   checkSuspension(): void;
   /** Calls `push` of the connection in the next step of the driver. */
   requestPush(connection: ClientConnection): void;
@@ -81,7 +81,7 @@ export class ClientConnection implements RequestConnection {
   #interruptedOperation: SteppedOperation | undefined;
   /** Messages that wait, oldest first. The first one may be executed in part. */
   #waitingMessages: ReceivedMessage[] = [];
-  /** Whether the next message comes before the next changed value. If both wait, they take turns. */
+  /** Whether the next message comes before the next changed value. If both wait, they alternate. */
   #isMessageNext = false;
   /** Whether `#pushLater` has scheduled a call of `push`. */
   #isPushWaiting = false;
@@ -98,8 +98,8 @@ export class ClientConnection implements RequestConnection {
   #lastTurn = -1;
   /** The content of the pong that must arrive before further requests are executed. */
   #expectedPong: string | undefined;
-  /** The number of calls of `verify`, which gives each ping a content of its own. */
-  #verifications = 0;
+  /** The number of calls of `requirePong`, which gives each ping a content of its own. */
+  #requiredPongs = 0;
 
   /** @param address the IP address of the client */
   constructor(gateway: ConnectionGateway, socket: WebSocket, address: string) {
@@ -215,7 +215,7 @@ export class ClientConnection implements RequestConnection {
     // `finishTurn` also runs after an error, because earlier writes of the message were executed.
     const answerError = this.#catchError(() => this.#requests.finishTurn());
     this.#turnShare.endWork();
-    this.#measureMessage();
+    this.#reportDuration();
     const error = workError ?? answerError;
     if (error === undefined) this.push();
     else this.fail(error);
@@ -231,7 +231,7 @@ export class ClientConnection implements RequestConnection {
   }
 
   /** Reports the duration of the message, if it is done. */
-  #measureMessage(): void {
+  #reportDuration(): void {
     const isInterrupted = this.#interruptedOperation !== undefined || this.#waitingMessages[0]?.rest !== undefined;
     if (this.#arrivedAt === undefined || isInterrupted) return;
     this.#gateway.durations?.observe((performance.now() - this.#arrivedAt) / 1000);
@@ -361,8 +361,8 @@ export class ClientConnection implements RequestConnection {
   }
 
   /** Executes no further requests until the client has answered a ping. Called after a suspension (suspension.ts). */
-  verify(): void {
-    this.#expectedPong = `${++this.#verifications}`;
+  requirePong(): void {
+    this.#expectedPong = `${++this.#requiredPongs}`;
     this.#outlet.probe(this.#expectedPong);
   }
 

@@ -15,7 +15,7 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_PENDING_ANSWERS } from '../../base/limits.js';
 import { ON_DISK } from '../../protocol/request.js';
 
-/** Tells which regions, besides this one, and which disk have the writes of this node. */
+/** Reports how far the writes of this node have reached other regions and its own disk. */
 export interface Copies {
   /** Number of other regions that have acknowledged everything up to an own dot. */
   countRegionsCovering(dot: number): number;
@@ -96,8 +96,8 @@ export class DurabilityQueue {
     queue.push({ dot, waiter, from, to });
   }
 
-  /** Answers the writes that new acknowledgements have satisfied. */
-  check(): void {
+  /** Answers the writes that have become durable, through acknowledgements of other regions or a sync of the disk. */
+  answerDurable(): void {
     for (const [durable, queue] of this.#queues) {
       const firstPending = queue.findIndex(({ dot }) => !isDurable(this.#copies, durable, dot));
       const count = firstPending === -1 ? queue.length : firstPending;
@@ -110,7 +110,7 @@ export class DurabilityQueue {
     }
   }
 
-  /** Removes the entries of a lost connection. The client asks again when it reconnects. */
+  /** Removes the entries of a lost connection. The client requests the answers again when it reconnects. */
   forget(waiter: DurabilityWaiter): void {
     this.#counts.delete(waiter);
     for (const [durable, queue] of this.#queues) {

@@ -84,7 +84,7 @@ export class Gateway implements ConnectionGateway {
   #pushRequests = new Set<ClientConnection>();
   /** After a suspension of the process, each client must prove that it has not continued at another node. */
   readonly #suspension = new SuspensionDetector(() => {
-    for (const connection of this.#connections) connection.verify();
+    for (const connection of this.#connections) connection.requirePong();
   });
   #stopProbing: () => void;
   #isStopping = false;
@@ -267,7 +267,7 @@ export class Gateway implements ConnectionGateway {
 
   /** The last part of the driver's step, after acknowledgements arrived and watchers were notified. */
   step(): void {
-    this.#durability.check();
+    this.#durability.answerDurable();
     if (this.#pushRequests.size === 0) return;
     const pushing = this.#pushRequests;
     this.#pushRequests = new Set();

@@ -2,7 +2,7 @@
  * Detects that this process did not run for seconds: it was stopped, its machine slept, or its event loop hung.
  * Clients may then have moved to other nodes and repeated their writes there. Before this node executes their waiting
  * requests or continues their paused writes, it therefore checks that they are still connected
- * (`ClientConnection.verify`).
+ * (`ClientConnection.requirePong`).
  *
  * The detector uses the wall clock, because that also runs while the machine sleeps. Setting the clock forward looks
  * like a suspension, which is harmless.

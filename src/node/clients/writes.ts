@@ -72,8 +72,8 @@ export class ClientWrites {
   /** The number of the first write that was not answered. */
   #firstUnanswered = 0;
   /** The option `durable` of the batch: the number of other regions that must have its writes, or ON_DISK. */
-  #requiredCopies = 0;
-  /** The error for all new writes of the batch, if `#requiredCopies` can never be reached. */
+  #durable = 0;
+  /** The error for all new writes of the batch, if the cluster has too few regions for `#durable`, or no disk. */
   #durabilityError: MerganserError | undefined;
   /** Whether the session's results have changed since they were saved. */
   #hasUnsavedResults = false;
@@ -94,7 +94,7 @@ export class ClientWrites {
   /** Begins the writes of one message. @param first the number of the first write */
   beginBatch(first: number, durable: number): void {
     this.#firstUnanswered = this.#next = first;
-    this.#requiredCopies = durable;
+    this.#durable = durable;
     this.#durabilityError = durable === 0 ? undefined : this.#gateway.checkDurability(durable);
   }
 
@@ -150,7 +150,7 @@ export class ClientWrites {
     const { done, doneElsewhere } = this.session;
     if (to > done) throw new MerganserError('MALFORMED_MESSAGE', `write ${to} was not executed here`);
     // Another region executed these writes, so two regions have them already.
-    if (this.#requiredCopies === 1 && to <= doneElsewhere) this.#connection.answers.writesDone(from, to);
+    if (this.#durable === 1 && to <= doneElsewhere) this.#connection.answers.writesDone(from, to);
     else this.#answerWhenDurable(from, to);
   }
 
@@ -247,7 +247,7 @@ export class ClientWrites {
   }
 
   #answerWhenDurable(from: number, to: number): void {
-    if (this.#requiredCopies === 0) this.#connection.answers.writesDone(from, to);
-    else this.#gateway.awaitDurability(this.#requiredCopies, this.#connection, from, to);
+    if (this.#durable === 0) this.#connection.answers.writesDone(from, to);
+    else this.#gateway.awaitDurability(this.#durable, this.#connection, from, to);
   }
 }

@@ -22,8 +22,8 @@
  *   `written` of a file         appended to the file; survives a crash of the process
  *   `synced`                    confirmed by `fsync`; survives a loss of power
  *
- * A checkpoint is written in slices beside the journal and replaces it when it is complete: there is no fork, no pause
- * and no second copy in memory.
+ * Changes go to the *current* file. A checkpoint is written in slices beside that file, and replaces it when complete,
+ * without a fork, a pause or a second copy in memory.
  *
  * If the disk fails, the node continues in memory. A file with a failed write or `fsync` is never trusted again: as
  * soon as the disk accepts data, a new checkpoint is written to a new file.
@@ -31,7 +31,7 @@
  * Invariants:
  *   - `synced` covers a change only if an `fsync` has confirmed it, and all earlier files are synced too;
  *   - removed cells are dropped from memory only after the journal has encoded the removal (`encodedRemovals`);
- *   - while nothing can be encoded (`#isBlocked`), a timer separates the runs, so that the event loop can end that state.
+ *   - while `#cannotEncode`, a timer separates the runs, so that the event loop can finish the merge or import.
  *
  * Source: the state of `fsync` after an error: Rebello et al., "Can Applications Recover from fsync Failures?", USENIX
  * ATC 2020.
@@ -63,7 +63,7 @@ const SILENCE_MS = 5000;
 /** Time between two checks whether the files still exist, if nothing is written. */
 const CHECK_MS = 5000;
 /** Changes must exceed this size, and that of the last checkpoint, to cause a new checkpoint (`needsCheckpoint`). */
-const LEAST_CHECKPOINT_BYTES = 64 << 20;
+const MIN_CHECKPOINT_BYTES = 64 << 20;
 /** A checkpoint is synced in parts of this size, because no change is appended during a sync. */
 const CHECKPOINT_SYNC_BYTES = 8 << 20;
 
@@ -76,7 +76,7 @@ export interface JournalOptions extends JournalFilesOptions {
   readonly onSynced: () => void;
   /** Called between parts of the data while the folder is read. */
   readonly checkMemory: () => void;
-  /** By default `LEAST_CHECKPOINT_BYTES`. */
+  /** By default `MIN_CHECKPOINT_BYTES`. */
   readonly checkpointBytes?: number;
 }
 
@@ -97,7 +97,7 @@ export class Journal implements DiskPort {
   readonly #options: JournalOptions;
   readonly #replica: Replica;
   readonly #pace: JournalPace;
-  readonly #leastCheckpointBytes: number;
+  readonly #minCheckpointBytes: number;
   readonly #files: JournalFiles;
   /** The run in progress. */
   #running: Promise<void> | undefined;
@@ -132,12 +132,10 @@ export class Journal implements DiskPort {
     this.#options = options;
     this.#files = new JournalFiles(replica, options);
     this.#pace = new JournalPace(options.now);
-    this.#leastCheckpointBytes = options.checkpointBytes ?? LEAST_CHECKPOINT_BYTES;
+    this.#minCheckpointBytes = options.checkpointBytes ?? MIN_CHECKPOINT_BYTES;
   }
 
-  /**
-   * The replica may drop the tombstones of removals up to this version vector, because the journal has encoded them.
-   */
+  /** The journal has encoded the removals up to this version vector, so the replica may drop their tombstones. */
   get encodedRemovals(): VersionVector {
     const { current, checkpoint } = this.#files;
     // No removal may be dropped while a checkpoint is being encoded. An empty vector covers none.
@@ -208,13 +206,13 @@ export class Journal implements DiskPort {
     if (this.#hasUnfinishedWork) this.#pace.continueGroup();
     const mustContinue = this.#skipsNextPause || this.#hasUnfinishedWork || this.#hasUnwrittenChanges;
     if (!mustContinue) return;
-    if (this.#isBlocked) this.#stepAfter(PAUSE_MS);
+    if (this.#cannotEncode) this.#stepAfter(PAUSE_MS);
     else if (this.#skipsNextPause) this.step();
     else this.#stepAfter(this.#isUrgent ? 0 : PAUSE_MS);
   }
 
   /** Whether nothing can be encoded, because a large frame is being merged or an import is replacing a key. */
-  get #isBlocked(): boolean {
+  get #cannotEncode(): boolean {
     return this.#replica.unmergedCells > 0;
   }
 
@@ -350,7 +348,7 @@ export class Journal implements DiskPort {
     // `budgetMs` is for the file that receives new writes. A checkpoint beside that file gets RUN_MS in addition.
     const checkpointBudgetMs = current === undefined ? budgetMs : RUN_MS;
     if (checkpoint !== undefined) await this.#writeCheckpoint(checkpoint, checkpointBudgetMs);
-    else if (files.needsCheckpoint(this.#leastCheckpointBytes)) await files.beginCheckpoint();
+    else if (files.needsCheckpoint(this.#minCheckpointBytes)) await files.beginCheckpoint();
   }
 
   /** Encodes changes for about `budgetMs`, and appends them to the file. */

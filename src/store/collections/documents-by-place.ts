@@ -1,10 +1,11 @@
 /**
- * The posting lists of an index: for each *place*, a number that stands for one combination of field values
- * (value-index.ts), the documents with these values. The entry of a place is 0 without documents, the number of the
- * document if there is one, and the negative number of a *group* if there are several.
+ * The posting lists of an index: the documents at each *place*, a number that stands for one combination of field
+ * values (value-index.ts). A place with a single document needs no object, only its entry in a table of integers:
  *
- * Example: document 17 is added at place 5, whose entry becomes 17. Then document 42 is added there: the entry becomes
- * −1, and group 1 contains 17 and 42. After the removal of 17, the entry is 42, and group 1 is free.
+ *   entry   documents at the place
+ *   0       none
+ *   17      only document 17
+ *   −3      two or more, which `#groups[3]` lists. When only one remains, the entry names it and the group is freed
  *
  * Cost: 4 bytes per place, and 0.2 to 4 per document of a group.
  */
@@ -18,13 +19,13 @@ interface Group {
 }
 
 export class DocumentsByPlace {
-  /** Place → the only document, or the negative number of a group; 0 if there is no document. */
+  /** The entry of each place. */
   readonly #entries = new CellTable();
-  /** By number, from 1 on. */
+  /** Index 0 is unused, because the entry 0 means no document. */
   readonly #groups: (Group | undefined)[] = [undefined];
   readonly #freeGroups: number[] = [];
 
-  /** Adds a document that is not at this place. */
+  /** The document must not be at this place yet. */
   add(place: number, document: number): void {
     const entry = this.#entries.get(place);
     if (entry === 0) this.#entries.set(place, document);
@@ -36,7 +37,7 @@ export class DocumentsByPlace {
     }
   }
 
-  /** Removes a document that is at this place. Returns whether it was the last one. */
+  /** The document must be at this place. Returns whether the place is now empty. */
   delete(place: number, document: number): boolean {
     const entry = this.#entries.get(place);
     if (entry > 0) {
@@ -58,7 +59,7 @@ export class DocumentsByPlace {
     return entry < 0 ? this.#group(entry).size : Math.min(entry, 1);
   }
 
-  /** Visits the documents at a place until `visit` returns false. Returns whether it never did. */
+  /** Like `Array.every`, for the documents at a place. */
   every(place: number, visit: (document: number) => boolean): boolean {
     const entry = this.#entries.get(place);
     if (entry < 0) return this.#group(entry).documents.every(visit);

@@ -6,14 +6,14 @@
  * the context to interpret a write that the local state lacks: if the context covers the write, it was seen and
  * removed; otherwise it is new.
  *
- * A *full frame* has all cells of its sender. If the sender has dropped ghosts that this replica has not seen, the
- * frame also removes content from the cells that it omits (`removesOmitted`).
+ * A *full frame* has all cells of its sender. If the sender has dropped the ghosts (tombstones) of removals that this
+ * replica has not seen, the frame also removes content from the cells that it omits (`removesOmitted`).
  *
  * A frame is *applied* when the version vector covers it, and *merged* when its states are in the cells. `apply` takes
  * one of three paths. They lead to `#mergeCell`, except for new cells of a large frame (`adoptHomeSlot`):
  *
  *   one small frame                   `#applyOne`
- *   frames that wait for each other   `#applyTogether`
+ *   frames that wait for each other   `#applyJointly`
  *   a large frame                     `#applyLater` applies it at once, and keeps it in an *overlay* (overlay.ts). Each
  *                                     cell is merged ("resolved") before its next use, or in the background
  */
@@ -75,7 +75,7 @@ export class FrameMerger implements MergeTarget {
     // A frame with `removesOmitted` changes cells that it does not list, so no cell may still wait in the overlay.
     if (frames.some(({ removesOmitted }) => removesOmitted)) this.finish();
     if (frames.length === 1) this.#applyOne(frames[0] as DecodedFrame);
-    else this.#applyTogether(frames);
+    else this.#applyJointly(frames);
   }
 
   /** The usual case: merges each cell under the version vector, and then raises the version vector. */
@@ -101,7 +101,7 @@ export class FrameMerger implements MergeTarget {
    * seen and removed. So each cell of a causal type has its own context: the version vector before the step, joined
    * with the `top` of each frame that has contained the cell so far.
    */
-  #applyTogether(frames: readonly DecodedFrame[]): void {
+  #applyJointly(frames: readonly DecodedFrame[]): void {
     const { vv, beforeImages } = this.#replica;
     /** The contexts of the cells that earlier frames of this call have contained. */
     const contexts = new Map<number, VersionVector>();
@@ -162,7 +162,7 @@ export class FrameMerger implements MergeTarget {
     return this.overlay !== undefined || this.#abandoned.hasAreas;
   }
 
-  /** Merges or cleans up this many cells. */
+  /** Does a part of that work, for at most `maxCells` cells. */
   advance(maxCells: number): void {
     if (this.overlay === undefined) return this.#abandoned.cleanUp(maxCells);
     this.overlay.advance(maxCells);

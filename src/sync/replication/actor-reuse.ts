@@ -43,7 +43,7 @@ export interface ActorReuseOptions {
 }
 
 /** The longest time that a node waits for the reuse of an actor before it serves clients, in units of `downAfterMs`. */
-const LONGEST_WAIT = 2;
+const MAX_WAIT_FACTOR = 2;
 
 export class ActorReuse {
   readonly #replica: Replica;
@@ -66,7 +66,7 @@ export class ActorReuse {
 
   /**
    * Whether the node should delay its first write, because it will probably be able to reuse an actor soon. The first
-   * true result starts a timeout (LONGEST_WAIT), because a waiting node serves no clients. So call this only once
+   * true result starts a timeout (MAX_WAIT_FACTOR), because a waiting node serves no clients. So call this only once
    * nothing else delays the first write.
    */
   shouldWait(now: number): boolean {
@@ -75,7 +75,7 @@ export class ActorReuse {
     const mayAllAnswer = members.length > 0 && members.every((member) => this.#mayAnswerSoon(member, now));
     if (!mayAllAnswer || !this.#knowsAllWriters) return false;
     this.#waitingSince ??= now;
-    return now - this.#waitingSince < LONGEST_WAIT * this.#options.downAfterMs;
+    return now - this.#waitingSince < MAX_WAIT_FACTOR * this.#options.downAfterMs;
   }
 
   /** Performs steps 2 and 3 of the header, as far as the answers of the members allow. */
@@ -156,7 +156,7 @@ export class ActorReuse {
     }
   }
 
-  /** Whether all members have answered with the current member table, and none has more dots of the actor. */
+  /** Whether all members have answered with the current member table, and none has dots of the actor unknown here. */
   #hasAllDots(actor: number, members: readonly Member[]): boolean {
     const n = this.#replica.vv.get(actor);
     return members.every((member) => this.#barriers.knewTable(member) && member.acknowledged.get(actor) <= n);

@@ -4,7 +4,7 @@
  *   1. It waits until the replica covers its *base*, the version vector that it builds on. Usually that is at once.
  *   2. Its claims about other nodes, such as "eu has made 500 writes", are verified (frame-claims.ts).
  *   3. All of its cells are decoded and checked. The replica does not change yet.
- *   4. It is merged, and becomes visible as a whole.
+ *   4. `Replica.apply` merges it (store/frames/frame-merger.ts), and it becomes visible as a whole.
  *
  * `#applyHead` takes one frame through these stages. Frames of several peers can also wait for each other
  * (parked-frames.ts); `#applyJointly` takes them through each stage together. If a frame fails in stage 2 or 3, all
@@ -61,41 +61,41 @@ export class FrameApplier {
   selectJoint: typeof jointCover = jointCover;
   readonly #replica: Replica;
   /** Full frames for a store with more cells than this are merged in several steps. */
-  readonly #sliceCells: number;
+  readonly #maxCellsPerStep: number;
   readonly #claims: FrameClaims;
   readonly #isSendingSmallerTransfer: IsSendingSmallerTransfer;
   /** Holds the decoded states of a small frame until they are merged. Reused for each frame. */
   readonly #scratchSlots: Slots;
   #outcomes: Outcome[] = [];
   /** Whether the last call of `selectJoint` found no frames. It is called again after a frame was parked or merged. */
-  #isBlocked = false;
-  /** Whether a large frame was applied, and this node has had no step since in which it could encode frames. */
-  #awaitsOwnStep = false;
-  /** Whether `apply` must be called although no message has arrived, because frames may have waited for that step. */
+  #hasNoJointFrames = false;
+  /** True from a large frame until the next step in which this node can send its own writes (see `#mustWait`). */
+  #awaitsSendStep = false;
+  /** Whether `apply` must be called without a new message, because `#awaitsSendStep` may have held frames back. */
   isDue = false;
 
   constructor(
     replica: Replica,
-    sliceCells: number,
+    maxCellsPerStep: number,
     claims: FrameClaims,
     isSendingSmallerTransfer: IsSendingSmallerTransfer,
   ) {
     this.#claims = claims;
     this.#replica = replica;
-    this.#sliceCells = sliceCells;
+    this.#maxCellsPerStep = maxCellsPerStep;
     this.#isSendingSmallerTransfer = isSendingSmallerTransfer;
     this.#scratchSlots = new Slots(replica.actors);
   }
 
   /** Must be called when a frame was added to a queue. */
   noteParked(): void {
-    this.#isBlocked = false;
+    this.#hasNoJointFrames = false;
   }
 
   /** Must be called in each step, after this node has sent its frames. */
   noteStep(): void {
-    if (!this.#awaitsOwnStep || this.#replica.unmergedCells > 0) return;
-    this.#awaitsOwnStep = false;
+    if (!this.#awaitsSendStep || this.#replica.unmergedCells > 0) return;
+    this.#awaitsSendStep = false;
     this.isDue = true;
   }
 
@@ -127,9 +127,9 @@ export class FrameApplier {
   #applyHead(link: Link, stream: ReceiveStream, now: number): boolean {
     const [frame] = stream.parked;
     if (frame === undefined || !isApplicable(frame, this.#replica.vv) || this.#mustWait(link, frame, now)) return false;
-    const claims = this.#verifyClaims(link, stream, frame, now);
-    if (claims === WAITING) return false;
-    if (claims === DISCARDED) return true;
+    const verdict = this.#verifyClaims(link, stream, frame, now);
+    if (verdict === WAITING) return false;
+    if (verdict === DISCARDED) return true;
     // A large frame needs its decoded states until all of its cells are merged, so it cannot use `#scratchSlots`.
     const isLarge = this.#isLarge(frame);
     const slots = isLarge ? new Slots(this.#replica.actors) : this.#scratchSlots;
@@ -142,22 +142,22 @@ export class FrameApplier {
 
   /** Applies frames that wait for each other. Returns whether a queue changed, so that another attempt may succeed. */
   #applyJointly(queues: Queues, now: number): boolean {
-    if (this.#isBlocked) return false;
+    if (this.#hasNoJointFrames) return false;
     // For each queue, the number of leading frames that are applied together.
     const counts = this.selectJoint(
       queues.map(([, { parked }]) => parked),
       this.#replica.vv,
     );
-    this.#isBlocked = counts.every((n) => n === 0);
-    if (this.#isBlocked) return false;
+    this.#hasNoJointFrames = counts.every((n) => n === 0);
+    if (this.#hasNoJointFrames) return false;
     const frames = queues.flatMap(([link, stream], i) =>
       stream.parked.slice(0, counts[i]).map((frame) => ({ link, stream, frame })),
     );
     if (frames.some(({ link, frame }) => this.#mustWait(link, frame, now))) return false;
     for (const { link, stream, frame } of frames) {
-      const claims = this.#verifyClaims(link, stream, frame, now);
-      if (claims === WAITING) return false;
-      if (claims === DISCARDED) return true;
+      const verdict = this.#verifyClaims(link, stream, frame, now);
+      if (verdict === WAITING) return false;
+      if (verdict === DISCARDED) return true;
     }
     const ready: ReadyFrame[] = [];
     for (const { link, stream, frame } of frames) {
@@ -174,8 +174,8 @@ export class FrameApplier {
   #merge(ready: readonly ReadyFrame[], isLarge: boolean): void {
     const frames = ready.map(({ decoded }) => decoded);
     this.#replica.apply(frames, isLarge);
-    if (isLarge) this.#awaitsOwnStep = this.#replica.unmergedCells > 0;
-    this.#isBlocked = false;
+    if (isLarge) this.#awaitsSendStep = this.#replica.unmergedCells > 0;
+    this.#hasNoJointFrames = false;
     for (const { link, stream, frame, decoded } of ready) {
       // There was memory for this frame, so the receiver can stop postponing the peer's frames (receiver.ts).
       stream.postponed = undefined;
@@ -196,7 +196,7 @@ export class FrameApplier {
 
   /** Whether merging takes more than one step. */
   #isLarge({ transfer, full }: ParkedFrame): boolean {
-    return transfer !== undefined || (full && this.#replica.cells.end > this.#sliceCells);
+    return transfer !== undefined || (full && this.#replica.cells.end > this.#maxCellsPerStep);
   }
 
   /**
@@ -208,7 +208,7 @@ export class FrameApplier {
    */
   #mustWait(link: Link, { transfer, full }: ParkedFrame, now: number): boolean {
     if (transfer === undefined && !full) return false;
-    if (this.#replica.unmergedCells > 0 || this.#awaitsOwnStep) return true;
+    if (this.#replica.unmergedCells > 0 || this.#awaitsSendStep) return true;
     return transfer !== undefined && this.#isSendingSmallerTransfer(link, transfer.progress.cells, now);
   }
 

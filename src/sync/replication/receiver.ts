@@ -31,20 +31,13 @@ import { type QueueLimits, ReceiveStream } from './receive-stream.js';
 import type { FrameClaims } from './frame-claims.js';
 import type { SourceSelection } from './source-selection.js';
 
-/**
- * Frames that were refused for lack of memory are requested again at once if the memory use has fallen by this share of
- * the limit.
- */
-const FREED_SHARE = 0.05;
-
-/**
- * If a frame has waited for changes from other peers for longer than this share of `lateAfterMs`, its sender is
- * requested to include the changes of all nodes.
- */
-const LONG_WAIT = 0.2;
+/** Postponed frames are requested again at once if the memory use has fallen by this fraction of the limit. */
+const FREED_FRACTION = 0.05;
+/** After a frame has waited this fraction of `lateAfterMs` for other peers, its sender must send all nodes' changes. */
+const LONG_WAIT_FRACTION = 0.2;
 
 /** The place of a frame in its stream. */
-type Start = Pick<FrameStart, 'epoch' | 'seq' | 'full'>;
+type FramePlace = Pick<FrameStart, 'epoch' | 'seq' | 'full'>;
 
 export class Receiver {
   readonly applier: FrameApplier;
@@ -134,10 +127,10 @@ export class Receiver {
   /** Handles parked frames that have waited too long, and acknowledges applied frames. */
   tick(link: Link, now: number): void {
     const stream = this.#stream(link);
-    this.#checkSynced(link, stream);
+    this.#reportIfSynced(link, stream);
     const { lateAfterMs } = this.#options;
     const [head] = stream.parked;
-    const hasWaitedLong = head !== undefined && now - head.parkedAt > LONG_WAIT * lateAfterMs;
+    const hasWaitedLong = head !== undefined && now - head.parkedAt > LONG_WAIT_FRACTION * lateAfterMs;
     this.#resumePostponed(link, stream, now);
     if (stream.isStuck(this.#replica.vv, now, this.#options)) this.#refuse(link, stream, stream.epoch, now);
     else if (hasWaitedLong) this.#sources.requestAll(link.admittedMember.node, now, lateAfterMs);
@@ -283,7 +276,7 @@ export class Receiver {
   }
 
   /** Switches to a later epoch of the sender if this is its first frame. */
-  #enterEpoch(link: Link, stream: ReceiveStream, { epoch, seq }: Start): void {
+  #enterEpoch(link: Link, stream: ReceiveStream, { epoch, seq }: FramePlace): void {
     if (epoch <= stream.epoch || seq !== 0) return;
     stream.startEpoch(epoch);
     this.#feedback.repeatAll(link);
@@ -307,7 +300,7 @@ export class Receiver {
   }
 
   /** Reports once that this node has everything that the peer had when the link began. */
-  #checkSynced(link: Link, stream: ReceiveStream): void {
+  #reportIfSynced(link: Link, stream: ReceiveStream): void {
     const { initialVector, isSynced } = stream;
     if (isSynced || initialVector === undefined || !this.#replica.vv.covers(initialVector)) return;
     stream.isSynced = true;
@@ -319,7 +312,7 @@ export class Receiver {
   #resumePostponed(link: Link, stream: ReceiveStream, now: number): void {
     const { postponed } = stream;
     if (postponed === undefined) return;
-    const wasMemoryFreed = this.#options.memory.share < postponed.share - FREED_SHARE;
+    const wasMemoryFreed = this.#options.memory.share < postponed.share - FREED_FRACTION;
     if (wasMemoryFreed) postponed.until = now;
     if (now < postponed.until) return;
     // This NACK was delayed by the pause. It makes the peer send the frames again.
@@ -333,6 +326,6 @@ export class Receiver {
 }
 
 /** A frame with all cells of its sender (a *full* frame) must begin an epoch. Errors: MALFORMED_MESSAGE. */
-function checkFullIsFirst({ full, seq }: Start): void {
+function checkFullIsFirst({ full, seq }: FramePlace): void {
   if (full && seq !== 0) throw new MerganserError('MALFORMED_MESSAGE', 'a full frame is not the first of its epoch');
 }

@@ -38,10 +38,10 @@ import type { ActorFilter } from './sent-changes.js';
 
 const FIRST_EPOCH = 0;
 /**
- * A frame that is longer than this share of `maxInFlightBytes` becomes a bulk transfer, however few cells it has. As
+ * A frame that is longer than this fraction of `maxInFlightBytes` becomes a bulk transfer, however few cells it has. As
  * one message, it could be as large as the store, which would double the memory use of both nodes.
  */
-const FRAME_SHARE = 0.5;
+const FRAME_FRACTION = 0.5;
 
 export class Sender {
   readonly #replica: Replica;
@@ -67,7 +67,7 @@ export class Sender {
   open(link: Link, peerVector: VersionVector, hasOtherSources: boolean, now: number): void {
     const stream = new SendStream(new LazyPush(this.#replica.actors, link.process, hasOtherSources, now), now);
     this.#streams.set(link, stream);
-    this.#rewind(link, stream, peerVector, FIRST_EPOCH, now);
+    this.#beginEpoch(link, stream, peerVector, FIRST_EPOCH, now);
   }
 
   closed(link: Link, now: number): void {
@@ -89,19 +89,18 @@ export class Sender {
   /** Sends a frame if the peer lacks something and accepts more. */
   flush(link: Link, now: number): void {
     const stream = this.#stream(link);
-    if (!this.#canSend(link, stream) || !this.#isWanted(stream, now)) return;
+    if (!this.#canSend(link, stream) || !this.#isFrameDue(stream, now)) return;
     const wanted = stream.lazyPush.eagerActors();
     const base = stream.sent.baseOf(wanted, this.#replica.vv);
     this.#selectCells(link, stream, wanted, base, now);
     // A frame with many cells is sent as a bulk transfer instead, which `advance` continues.
-    const isBulk = this.#bulk.takeOver(link, stream, now);
-    if (isBulk) return;
+    if (this.#bulk.takeOver(link, stream, now)) return;
     // Equals `wanted`, except that a full frame includes all actors.
     const included = stream.eagerActors();
     const { epoch, seq, full } = stream;
     const { confirmedDefinitions } = link.actors;
     const header = { epoch, seq, full, confirmedDefinitions, base };
-    const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_SHARE);
+    const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_FRACTION);
     // The frame has few cells, but too many bytes.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);
     stream.noteSent(included, this.#replica.vv, bytes.length, now);
@@ -121,7 +120,7 @@ export class Sender {
   }
 
   /** Whether the peer lacks something and has not requested to wait. */
-  #isWanted(stream: SendStream, now: number): boolean {
+  #isFrameDue(stream: SendStream, now: number): boolean {
     return stream.isDue(this.#replica.vv) && !stream.lazyPush.isOnHold(now, this.#options.lateAfterMs);
   }
 
@@ -140,7 +139,7 @@ export class Sender {
     const stream = this.#stream(link);
     stream.checkSent(epoch);
     if (epoch < stream.epoch) return;
-    this.#rewind(link, stream, vv, epoch + 1, now);
+    this.#beginEpoch(link, stream, vv, epoch + 1, now);
     stream.lazyPush.includesAll = true;
   }
 
@@ -185,7 +184,10 @@ export class Sender {
   noteDropped(dropped: ReadonlySet<number>, now: number): void {
     const restarting = this.#bulk.noteDropped(dropped);
     for (const { definedCells } of this.#streams.values()) for (const cell of dropped) definedCells.delete(cell);
-    for (const link of restarting) this.#restart(link, now);
+    for (const link of restarting) {
+      const stream = this.#stream(link);
+      this.#beginEpoch(link, stream, link.admittedMember.acknowledged, stream.epoch + 1, now);
+    }
   }
 
   /** Excludes a stall of this process from all waiting times. */
@@ -247,14 +249,8 @@ export class Sender {
     if (ghosts.count > 0) stream.definedCells.clear();
   }
 
-  /** Starts the next epoch from the version vector that the peer last reported. */
-  #restart(link: Link, now: number): void {
-    const stream = this.#stream(link);
-    this.#rewind(link, stream, link.admittedMember.acknowledged, stream.epoch + 1, now);
-  }
-
   /** Starts an epoch from the peer's version vector. */
-  #rewind(link: Link, stream: SendStream, peerVector: VersionVector, epoch: number, now: number): void {
+  #beginEpoch(link: Link, stream: SendStream, peerVector: VersionVector, epoch: number, now: number): void {
     const hasAbandoned = this.#bulk.abandon(link);
     stream.rewind(peerVector, epoch, this.#checkpoints.positionFor(peerVector), now, hasAbandoned);
   }

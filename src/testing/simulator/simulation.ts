@@ -28,7 +28,6 @@ import {
   EXPECTED_CODES,
 } from './departures.js';
 import { applyFault, congest, type World } from './faults.js';
-import { Bootstrap } from './bootstrap.js';
 import { History } from './history.js';
 import { type ConnectionEnd, type Ending, Network } from './network.js';
 import { Disks } from './disks.js';
@@ -82,7 +81,8 @@ export class Simulation implements World {
   readonly #staleSnapshots: StaleSnapshots;
   /** The data folders, if the nodes have any. */
   readonly #disks: Disks | undefined;
-  readonly #bootstrap: Bootstrap;
+  /** The process that has received `merganser bootstrap`, which confirms that the cluster is new. */
+  #founder: Process | undefined;
   readonly #processes: Process[] = [];
   /** Processes that continue although their node was started again. */
   readonly #twins: Process[] = [];
@@ -108,7 +108,6 @@ export class Simulation implements World {
     this.#clocks = Array.from({ length: this.plan.nodes }, () => ({ offset: 0 }));
     this.#disks = this.plan.faults.has(OLD_DISK) ? new Disks(this.random, this.plan) : undefined;
     this.#staleSnapshots = new StaleSnapshots(breakage);
-    this.#bootstrap = new Bootstrap(this.nodes);
     for (let node = 0; node < this.plan.nodes; node++) this.#start(node);
   }
 
@@ -220,7 +219,11 @@ export class Simulation implements World {
     const shadow = this.#reference.begin();
     const joining = this.random.chance(plan.joinPercent) || this.#disks !== undefined;
     const now = (): number => this.now;
-    const { isFirst } = this.#bootstrap;
+    // The simulated operator bootstraps the cluster once, at the first process that lists all nodes as members.
+    const isFirst = (process: Process): boolean => {
+      if (process.replicator.membership.table.size >= this.nodes) this.#founder ??= process;
+      return this.#founder === process;
+    };
     const options = { index: node, incarnation, plan, clock, now, history, release, shadow, joining, isFirst };
     const process = new Process({ ...options, hasSnapshot: this.#staleSnapshots.isDue(NAMES[node] as string) });
     this.#options.breakage?.introduce(process);

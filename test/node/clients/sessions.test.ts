@@ -445,10 +445,10 @@ describe('answers that wait for other regions', () => {
     for (let i = 0; i < 200_000; i += 1) queue.wait(1, 5, waiter, 1, 1 + (i % 2));
     queue.wait(1, 6, waiter, 3, 4);
     covered = 5;
-    queue.check();
+    queue.answerDurable();
     expect(answered).toEqual([[1, 2]]);
     covered = 6;
-    queue.check();
+    queue.answerDurable();
     expect(answered).toEqual([
       [1, 2],
       [3, 4],
@@ -465,7 +465,7 @@ describe('answers that wait for other regions', () => {
     expect(askAgainAndAgain).toThrow(expect.objectContaining({ code: 'QUEUE_FULL' }));
     queue.wait(1, 5, { becameDurable: () => undefined }, 1, 1);
     covered = 1;
-    queue.check();
+    queue.answerDurable();
     queue.wait(2, 5, waiter, 1, 1);
     queue.forget(waiter);
     expect(() => queue.wait(2, 5, waiter, 1, 1)).not.toThrow();

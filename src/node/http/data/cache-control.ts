@@ -1,10 +1,11 @@
 /**
- * The header `Cache-Control` of a write, which says how long the value may be kept. A cache of pages passes it on from
- * the origin, so a write that cannot obey it is refused: otherwise the value would stay for ever.
+ * Reads the time to live of a write from its `Cache-Control` header, which a page cache copies from the origin server.
+ * The node refuses a write if it cannot obey the header; otherwise the value would never expire.
  *
- * A write that forbids storing is not answered with a success that stores nothing, because browsers also send
- * `max-age=0`, for `fetch` with `cache: 'no-cache'`. `no-cache` has no effect, because many tools send it with every
- * request.
+ *   `max-age=60`, `s-maxage=60`          the value expires after 60 seconds
+ *   `no-store`, `private`, `max-age=0`   refused. A silent success would lose writes, because browsers send
+ *                                        `max-age=0` for `fetch` with `cache: 'no-cache'`
+ *   `no-cache`                           ignored, because many tools send it with every request
  *
  * Source: RFC 9111, section 5.2.
  */
@@ -15,7 +16,7 @@ import { MerganserError } from '../../../base/error.js';
 const DIRECTIVE = /([\w-]+)(?:=(?:"([^"]*)"|([^\s,]*)))?/g;
 const POSITIVE_INTEGER = /^0*[1-9]\d*$/;
 
-/** The milliseconds for which the value may be kept; undefined if there is no limit. Errors: BAD_ARGUMENT if none. */
+/** The time to live in milliseconds; undefined for no limit. Errors: BAD_ARGUMENT if the header forbids storing. */
 export function ttlIn({ headers }: IncomingMessage): number | undefined {
   const header = headers['cache-control'];
   if (header === undefined) return undefined;
@@ -30,7 +31,7 @@ export function ttlIn({ headers }: IncomingMessage): number | undefined {
   return Math.min(1000 * Number(seconds), Number.MAX_SAFE_INTEGER);
 }
 
-/** For a write that cannot set an expiry. Errors: BAD_ARGUMENT if the header limits the time. */
+/** Checks a write that cannot set an expiry. Errors: BAD_ARGUMENT if the header sets a time or forbids storing. */
 export function refuseTtl(request: IncomingMessage, write: string): void {
   if (ttlIn(request) === undefined) return;
   throw new MerganserError('BAD_ARGUMENT', `Cache-Control cannot set an expiry for ${write}; leave the header out`);

@@ -12,7 +12,7 @@ import { contentOf, writeContent } from '../copy-key.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
-/** Keys that are listed together. */
+/** The number of keys that `forEachKey` lists at a time. */
 const PAGE_KEYS = 1000;
 export const SAME_KEY = 'ERR source and destination objects are the same';
 
@@ -46,7 +46,7 @@ export const DATABASE_COMMANDS: Commands = {
     effects: ['read', 'write', 'delete'],
     mergeNote: 'exchanges the keys one by one, as RENAME does',
     *run(context, request) {
-      // Each argument has its own error if it is no integer.
+      // Redis reports a non-integer argument first, with a different error for each position.
       request.integer(1, 'ERR invalid first DB index');
       request.integer(2, 'ERR invalid second DB index');
       const marks = [markOf(databaseIn(request, 1)), markOf(databaseIn(request, 2))] as const;
@@ -64,7 +64,7 @@ export const DATABASE_COMMANDS: Commands = {
   },
 };
 
-/** Reads the number of a database. Errors: the reply `error` for no integer, ERR if there is no such database. */
+/** Parses argument `i` as a database number. Errors: `error` for a non-integer, ERR for a number out of range. */
 export function databaseIn(request: Request, i: number, error?: string): number {
   const database = request.integer(i, error);
   if (database < 0 || database >= DATABASES) throw new RedisError('ERR DB index is out of range');
@@ -108,13 +108,13 @@ function* exchange(context: Context, [first, second]: readonly [string, string])
   }
 }
 
-/** Whether a key has content of its own. That of gauges and presences belongs to connected clients. */
+/** Whether a key exists and can be copied. Gauges and presences cannot: their content belongs to client sessions. */
 export function hasOwnContent(store: Engine, key: string): boolean {
   const type = store.type(key);
   return type !== undefined && dataTypeOf(type).share === undefined;
 }
 
-/** Gives a key this content, or deletes it if there is none. */
+/** Overwrites a key with `content`. Empty content deletes the key. */
 function* replace({ store, strings }: Context, key: string, content: readonly PlainKey[]): Steps<void> {
   const replaces = true;
   if (content.length > 0) yield* writeContent(store, key, content, replaces);
