@@ -21,7 +21,19 @@ const primitive = fc.oneof(
   fc.integer(),
   fc.double(),
 );
-const value = fc.oneof({ weight: 20, arbitrary: primitive }, fc.constantFrom([1], undefined, 'x'.repeat(9000)));
+const value = fc.oneof(
+  { weight: 6, arbitrary: primitive },
+  fc.constantFrom([1], [2], { a: ['é'] }, { a: undefined }, Uint8Array.of(1), undefined, 1n, 'x'.repeat(9000)),
+  // The limit of the fast path is 1,000 bytes, three of which are the type and the length.
+  fc.constantFrom(
+    'x'.repeat(997),
+    'x'.repeat(998),
+    'é'.repeat(498),
+    'é'.repeat(499),
+    ['x'.repeat(995)],
+    ['x'.repeat(996)],
+  ),
+);
 const id = fc.constantFrom(...IDS);
 const field = fc.oneof(
   { weight: 20, arbitrary: fc.constantFrom(...NAMES) },

@@ -34,7 +34,7 @@ export const DOUBLE: Float64Array<ArrayBuffer> = new Float64Array(1);
 export const DOUBLE_BYTES: Uint8Array = new Uint8Array(DOUBLE.buffer);
 export const FLOAT: Float32Array<ArrayBuffer> = new Float32Array(1);
 export const FLOAT_BYTES: Uint8Array = new Uint8Array(FLOAT.buffer);
-/** Strings up to this length are encoded here if they are ASCII, without a call of the native encoder. */
+/** Strings up to this length are usually encoded here, without a call of the native encoder. */
 const SHORT_TEXT = 63;
 /** `anyUpTo` checks the size after each string of this length, and after this many shorter items. */
 const SIZE_CHECK_INTERVAL = 256;
@@ -133,16 +133,39 @@ export class Writer {
     if (length > SHORT_TEXT) return this.bytes(utf8(s));
     const buffer = this.#roomFor(length + 1);
     const start = this.#length + 1;
-    // Copies the text as if it were ASCII. If it is not, `bytes` overwrites the copy with UTF-8.
+    // Copies the text as if it were ASCII. If it is not, `#shortText` overwrites the copy with UTF-8.
     let bits = 0;
     for (let i = 0; i < length; i++) {
       const code = charCodeAt.call(s, i);
       buffer[start + i] = code;
       bits |= code;
     }
-    if (bits > 127) return this.bytes(utf8(s));
+    if (bits > 127) return this.#shortText(s);
     buffer[start - 1] = length;
     this.#length = start + length;
+  }
+
+  /** `string` for a short text that is not ASCII. The native encoder takes five times as long for a name like José. */
+  #shortText(s: string): void {
+    const buffer = this.#roomFor(3 * s.length + 1);
+    const start = this.#length + 1;
+    let at = start;
+    for (let i = 0; i < s.length; i++) {
+      const code = charCodeAt.call(s, i);
+      const isSurrogate = code >= 0xd800 && code <= 0xdfff;
+      if (isSurrogate) return this.bytes(utf8(s));
+      // The first byte shows the number of bytes, and each further one has six bits of the character.
+      if (code < 0x80) buffer[at++] = code;
+      else {
+        buffer[at++] = code < 0x800 ? 0xc0 | (code >>> 6) : 0xe0 | (code >>> 12);
+        if (code >= 0x800) buffer[at++] = 0x80 | ((code >>> 6) & 63);
+        buffer[at++] = 0x80 | (code & 63);
+      }
+    }
+    // Only a length below 128 fits into the one byte before the text.
+    if (at - start > 127) return this.bytes(utf8(s));
+    buffer[start - 1] = at - start;
+    this.#length = at;
   }
 
   bytes(b: Uint8Array): void {

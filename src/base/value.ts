@@ -43,6 +43,9 @@ export type Storable = null | boolean | number | string | EncodedValue;
 /** Objects and arrays that contain byte arrays. Byte arrays cannot be frozen, so these are copied for each reader. */
 const WITH_BYTES = new WeakSet<object>();
 
+/** The writer that `toStorable` reuses; undefined while it is in use. */
+let idleWriter: Writer | undefined;
+
 /** Freezes a newly decoded value, except its byte arrays. */
 function freeze(value: unknown): Value {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value as Value;
@@ -84,11 +87,24 @@ export function toLazyValue(value: unknown): LazyValue {
 
 /** Errors: BAD_VALUE, VALUE_TOO_LARGE. @param name the field or member that has the value; errors begin with it */
 export function toStorable(value: unknown, name?: string): Storable {
-  const storable = toOperand(value, name);
-  // A getter may return something else each time, so the encoded value is checked as well.
-  const mayHaveGetters = storable !== value && EncodedValue.is(storable) && storable.isNested;
-  if (mayHaveGetters && !skipEncoded(new Reader(storable.encoded))) checkStorable(storable.decode(), name);
-  return storable;
+  if (typeof value !== 'object' || value === null || EncodedValue.is(value)) return toOperand(value, name);
+  // Allocating a writer takes longer than encoding a small object. A getter of the value may call this function again.
+  const w = idleWriter ?? new Writer();
+  idleWriter = undefined;
+  try {
+    checkStorable(value, name);
+    w.any(value);
+    checkSize(w.length);
+    const storable = new EncodedValue(w.finish());
+    // A getter may return something else each time, so the encoded value is checked as well.
+    if (storable.isNested && !skipEncoded(new Reader(w.buffer))) checkStorable(storable.decode(), name);
+    return storable;
+  } catch (error) {
+    throw asValueError(error);
+  } finally {
+    w.restart();
+    idleWriter = w;
+  }
 }
 
 /** Like `toStorable`, but does not check the encoded result again. For a value that is sent to a node, which does. */
@@ -103,9 +119,14 @@ export function toOperand(value: unknown, name?: string): Storable {
       typeof value === 'string' ? IN_PAGE || !isPlainText(value) : typeof value === 'object' && value !== null;
     return needsEncoding ? new EncodedValue(encode(value)) : (value as Storable);
   } catch (error) {
-    if (error instanceof MerganserError) throw error;
-    throw new MerganserError('BAD_VALUE', 'the value cannot be read: it throws');
+    throw asValueError(error);
   }
+}
+
+function asValueError(error: unknown): MerganserError {
+  return error instanceof MerganserError
+    ? error
+    : new MerganserError('BAD_VALUE', 'the value cannot be read: it throws');
 }
 
 function decodeStorable(value: Storable): Value {

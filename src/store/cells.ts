@@ -331,10 +331,12 @@ export class Cells {
       }
       if (!mayHaveIndexedChildren(segment, recordAt(parent))) return cells;
     }
+    const fingerprint = KeyIndex.fingerprint(hash);
     const capacity = entries.length;
     for (let at = KeyIndex.startOf(hash, capacity); entries[at] !== FREE_ENTRY; at = KeyIndex.after(at, capacity)) {
-      const cell = KeyIndex.cellOf(entries[at] as number);
-      if (this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
+      const entry = entries[at] as number;
+      const cell = KeyIndex.cellOf(entry);
+      if (KeyIndex.matches(entry, fingerprint) && this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
     }
     return cells;
   }

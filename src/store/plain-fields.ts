@@ -1,6 +1,6 @@
 /**
  * Creates a map with its fields, or overwrites them in place: the fast path of `set` in a collection. It applies if each
- * field gets a short primitive value, and is new or *plain*. A plain field is a register whose only write was made by this node, without an
+ * field gets a value of up to 1,000 bytes, and is new or *plain*. A plain field is a register whose only write was made by this node, without an
  * expiry or increments. All other writes go through register-fields.ts, with the same result; a test compares both.
  *
  * This file accesses memory directly, because that takes half as many instructions as the methods of cells and slots.
@@ -19,8 +19,9 @@
  * Invariant: nothing changes before `#write` or `#writeNew`, which cannot fail.
  * Cost: about 0.2 microseconds per field, without cache misses.
  */
-import { MAX_PRIMITIVE_BYTES, NOT_WRITTEN, writeShortPrimitive } from '../base/encoded-primitive.js';
+import { NOT_WRITTEN, writeShortPrimitive } from '../base/encoded-primitive.js';
 import { Writer } from '../base/bytes.js';
+import { EncodedValue } from '../base/encoded-value.js';
 import { HEADER_WORDS, OFFSET_MASK } from '../crdt/arena-segments.js';
 import { map } from '../crdt/map.js';
 import { register } from '../crdt/register.js';
@@ -42,8 +43,10 @@ const TWO_32 = 2 ** 32;
 const TIME_BYTES = 8;
 /** The highest bit of each byte in a word. In a varint, it is set in all bytes but the last (base/bytes.ts). */
 const CONTINUATION_BITS = 0x80808080 | 0;
+/** The longest encoded value. */
+const MAX_BYTES = 1000;
 /** The room for one write in WORDS. */
-const WRITE_WORDS = Math.ceil((TIME_BYTES + MAX_PRIMITIVE_BYTES) / 4);
+const WRITE_WORDS = (TIME_BYTES + MAX_BYTES) / 4;
 const UNCHANGED = 0;
 const ALL_BITS = -1;
 
@@ -62,6 +65,9 @@ const VIEW = new DataView(WORDS.buffer);
 /** The encoded timestamp, and the same memory as words. */
 const TIME = new Writer();
 const TIME_WORDS = new Int32Array(TIME.buffer.buffer, 0, TIME_BYTES / 4);
+
+/** Encodes the texts that `writeShortPrimitive` does not. */
+const TEXT = new Writer();
 
 export class PlainFields {
   /** Never used. `#prefetch` stores its result here, so that V8 cannot remove its reads. */
@@ -171,7 +177,7 @@ export class PlainFields {
     this.prefetched = all;
   }
 
-  /** Encodes the values, each after the timestamp. Returns false if one is not a short primitive. */
+  /** Encodes the values, each after the timestamp. Returns false if one is too long, or not valid. */
   #encode(values: readonly unknown[], timeBytes: number): boolean {
     const first = TIME_WORDS[0] as number;
     const second = TIME_WORDS[1] as number;
@@ -179,7 +185,9 @@ export class PlainFields {
       const start = i * WRITE_WORDS;
       WORDS[start] = first;
       WORDS[start + 1] = second;
-      const end = writeShortPrimitive(VIEW, start * 4 + timeBytes, values[i]);
+      const at = start * 4 + timeBytes;
+      let end = writeShortPrimitive(VIEW, at, values[i]);
+      if (end === NOT_WRITTEN) end = writeOtherValue(at, values[i]);
       if (end === NOT_WRITTEN) return false;
       NEW_LENGTHS[i] = end - start * 4;
     }
@@ -268,6 +276,22 @@ export class PlainFields {
     record[at + HOME_WORD + ACTOR] = ((dot * (1 / TWO_32)) << 16) | self;
     changes.touch(cell);
   }
+}
+
+/** Writes a text or an encoded value to BYTES. Returns the position after it; NOT_WRITTEN if it is too long. */
+function writeOtherValue(at: number, value: unknown): number {
+  if (EncodedValue.is(value)) return copyValue(value.encoded, value.encoded.length, at);
+  if (typeof value !== 'string' || value.length > MAX_BYTES) return NOT_WRITTEN;
+  TEXT.restart();
+  TEXT.any(value);
+  return copyValue(TEXT.buffer, TEXT.length, at);
+}
+
+function copyValue(bytes: Uint8Array, length: number, at: number): number {
+  if (length > MAX_BYTES) return NOT_WRITTEN;
+  if (length === bytes.length) BYTES.set(bytes, at);
+  else for (let i = 0; i < length; i++) BYTES[at + i] = bytes[i] as number;
+  return at + length;
 }
 
 /**

@@ -57,15 +57,15 @@ export class RegisterFields {
    * because some are not registers, or there may be too little room. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT,
    * KEY_TOO_LONG, OUT_OF_MEMORY; the one with which writes are refused.
    * @param mapCell the cell of the map, or NO_CELL if it must be created
-   * @param names those of the fields that are to be set
+   * @param given the value of each field, at the index of its name
    */
-  prepare(mapCell: number, fields: Readonly<Record<string, unknown>>, names: readonly string[]): boolean {
+  prepare(mapCell: number, names: readonly string[], given: readonly unknown[]): boolean {
     const replica = this.#replica;
     const { cells, slots } = replica;
     if (replica.overlay !== undefined || cells.room < names.length + OTHER_CELLS) return false;
 
-    // The values are read first, because a getter in `fields` could use the store and change the shared buffers.
-    const values = names.map((name) => toStorable(fields[name], name));
+    // The values are read first, because a getter in one of them could use the store and change the shared buffers.
+    const values = names.map((name, i) => toStorable(given[i], name));
     this.#guard.checkWritable();
     if (!this.#findCells(mapCell, names)) return false;
     const encoded = this.#encoded;

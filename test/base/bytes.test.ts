@@ -26,6 +26,19 @@ it('a negative integer is not written without its sign', () => {
   expect(() => new Writer().uint(-1)).toThrow('invariant broken');
 });
 
+it('a text is written as its length and its UTF-8, whatever its characters and its length', () => {
+  const edges = ['a', '\u007f', '\u0080', '\u07ff', '\u0800', '\ud7ff', '\ud800', '\udfff', '\ue000', '\uffff', '😀'];
+  const texts = edges.flatMap((edge) =>
+    [1, 42, 43, 62, 63, 64].map((count) => `é${edge.repeat(count)}`.slice(-count - 1)),
+  );
+  for (const text of texts) {
+    const [w, expected] = [new Writer(), new Writer()];
+    w.string(text);
+    expected.bytes(utf8(text));
+    expect(w.finish()).toEqual(expected.finish());
+  }
+});
+
 describe('a value that may be too much', () => {
   const simple = [null, undefined, true, 1, 0.5, 2 ** 40, 'text', new Uint8Array([1, 2]), [], {}];
   const values = [...simple, [1, 'a', [null], 'x'.repeat(300)], { a: { b: [undefined, 5n] }, ä: 'x' }];

@@ -94,3 +94,13 @@ describe('values from another realm, such as a test runner, a frame or a worker'
     expect(await db.doc('d').update(plain('new Uint8Array([0])'))).toEqual(new Uint8Array([0, 0]));
   });
 });
+
+it('a value is stored as it is if one of its getters stores another value', () => {
+  const value = {
+    first: 'a',
+    get second() {
+      return toValue({ other: [1, 2] });
+    },
+  };
+  expect(toValue(value)).toEqual({ first: 'a', second: { other: [1, 2] } });
+});

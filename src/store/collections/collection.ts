@@ -190,7 +190,7 @@ export class Collection<T extends object = AnyDocument> {
       if (plain === NO_CELL || time !== undefined) this.#replaceExpiry(key, time);
       return;
     }
-    if (access.registerFields.prepare(found, fields, names)) {
+    if (access.registerFields.prepare(found, names, values)) {
       const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
       access.registerFields.write(document);
       if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
@@ -498,7 +498,10 @@ function checkDocument(doc: object): Readonly<Record<string, unknown>> {
   throw wrongArgument('a document must be a plain object', doc);
 }
 
-/** The fields that have a value, each value at the index of its name. Errors: BAD_ARGUMENT. */
+/**
+ * The fields that have a value, each value at the index of its name. Objects and arrays are encoded, so no getter runs
+ * later. Errors: BAD_ARGUMENT, BAD_VALUE, VALUE_TOO_LARGE.
+ */
 function listFields(fields: Readonly<Record<string, unknown>>): { names: string[]; values: unknown[] } {
   const names: string[] = [];
   const values: unknown[] = [];
@@ -507,7 +510,7 @@ function listFields(fields: Readonly<Record<string, unknown>>): { names: string[
     const value = Object.prototype.hasOwnProperty.call(fields, name) ? fields[name] : undefined;
     if (value === undefined) continue;
     names.push(name);
-    values.push(value);
+    values.push(typeof value === 'object' ? toStorable(value, name) : value);
   }
   checkFieldCount(names.length);
   if (names.length === 0) throw new MerganserError('BAD_ARGUMENT', 'a document needs at least one field');

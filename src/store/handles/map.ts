@@ -229,7 +229,8 @@ export class MapHandle extends ContainerHandle {
     const mapCell = this.readableCell();
     // The fast way, for maps that have only registers. `prepare` returns false for others.
     const names = isPlainObject(fields) && !EncodedValue.is(fields) ? Object.keys(fields) : undefined;
-    if (names !== undefined && registerFields.prepare(mapCell, fields, names)) {
+    const values = names?.map((name) => fields[name]) ?? [];
+    if (names !== undefined && registerFields.prepare(mapCell, names, values)) {
       if (names.length === 0) return;
       return registerFields.write(mapCell === NO_CELL ? this.writableCell() : mapCell);
     }
