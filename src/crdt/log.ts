@@ -116,6 +116,16 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
   return recordDot(slots, head, actor, dot);
 }
 
+/**
+ * Removes all but the newest `n` of more entries. This equals a clear that was concurrent with the appends of these
+ * `n`. Entries below the present floor stay, because only a floor above all of them would remove any.
+ */
+export function keepNewest(slots: Slots, head: number, actor: number, dot: number, n: number): number {
+  const state = cellObject<LogState>(slots, head) as LogState;
+  raiseFloor(slots, state, state.entries.newest(n + 1)[0]?.[0]);
+  return recordDot(slots, head, actor, dot);
+}
+
 /** An id just above the floor. */
 function idAbove(floor: Id, actor: number, dot: number): Id {
   return { time: Math.min(nextTime(floor.time), Number.MAX_VALUE), actor, n: dot };

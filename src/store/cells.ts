@@ -140,7 +140,7 @@ export class Cells {
   #arena = new KeyArena();
   readonly #index = new KeyIndex({
     prefetch: (cells, from, to) => this.#prefetchKeys(cells, from, to),
-    hashOf: (cell) => this.#hashOf(cell),
+    hashOf: (cell) => this.hashOf(cell),
   });
   /**
    * JavaScript has no prefetch instruction, so prefetching reads the memory. The result is stored here only to keep the
@@ -396,7 +396,7 @@ export class Cells {
     if (parent !== NO_PARENT && isAdjacent(parent, cell)) {
       removeAdjacent(this.#segments[parent >>> RECORDS_BITS] as Int32Array, recordAt(parent), cell - parent);
       this.#adjacentCount--;
-    } else this.#index.remove(this.#hashOf(cell), cell);
+    } else this.#index.remove(this.hashOf(cell), cell);
     const size = wordsOf(this.keyLength(cell));
     if (size > INLINE) this.#arena.release(this.#get(cell, TAIL), size - inlineWords(size));
     this.#set(cell, META, 0);
@@ -597,7 +597,13 @@ export class Cells {
     this.prefetchedKeys = sum;
   }
 
-  #hashOf(cell: number): number {
+  /** The hash of a key's name, as `hashOf` returns it for the key's cells. */
+  hashOfKey(key: string): number {
+    this.encode(key, NO_PARENT);
+    return this.#name.hash;
+  }
+
+  hashOf(cell: number): number {
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(cell);
     const length = (segment[base + META] as number) >>> LENGTH_SHIFT;

@@ -71,6 +71,8 @@ export class Changes {
 
   /** Called with each cell that changes for the first time since the last `seal`, or is removed. */
   onMove: ((cell: number) => void) | undefined;
+  /** Like `onMove`, without the removals. */
+  onChange: ((cell: number) => void) | undefined;
 
   constructor(feedEntries: FeedEntries) {
     this.#feedEntries = feedEntries;
@@ -98,6 +100,7 @@ export class Changes {
     this.#feedEntries.setFeedEntry(cell, entryNumber(open.index, offset));
     if (offset === 0) this.onFirstChange?.();
     this.onMove?.(cell);
+    this.onChange?.(cell);
   }
 
   /** Whether the cell has changed since the last `seal`. Then `onMove` does not report its next change. */

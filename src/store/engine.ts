@@ -9,10 +9,12 @@ import { checkString, checkWhole } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { type ExpiryOptions, NEVER } from '../base/expiry-time.js';
 import { MAX_CELLS } from '../base/limits.js';
-import { isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
+import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
 import { utf8 } from '../base/text.js';
+import { hasDotsBeyond } from '../crdt/chain.js';
 import { counter } from '../crdt/counter.js';
 import type { TypeName } from '../crdt/crdt.js';
+import type { VersionVector } from '../crdt/version-vector.js';
 import { Access, checkCount } from './access.js';
 import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
@@ -23,7 +25,7 @@ import { digest } from './digest.js';
 import { DocCopies } from './yjs/doc-copies.js';
 import { ContainerHandle } from './handles/container.js';
 import type { Counter } from './handles/counter.js';
-import { Log } from './handles/log.js';
+import { ReservedLog } from './handles/log.js';
 import { MapHandle } from './handles/map.js';
 import { Presence } from './handles/presence.js';
 import { Register } from './handles/register.js';
@@ -42,6 +44,7 @@ import { SnapshotView } from './snapshots/snapshot-view.js';
 import type { Rights } from './escrow/rights.js';
 import { ExpiryCleanup } from './expiry/expiry-cleanup.js';
 import { KeyImport } from './export/key-import.js';
+import { KeyWatches } from './key-watches.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
 import { TokenCoverage } from './tokens/token-coverage.js';
@@ -69,6 +72,7 @@ export class Engine extends Store {
   readonly rights: Rights;
   /** Access by the bytes of keys. */
   readonly byteKeys: ByteKeys;
+  readonly keyWatches: KeyWatches;
   readonly #access: Access;
   readonly #maxCells: number;
   /** Keys that imports are writing in several steps. */
@@ -83,6 +87,7 @@ export class Engine extends Store {
     this.replica = access.replica;
     this.rights = access.rights;
     this.byteKeys = new ByteKeys(access);
+    this.keyWatches = new KeyWatches(access);
     this.publicStore = new Store(access);
     this.docCopies = new DocCopies(this.publicStore);
     ENGINES.set(this.publicStore, this);
@@ -112,8 +117,8 @@ export class Engine extends Store {
   }
 
   /** A log under a reserved name. @param cap number of entries that it keeps */
-  reservedLog<T = unknown>(name: string, cap: number): Log<T> {
-    return new Log<T>(this.#access, RESERVED + name, { cap });
+  reservedLog<T = unknown>(name: string, cap: number): ReservedLog<T> {
+    return new ReservedLog<T>(this.#access, RESERVED + name, { cap });
   }
 
   /** Watches a key under a reserved name. Returns a function that removes the watcher. */
@@ -129,6 +134,12 @@ export class Engine extends Store {
     while (this.replica.overlay !== undefined) yield LATER;
     const from = after === '' ? '' : RESERVED + after;
     const names = yield* this.replica.reservedKeyOrder.page(RESERVED + prefix, from, limit);
+    return names.map((name) => name.slice(RESERVED.length));
+  }
+
+  /** The names of the few reserved keys with a prefix. Omits those that are only in a large frame that is not merged. */
+  reservedNames(prefix: string): string[] {
+    const names = finish(this.replica.reservedKeyOrder.page(RESERVED + prefix, '', Number.POSITIVE_INFINITY));
     return names.map((name) => name.slice(RESERVED.length));
   }
 
@@ -306,14 +317,20 @@ export class Engine extends Store {
     return yield* this.replica.keyOrder.page(prefix, after, limit);
   }
 
-  /** Deletes a key in steps. Elements that are added meanwhile may stay. If so, an expiry set meanwhile stays too. */
-  *deleteInSteps(key: string): Steps<void> {
+  /**
+   * Deletes a key in steps. Elements that are added meanwhile may stay. If so, an expiry set meanwhile stays too.
+   * @param seen if given, the elements with later writes stay; a key without elements then stays as a whole
+   */
+  *deleteInSteps(key: string, seen?: VersionVector): Steps<void> {
+    const { cells, slots } = this.replica;
     const type = this.type(key);
     const handle: unknown = type === undefined ? undefined : this.open(type, key);
-    if (!(handle instanceof ContainerHandle)) this.delete(key);
-    else {
+    const isKept = seen && ((cell: number): boolean => hasDotsBeyond(slots, cells.head(cell), seen));
+    if (!(handle instanceof ContainerHandle)) {
+      if (isKept === undefined || !cells.cellsOfKey(key).some(isKept)) this.delete(key);
+    } else {
       const version = expiryVersion(this.#access, key);
-      yield* handle.clearInSteps();
+      yield* handle.clearExceptInSteps(isKept);
       const hasNewExpiry = expiryVersion(this.#access, key) !== version && this.type(key) !== undefined;
       if (!hasNewExpiry) removeExpiry(this.#access, key);
     }

@@ -143,6 +143,8 @@ export class Replica {
   readonly onRollback: (() => void)[] = [];
   /** Called with each cell under a reserved name that was created or has changed. */
   readonly onReservedChange: Set<(cell: number) => void> = new Set();
+  /** Called with the cell of each key of users that becomes visible. */
+  onKeyCreated: ((cell: number) => void) | undefined;
   /**
    * The remaining steps for each key whose content an import is replacing. No frame is encoded meanwhile, so that other
    * replicas receive either the old content or the new one.
@@ -373,6 +375,7 @@ export class Replica {
     this.keyCounts.add(this.cells.tag(cell), this.cells.keyWord(cell, 0), isLive ? 1 : -1);
     this.caches?.note(cell, isLive);
     this.keyOrder.noteChange(cell);
+    if (isLive) this.onKeyCreated?.(cell);
   }
 
   /** Allows values of registers to move to disk when memory is short. Must be called before the first write. */

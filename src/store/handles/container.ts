@@ -19,6 +19,8 @@ const ITEM_BYTES = 100;
 /** Drawing one random element takes about as long as copying this many cell numbers. */
 const CELLS_PER_DRAW = 256;
 
+type CellTest = (cell: number) => boolean;
+
 export abstract class ContainerHandle extends Handle {
   size(options?: NoOptions): number {
     refuseOptions(options);
@@ -34,6 +36,11 @@ export abstract class ContainerHandle extends Handle {
   /** `clear` in steps. Elements that are added meanwhile may stay. */
   *clearInSteps(): Steps<void> {
     yield* this.removeElementsInSteps(this.mergedContainer());
+  }
+
+  /** `clearInSteps`, except for some cells. */
+  *clearExceptInSteps(isKept: CellTest | undefined): Steps<void> {
+    yield* this.removeElementsInSteps(this.mergedContainer(), isKept);
   }
 
   /**
@@ -95,17 +102,17 @@ export abstract class ContainerHandle extends Handle {
   }
 
   /** Removes everything visible below a cell. */
-  protected *removeElementsInSteps(parent: number): Steps<void> {
+  protected *removeElementsInSteps(parent: number, isKept?: CellTest): Steps<void> {
     const dropped = this.access.replica.watchDrops();
     try {
-      yield* this.#removeBelow(parent, dropped.cells);
+      yield* this.#removeBelow(parent, dropped.cells, isKept);
     } finally {
       dropped.end();
     }
   }
 
   /** @param dropped the cells that were dropped between steps; their numbers may belong to other names by now */
-  *#removeBelow(parent: number, dropped: ReadonlySet<number>): Steps<void> {
+  *#removeBelow(parent: number, dropped: ReadonlySet<number>, isKept: CellTest | undefined): Steps<void> {
     const { replica } = this.access;
     const cells = replica.containers.children(parent);
     // A live cell comes last, so that the key exists until the last step. Otherwise a client that repeats an
@@ -116,8 +123,8 @@ export abstract class ContainerHandle extends Handle {
       if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
       if (dropped.has(cell)) continue;
       replica.resolveTree(cell);
-      if (replica.isContainer(cell)) yield* this.#removeBelow(cell, dropped);
-      else this.removeElement(cell);
+      if (replica.isContainer(cell)) yield* this.#removeBelow(cell, dropped, isKept);
+      else if (isKept?.(cell) !== true) this.removeElement(cell);
     }
   }
 

@@ -146,6 +146,16 @@ export class Log<T = unknown> extends Handle {
   }
 }
 
+/** A log of Merganser itself. */
+export class ReservedLog<T = unknown> extends Log<T> {
+  /** Removes all entries except the newest `n`. Concurrent entries with earlier times are lost, as with `clear`. */
+  keepNewest(n: number): void {
+    if (this.size() <= n) return;
+    const { slots, self } = this.access.replica;
+    this.access.mutate(this.readableCell(), (head, dot) => type.keepNewest(slots, head, self, dot, n));
+  }
+}
+
 function* inBatches<T>(parts: readonly (readonly type.Entry[])[]): Batches<LogEntry<T>> {
   // `Batches` yields at least one array, also for an empty log.
   yield [];
