@@ -1,5 +1,6 @@
 /** The state of one Redis client that commands read and change. connection.ts has its socket. */
 import { markOf } from '../../base/databases.js';
+import type { KeyWatch } from '../../store/key-watches.js';
 import { NO_PERMISSIONS, type Permissions } from '../access/permissions.js';
 import type { Shares } from '../clients/shares.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -12,8 +13,9 @@ export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 
 /** The limit for the queued requests of one transaction, as `Request.usedBytes` counts them. */
 const MAX_QUEUED_BYTES = 64 << 20;
-/** Memory for a watched key or a subscription, besides its name. */
-const ENTRY_BYTES = 200;
+/** Memory for a subscription, and for a watched key, besides its name. */
+const SUBSCRIPTION_BYTES = 200;
+const WATCH_BYTES = 600;
 /** Memory for each character of a parsed pattern. */
 const PATTERN_CHARACTER_BYTES = 40;
 /** Memory for a share in a gauge or presence. */
@@ -48,6 +50,8 @@ export interface ClientConnection {
    * blocked.
    */
   interrupt(error?: string): boolean;
+  /** Reads and answers requests from within the script of another client, if that is possible (busy-replies.ts). */
+  answerWhileBusy(): void;
   /** Closes the connection after the replies so far. */
   end(): void;
   /** Begins to use other credentials. Errors: NOT_AUTHENTICATED. */
@@ -96,12 +100,14 @@ export class Client {
   mustFinishCommand = false;
   /** Whether a script executes the present command. */
   isInScript = false;
+  /** Whether that script has the flag `allow-oom`. */
+  ignoresMaxMemory = false;
   /** Whether a request since MULTI was refused. EXEC then refuses the whole transaction. */
   hasQueueFailed = false;
-  /** The keys of WATCH, with their versions. */
-  readonly watched: Map<string, string> = new Map();
-  /** The work of reading these versions again (`VersionReader.work`). */
-  watchedBytes = 0;
+  /** The keys of WATCH. */
+  readonly watched: Map<string, KeyWatch> = new Map();
+  /** Whether the client has published a message into a full outbox. Its next request waits until there is room. */
+  hasFilledOutbox = false;
   readonly streamReaders: StreamReaders = new StreamReaders();
   /** Set by CLIENT REPLY: the client wants all replies, none, or all except the next one. */
   replyMode: 'on' | 'off' | 'skip' = 'on';
@@ -133,8 +139,9 @@ export class Client {
   /** Memory for the transaction, watched keys, subscriptions, streams and shares, in bytes. */
   usedBytes(): number {
     let bytes = this.queuedBytes + this.streamReaders.size * READER_BYTES + this.shares.size * SHARE_BYTES;
-    for (const names of [this.watched.keys(), ...Object.values(this.subscriptions)])
-      for (const name of names) bytes += name.length + ENTRY_BYTES;
+    for (const key of this.watched.keys()) bytes += key.length + WATCH_BYTES;
+    for (const names of Object.values(this.subscriptions))
+      for (const name of names) bytes += name.length + SUBSCRIPTION_BYTES;
     for (const pattern of this.subscriptions.pattern) bytes += pattern.length * PATTERN_CHARACTER_BYTES;
     return bytes;
   }
@@ -160,6 +167,11 @@ export class Client {
     this.queue = undefined;
     this.queuedBytes = 0;
     this.hasQueueFailed = false;
+    this.unwatch();
+  }
+
+  unwatch(): void {
+    for (const watch of this.watched.values()) watch.end();
     this.watched.clear();
   }
 

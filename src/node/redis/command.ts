@@ -75,6 +75,10 @@ export const TWO_KEYS: KeyPositions = { first: 1, last: 2 };
 /** All arguments are keys. */
 export const ALL_KEYS: KeyPositions = { first: 1, last: -1 };
 
+export function changesData(command: Command): boolean {
+  return command.effects?.some((effect) => effect !== 'read') === true;
+}
+
 /** Whether the first argument of a command is its only key. */
 export function hasOneKey({ keys }: Command): boolean {
   return keys?.last === 1 && keys.countAt === undefined;
@@ -145,6 +149,8 @@ export interface Command {
   readonly isAdministrative?: true;
   /** Whether the command is executed at once even after MULTI, as EXEC is. */
   readonly isNeverQueued?: true;
+  /** Whether transactions and scripts refuse the command. */
+  readonly mustRunAlone?: true;
   /** Whether a client with subscriptions can use it in version 2 of the protocol. */
   readonly isForSubscribers?: true;
   /** Argument 1 selects one of these. Each subcommand has its own arity and permissions. */

@@ -14,7 +14,8 @@
  *
  * The connection executes no requests (`#mustWait`) while it is
  *
- *   paused    the client has used up its time slice (clients/turn-share.ts), and other clients are served first
+ *   paused    the client has used up its time slice (clients/turn-share.ts), and other clients are served first;
+ *             or its next request is postponed (`mustPostpone`)
  *   full      the client does not read its replies. The node then stops reading from the client as well
  *   blocked   a command waits for other clients
  *   ending    this node is closing the connection
@@ -30,11 +31,12 @@ import type { Socket } from 'node:net';
 import type { MerganserError } from '../../base/error.js';
 import { isSteps, LATER, type Steps } from '../../base/steps.js';
 import { TurnShare } from '../clients/turn-share.js';
+import { answerWhileBusy } from './busy-replies.js';
 import { Client, type ClientConnection, type ConnectionState } from './client.js';
-import type { Blocked, Context } from './command.js';
+import { type Blocked, changesData, type Context } from './command.js';
 import { COMMANDS } from './command-table.js';
 import { DirectSocket } from './direct-socket.js';
-import { attempt, changesData, commandOf, execute } from './execution.js';
+import { attempt, commandOf, execute, mustPostpone } from './execution.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import { RequestReader } from './request-reader.js';
@@ -68,8 +70,8 @@ const PROBE_AFTER_MS = 60_000;
 
 /** The token of a client at a node that requires none. */
 const NO_TOKEN = '';
-/** Differs from every version of a key. */
-const NO_VERSION = '';
+/** A postponed request is examined again after this time. */
+const POSTPONED_MS = 2;
 
 /** What all connections share. */
 export interface ConnectionHost {
@@ -104,8 +106,10 @@ export class RedisConnection implements ClientConnection {
   #unblock: (() => void) | undefined;
   /** Ends a blocked command early: with this error, or else with the reply for a timeout. */
   #interrupt: ((error?: string) => void) | undefined;
-  /** Whether the connection waits for a later turn, so that other clients are served first, or for `#delayReplies`. */
+  /** Whether the connection waits for a later turn, so that other clients are served first, or for `#pauseFor`. */
   #isPaused = false;
+  /** Whether the request in `#reader` has not begun yet. */
+  #isPostponed = false;
   /** Whether the client does not read its replies. */
   #isFull = false;
   /** Whether the client has ended its half of the connection. The requests that it has sent are still executed. */
@@ -229,7 +233,8 @@ export class RedisConnection implements ClientConnection {
     this.#unfollowToken = undefined;
     this.#host.server.channels.remove(this.client);
     this.#host.server.monitors.remove(this.client);
-    for (const key of this.client.watched.keys()) this.client.watched.set(key, NO_VERSION);
+    const { watched } = this.client;
+    for (const [key, watch] of watched) watched.set(key, { ...watch, hasChanged: () => true });
     this.client.shares.drop();
     this.client.permissions = NO_PERMISSIONS;
     this.client.credential = '';
@@ -263,6 +268,23 @@ export class RedisConnection implements ClientConnection {
     this.#sendReplies();
     this.#ownMessageBytes = 0;
     this.#send(Buffer.concat(this.#ownMessages.splice(0)));
+  }
+
+  answerWhileBusy(): void {
+    const { isAuthenticated, replyMode } = this.client;
+    const isIdle = !this.#isWorking && !this.#mustWait && this.#steps === undefined && !this.#isPostponed;
+    if (!isIdle || !isAuthenticated || replyMode !== 'on' || this.#reader.usedBytes > LARGE_INPUT_BYTES) return;
+    const bytes = this.#direct.readNow();
+    if (bytes === undefined) return;
+    this.#reader.add(bytes);
+    try {
+      while (this.#reader.next())
+        this.push((reply) => answerWhileBusy({ ...this.#context, reply }, this.#reader.request));
+    } catch (error) {
+      if (!(error instanceof RedisError)) throw error;
+      this.push((reply) => reply.error(error.message));
+      this.end();
+    }
   }
 
   interrupt(error?: string): boolean {
@@ -401,8 +423,8 @@ export class RedisConnection implements ClientConnection {
   }
 
   /**
-   * Executes the next request, or continues a long command. Returns false if no request is complete, or if it must wait
-   * for a departed client. Errors: a `RedisError`.
+   * Executes the next request, or continues a long command. Returns false if no request is complete, or if it must wait:
+   * for a departed client, or because it is postponed. Errors: a `RedisError`.
    */
   #executeNext(): boolean {
     if (this.#steps !== undefined) {
@@ -415,7 +437,13 @@ export class RedisConnection implements ClientConnection {
       this.#pause();
       return false;
     }
-    if (!this.#reader.next()) return false;
+    if (!this.#isPostponed && !this.#reader.next()) return false;
+    const mayHaveToWait = client.hasFilledOutbox || !server.heldKeys.isEmpty;
+    this.#isPostponed = mayHaveToWait && mustPostpone(this.#context, this.#reader.request);
+    if (this.#isPostponed) {
+      this.#pauseFor(POSTPONED_MS);
+      return false;
+    }
     const sizeBefore = replies.size;
     const modeBefore = client.replyMode;
     if (modeBefore === 'skip') client.replyMode = 'on';
@@ -531,16 +559,20 @@ export class RedisConnection implements ClientConnection {
     this.#host.server.gateway.turns.add(() => this.#unpause());
   }
 
-  /** Holds back the replies after wrong credentials. */
-  #delayReplies(): void {
-    const { replies, server } = this.#host;
-    const held = Buffer.from(replies.take());
+  /** @param onEnd is called before the connection continues */
+  #pauseFor(ms: number, onEnd?: () => void): void {
     this.#isPaused = true;
     this.#socket.pause();
-    server.gateway.access.timers.after(this.#delayMs, () => {
-      this.#send(held);
+    this.#host.server.gateway.access.timers.after(ms, () => {
+      onEnd?.();
       this.#unpause();
     });
+  }
+
+  /** Holds back the replies after wrong credentials. */
+  #delayReplies(): void {
+    const held = Buffer.from(this.#host.replies.take());
+    this.#pauseFor(this.#delayMs, () => this.#send(held));
     this.#delayMs = 0;
   }
 
@@ -577,6 +609,7 @@ export class RedisConnection implements ClientConnection {
     this.#unblock?.();
     this.#host.server.channels.remove(this.client);
     this.#host.server.monitors.remove(this.client);
+    this.client.unwatch();
     this.client.streamReaders.end();
     this.client.shares.drop();
     // The generator cleans up in its `finally` blocks.

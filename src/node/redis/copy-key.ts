@@ -1,13 +1,36 @@
 /**
  * Copies a key of any type to another key, for COPY, RENAME and similar commands. It exports the key as plain data and
  * imports that under the new name. The copy is a new write: concurrent writes to the original do not reach it.
+ *
+ * Other Redis clients wait with their writes until the copy is complete (held-keys.ts). SDK clients and other regions
+ * cannot wait, so a move removes only the writes that it has copied; later ones stay under the old name.
  */
 import { finish, type Steps } from '../../base/steps.js';
 import type { Access } from '../../store/access.js';
 import type { Engine } from '../../store/engine.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
+import type { Context } from './command.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
+
+/** Returns false if the target exists and must not be replaced; then nothing has changed. Errors: as `contentOf`. */
+export function copyKey({ store, server }: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
+  function* copy(): Steps<boolean> {
+    return yield* writeContent(store, to, yield* contentOf(store, from), replaces);
+  }
+  return server.heldKeys.hold([to], copy());
+}
+
+/** Like `copyKey`, and then deletes the source. */
+export function moveKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
+  function* move(): Steps<boolean> {
+    const copied = context.store.replica.vv.clone();
+    const isWritten = yield* copyKey(context, from, to, replaces);
+    if (isWritten) yield* context.strings.deleteInSteps(from, copied);
+    return isWritten;
+  }
+  return context.server.heldKeys.hold([from, to], move());
+}
 
 /**
  * The content of a key as plain data, in several parts if it is large; no parts if the key does not exist. Reads a

@@ -9,7 +9,7 @@
  * Node.js has no public way to do this with a socket that a server has accepted. If its internals are not as expected,
  * and with TLS, the streams do all the work.
  */
-import { writeSync } from 'node:fs';
+import { readSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 
 /** The buffer into which all sockets read. It is as large as one read of a stream. */
@@ -38,6 +38,19 @@ export class DirectSocket {
       if (socket.readableLength === 0) readDirectly(socket, receive);
       receive(bytes);
     });
+  }
+
+  /** The bytes that have arrived, without waiting for the event loop. Undefined if there are none, and with TLS. */
+  readNow(): Buffer | undefined {
+    // A direct read must not overtake bytes that still wait in the stream.
+    if (this.#descriptor < 0 || this.#socket.destroyed || this.#socket.readableLength > 0) return undefined;
+    try {
+      const length = readSync(this.#descriptor, received, 0, received.length, null);
+      return length === 0 ? undefined : copyReceived(length);
+    } catch {
+      // The socket is empty or broken. The stream notices the latter by itself.
+      return undefined;
+    }
   }
 
   /** Sends bytes over a socket that is writable. Returns whether they have left, so that their memory can be reused. */

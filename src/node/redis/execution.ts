@@ -5,13 +5,14 @@
  */
 import { isSteps, type Steps } from '../../base/steps.js';
 import { auditCommand, auditSteps } from './audit.js';
-import { acceptsCount, type Blocked, type Command, type Context, hasOneKey } from './command.js';
+import { acceptsCount, type Blocked, changesData, type Command, type Context, hasOneKey } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
+import { checkMaxMemory } from './full-memory.js';
 import { withLimitedMemory } from './large-reads.js';
 import { checkLength, executeInParts, splittingIfLong } from './long-requests.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
-import { checkPermissions, keyPositionsIn } from './request-keys.js';
+import { checkPermissions, keyPositionsIn, mayWriteHeldKey } from './request-keys.js';
 
 /** An error reply quotes at most this many characters of the request. */
 const MAX_QUOTED_CHARACTERS = 128;
@@ -39,6 +40,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
       return undefined;
     }
     checkLength(command, request);
+    if (!isResumed) checkMaxMemory(context, request);
     const removal = isResumed ? undefined : expiredKeyRemoval(context, command, request);
     if (removal !== undefined) return replyInSteps(context, executeAfter(removal, context, request));
     const splitting = client.queue === undefined ? splittingIfLong(command, request) : undefined;
@@ -50,6 +52,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
     }
     checkPermissions(client.permissions, command, request);
     if (client.queue !== undefined && command.isNeverQueued !== true) {
+      if (command.mustRunAlone === true) throw new RedisError('ERR Command not allowed inside a transaction');
       client.enqueue(request);
       reply.status('QUEUED');
       return undefined;
@@ -62,6 +65,15 @@ export function execute(context: Context, request: Request, isResumed = false): 
     replyError(context, error);
     return undefined;
   }
+}
+
+/** Whether a request must not begin yet: other nodes lack earlier messages of its client, or it writes a held key. */
+export function mustPostpone(context: Context, request: Request): boolean {
+  const { client, server } = context;
+  client.hasFilledOutbox &&= server.channels.outbox.isFull();
+  if (client.hasFilledOutbox) return true;
+  request.keyPrefix = client.keyPrefix;
+  return client.queue === undefined && mayWriteHeldKey(context, request);
 }
 
 /** Runs a command that has passed all checks. At its end, reports its changes, its duration and its audit entry. */
@@ -123,15 +135,12 @@ function showMonitors({ server, client }: Context, command: Command, request: Re
   if (!server.monitors.isEmpty && !isSecret && client.queue === undefined) server.monitors.show(client, request);
 }
 
-export function changesData(command: Command): boolean {
-  return command.effects?.some((effect) => effect !== 'read') === true;
-}
-
-/** Whether `runQuickly` may be used. It skips queueing, permissions, keyspace notifications and the slow log. */
+/** Whether `runQuickly` may be used. It skips queueing, permissions, `maxmemory`, notifications and the slow log. */
 function allowsFastPath({ client, server }: Context): boolean {
   return (
     client.queue === undefined &&
     client.permissions.mayUseAllKeys &&
+    server.settings.maxMemory === 0 &&
     !server.keyEvents.isEnabled &&
     !server.gateway.slowLog.timesSmallWrites
   );

@@ -5,12 +5,16 @@
  * - A transaction is refused as a whole, unless it only reads and removes.
  * - The commands of a script are not known in advance. Once it has removed something, it may complete its writes in the
  *   room that the node keeps for the writes of other nodes.
+ *
+ * The setting `maxmemory` is a second limit, only for the Redis clients of this node. It is checked before a command.
  */
 import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
 import type { Context } from './command.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
+
+const ABOVE_MAX_MEMORY = "OOM command not allowed when used memory > 'maxmemory'.";
 
 /** The commands that change keys only by removing something. */
 export const REMOVALS: ReadonlySet<string> = new Set(
@@ -22,20 +26,45 @@ export const REMOVALS: ReadonlySet<string> = new Set(
 );
 
 /** Errors: EXECABORT if memory is full, and the transaction may need some. */
-export function checkMemoryFor({ store, commands }: Context, queue: readonly Request[]): void {
-  const mayNeedMemory = (request: Request): boolean => {
-    const name = request.word(0);
-    const { effects = [], subcommands } = commands.get(name) ?? {};
-    const writes = effects.includes('write') || subcommands?.()[request.word(1)]?.effects?.includes('write') === true;
-    return (writes && !REMOVALS.has(name)) || ['eval', 'evalsha', 'fcall'].includes(name);
-  };
+export function checkMemoryFor(context: Context, queue: readonly Request[]): void {
+  const mayNeedMemory = (request: Request): boolean =>
+    addsData(context, request) || ['eval', 'evalsha', 'fcall'].includes(request.word(0));
+  const refusal = isAboveMaxMemory(context) ? ABOVE_MAX_MEMORY : refusalOf(context.store);
+  if (refusal !== undefined && queue.some(mayNeedMemory))
+    throw new RedisError(`EXECABORT Transaction discarded because of: ${refusal}`);
+}
+
+/**
+ * Errors: OOM above `maxmemory`, unless that would interrupt a transaction, or a script that has written.
+ * @param request if given, it is refused only if it adds data
+ */
+export function checkMaxMemory(context: Context, request?: Request): void {
+  if (!isAboveMaxMemory(context)) return;
+  const { client, server } = context;
+  if (client.mustFinishCommand || client.ignoresMaxMemory || server.scripts.hasWritten) return;
+  if (request === undefined || addsData(context, request)) throw new RedisError(ABOVE_MAX_MEMORY);
+}
+
+function isAboveMaxMemory({ store, server: { settings } }: Context): boolean {
+  return settings.maxMemory > 0 && store.usedBytes > settings.maxMemory;
+}
+
+/** The error reply with which the store refuses writes for lack of memory, if it does. */
+function refusalOf(store: Engine): string | undefined {
   try {
     store.checkMemory();
+    return undefined;
   } catch (error) {
     if (!(error instanceof MerganserError)) throw error;
-    if (queue.some(mayNeedMemory))
-      throw new RedisError(`EXECABORT Transaction discarded because of: ${textOfError(error)}`);
+    return textOfError(error);
   }
+}
+
+function addsData({ commands }: Context, request: Request): boolean {
+  const name = request.word(0);
+  const { effects = [], subcommands } = commands.get(name) ?? {};
+  const writes = effects.includes('write') || subcommands?.()[request.word(1)]?.effects?.includes('write') === true;
+  return writes && !REMOVALS.has(name);
 }
 
 /** Runs the commands of one script. */

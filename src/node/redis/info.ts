@@ -21,11 +21,11 @@ const SECTIONS: Readonly<Record<string, (server: Server, redisVersion: string) =
     total_blocking_keys: waiting.keyCount,
     total_blocking_keys_on_nokey: waiting.neededKeyCount,
   }),
-  Memory: ({ gateway, scripts }) => ({
+  Memory: ({ gateway, scripts, settings }) => ({
     used_memory: gateway.store.bytes,
     used_memory_rss: process.memoryUsage.rss(),
     number_of_cached_scripts: scripts.size,
-    maxmemory: 0,
+    maxmemory: settings.maxMemory,
     maxmemory_policy: 'noeviction',
   }),
   Persistence: ({ refusal }) => ({

@@ -7,7 +7,8 @@
  *
  * Cost: as the whole request, and a copy of the replies.
  */
-import { MAX_OPENED_KEYS } from '../../base/limits.js';
+import { checkElement } from '../../base/element.js';
+import { MAX_ELEMENT_BYTES, MAX_OPENED_KEYS } from '../../base/limits.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Command, Context, Splitting } from './command.js';
 import { ITEMS_AT_ONCE } from './long-replies.js';
@@ -63,6 +64,19 @@ export function checkArgumentCount(request: Request, max: number = MAX_ARGUMENTS
 export function checkLength({ splitting }: Command, request: Request): void {
   if (splitting === undefined) checkArgumentCount(request, MAX_UNSPLIT_ARGUMENTS);
 }
+
+/**
+ * Checks the elements, members or fields of a request with several, before the first is written. Errors: KEY_TOO_LONG.
+ * @param step the distance between two names in the request
+ */
+export function checkNames(request: Request, first: number, step = 1): void {
+  // An escaped byte takes four bytes in the store (names.ts).
+  for (let i = first; i < request.count; i += step)
+    if (request.length(i) > MAX_ELEMENT_BYTES / 4) checkElement(request.name(i));
+}
+
+/** For commands KEY NAME … that change elements, members or fields, and reply with their number. */
+export const BY_NAMES: Splitting = { firstItem: 2, combine: 'sum', check: (_, part) => checkNames(part, 2) };
 
 /** How to split a request; undefined if it is executed as a whole. */
 export function splittingIfLong({ splitting }: Command, request: Request): Splitting | undefined {

@@ -1,6 +1,17 @@
 /** Finds the keys of a request, and checks whether its client may use them. */
+import { checkKey } from '../../base/key.js';
+import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { Permissions } from '../access/permissions.js';
-import { type Command, endOfCountedKeys, type KeyPositions } from './command.js';
+import {
+  acceptsCount,
+  changesData,
+  type Command,
+  type Context,
+  endOfCountedKeys,
+  type KeyPositions,
+} from './command.js';
+import { ITEMS_AT_ONCE } from './long-replies.js';
+import { RedisError } from './redis-error.js';
 import type { Request } from './request.js';
 
 /** Checks whether a client may execute a request. Errors: NOT_ALLOWED. */
@@ -12,6 +23,35 @@ export function checkPermissions(permissions: Permissions, command: Command, req
     // A command without keys, such as FLUSHALL, needs the permission for all keys: those with the empty prefix.
     if (keys === undefined) permissions.checkAll(effect, '');
     else for (const i of keyPositionsIn(request, keys)) permissions.check(effect, request.key(i));
+  }
+}
+
+/**
+ * Checks the keys of a request with several, before the first is written. Errors: KEY_TOO_LONG.
+ * @param step the distance between two keys, the first of which is argument 1
+ */
+export function checkKeys(request: Request, step = 1): void {
+  // An escaped byte takes four bytes in the store (names.ts), and so does the prefix of a database.
+  for (let i = 1; i < request.count; i += step) if (request.length(i) >= MAX_KEY_BYTES / 4) checkKey(request.key(i));
+}
+
+/** Whether a request must wait, because another command is copying one of its keys (held-keys.ts). */
+export function mayWriteHeldKey({ server: { heldKeys }, commands }: Context, request: Request): boolean {
+  if (heldKeys.isEmpty) return false;
+  const parent = commands.get(request.word(0));
+  const command = parent?.subcommands?.()[request.word(1)] ?? parent;
+  // Only the commands for scripts have `isReady`. A script declares the keys that it may write.
+  if (command?.keys === undefined || (!changesData(command) && command.isReady === undefined)) return false;
+  // The execution of a malformed request reports the error.
+  if (!acceptsCount(command, request.count)) return false;
+  try {
+    const positions = keyPositionsIn(request, command.keys);
+    const { keys } = heldKeys;
+    // A waiting request is examined repeatedly, which would take too long for very many keys.
+    return positions.length > ITEMS_AT_ONCE || positions.some((i) => keys.has(request.key(i)));
+  } catch (error) {
+    if (error instanceof RedisError) return false;
+    throw error;
   }
 }
 

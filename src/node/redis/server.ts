@@ -5,6 +5,7 @@ import { Channels } from './channels.js';
 import type { Client } from './client.js';
 import { CommandRate } from './command-rate.js';
 import { ErrorCounts } from './error-counts.js';
+import { HeldKeys } from './held-keys.js';
 import { KeyEvents } from './key-events.js';
 import { Monitors } from './monitors.js';
 import { WaitingClients } from './waiting-clients.js';
@@ -33,6 +34,7 @@ export class Server {
   /** Clients whose connection has closed while their command, which changes data, is still running. */
   readonly departed: Set<Client> = new Set();
   readonly waiting: WaitingClients = new WaitingClients();
+  readonly heldKeys: HeldKeys = new HeldKeys();
   readonly monitors: Monitors = new Monitors();
   /** The ID of the newest client. IDs are never used again, as CLIENT KILL and CLIENT UNBLOCK name clients by them. */
   lastClientId = 0;

@@ -3,7 +3,7 @@
  * node also accepts settings that mean nothing here. There are four kinds; all other names are refused:
  *
  * - `NOTIFICATIONS` applies to all nodes.
- * - `SLOWER_THAN` applies to this node until it stops.
+ * - `#numbers` apply to this node until it stops.
  * - `WITHOUT_EFFECT` concern Redis' memory layout and background work. They are stored, but change nothing.
  * - `FIXED` describe how every node behaves. Only the present value is accepted.
  */
@@ -18,7 +18,6 @@ import { integerIn } from './request.js';
 const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
   'active-expire-effort': '1',
   activedefrag: 'no',
-  'busy-reply-threshold': '5000',
   'client-query-buffer-limit': '1073741824',
   'hash-max-listpack-entries': '512',
   'hash-max-listpack-value': '64',
@@ -35,7 +34,6 @@ const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
   'list-max-listpack-size': '-2',
   'list-max-ziplist-size': '-2',
   loglevel: 'notice',
-  'lua-time-limit': '5000',
   'set-max-intset-entries': '512',
   'set-max-listpack-entries': '128',
   'set-max-listpack-value': '64',
@@ -50,7 +48,6 @@ const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
 const FIXED: Readonly<Record<string, string>> = {
   appendonly: 'no',
   databases: `${DATABASES}`,
-  maxmemory: '0',
   'maxmemory-policy': 'noeviction',
   'proto-max-bulk-len': '16777216',
   save: '',
@@ -60,27 +57,61 @@ const FIXED: Readonly<Record<string, string>> = {
 
 /** Selects the messages about changed keys. */
 const NOTIFICATIONS = 'notify-keyspace-events';
-/** The duration in microseconds from which on the slow log lists a command. */
-const SLOWER_THAN = 'slowlog-log-slower-than';
+/** A size such as `100mb`. The units without `b` are powers of 1,000. */
+const SIZE = /^(?<count>\d{1,15})(?:b|(?<unit>[kmg])(?<binary>b)?)?$/i;
+
+/** A setting whose value is a number. */
+interface NumberSetting {
+  /** Describes the valid values. */
+  readonly form: string;
+  /** Undefined for an invalid text. */
+  readonly parse: (text: string) => number | undefined;
+  readonly get: () => number;
+  readonly set: (n: number) => void;
+}
 
 export class Settings {
+  /** Redis clients cannot add data while the store uses more bytes than this; 0: no limit. */
+  maxMemory = 0;
+  /** Other clients receive BUSY after a script has run for this long; 0: never. */
+  busyAfterMs = 5000;
   readonly #values = new Map(Object.entries({ ...FIXED, ...WITHOUT_EFFECT }));
+  readonly #numbers: ReadonlyMap<string, NumberSetting>;
   readonly #keyEvents: KeyEvents;
-  readonly #slowLog: SlowLog;
 
   constructor(keyEvents: KeyEvents, slowLog: SlowLog) {
     this.#keyEvents = keyEvents;
-    this.#slowLog = slowLog;
+    const busyAfter: NumberSetting = {
+      form: 'a number of milliseconds, 0 or more',
+      parse: countIn,
+      get: () => this.busyAfterMs,
+      set: (ms) => (this.busyAfterMs = ms),
+    };
+    const numbers: Record<string, NumberSetting> = {
+      'busy-reply-threshold': busyAfter,
+      'lua-time-limit': busyAfter,
+      maxmemory: {
+        form: 'a memory value',
+        parse: bytesIn,
+        get: () => this.maxMemory,
+        set: (bytes) => (this.maxMemory = bytes),
+      },
+      'slowlog-log-slower-than': {
+        form: 'a number of microseconds, 0 or more',
+        parse: countIn,
+        get: () => Math.round(slowLog.thresholdMs * 1000),
+        set: (microseconds) => (slowLog.thresholdMs = microseconds / 1000),
+      },
+    };
+    this.#numbers = new Map(Object.entries(numbers));
   }
 
   /** The settings whose names match a pattern. */
   matching(pattern: string): (readonly [name: string, value: string])[] {
     const glob = new Glob(pattern);
-    const changeable = [
-      [NOTIFICATIONS, this.#keyEvents.setting],
-      [SLOWER_THAN, `${Math.round(this.#slowLog.thresholdMs * 1000)}`],
-    ] as const;
-    return [...this.#values, ...changeable].filter(([name]) => glob.matches(name));
+    const notifications = [NOTIFICATIONS, this.#keyEvents.setting] as const;
+    const numbers = Array.from(this.#numbers, ([name, { get }]) => [name, `${get()}`] as const);
+    return [...this.#values, notifications, ...numbers].filter(([name]) => glob.matches(name));
   }
 
   /** Changes all of these settings, or none. Errors: ERR. */
@@ -89,16 +120,19 @@ export class Settings {
     // This setting comes first, because its setter can still throw.
     const notifications = wanted.get(NOTIFICATIONS);
     if (notifications !== undefined) this.#keyEvents.setting = notifications;
-    for (const [name, value] of wanted)
-      if (name === SLOWER_THAN) this.#slowLog.thresholdMs = thresholdIn(value) as number;
+    for (const [name, value] of wanted) {
+      const number = this.#numbers.get(name);
+      if (number !== undefined) number.set(number.parse(value) as number);
       else if (name !== NOTIFICATIONS) this.#values.set(name, value);
+    }
   }
 
   /** Errors: ERR. */
   #check(name: string, value: string): void {
     if (name === NOTIFICATIONS) return;
-    if (name === SLOWER_THAN) {
-      if (thresholdIn(value) === undefined) throw refusal(name, 'argument must be a number of microseconds, 0 or more');
+    const number = this.#numbers.get(name);
+    if (number !== undefined) {
+      if (number.parse(value) === undefined) throw refusal(name, `argument must be ${number.form}`);
       return;
     }
     const present = this.#values.get(name);
@@ -112,10 +146,16 @@ export class Settings {
   }
 }
 
-/** The threshold in milliseconds that a text in microseconds stands for; undefined if it is invalid. */
-function thresholdIn(text: string): number | undefined {
+function countIn(text: string): number | undefined {
   const n = integerIn(text);
-  return n === undefined || n < 0 ? undefined : Number(n) / 1000;
+  return n === undefined || n < 0 ? undefined : Number(n);
+}
+
+function bytesIn(text: string): number | undefined {
+  const { count, unit, binary } = SIZE.exec(text)?.groups ?? {};
+  if (count === undefined) return undefined;
+  const power = unit === undefined ? 0 : 1 + 'kmg'.indexOf(unit.toLowerCase());
+  return Number(count) * (binary === undefined ? 1000 : 1024) ** power;
 }
 
 function refusal(name: string, reason: string): RedisError {

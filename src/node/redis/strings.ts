@@ -14,6 +14,7 @@ import { EncodedValue } from '../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { finish, isSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { toStorable } from '../../base/value.js';
+import type { VersionVector } from '../../crdt/version-vector.js';
 import { jsonPieces } from '../../store/export/json-text.js';
 import { toJson } from '../../store/export/json-value.js';
 import type { Engine } from '../../store/engine.js';
@@ -138,11 +139,17 @@ export class Strings {
     if (type === 'register' && this.#store.type(key) === 'counter') this.#store.delete(key);
   }
 
-  /** Like `delete`, in steps, for a key that can have many elements. Also removes the elements of an expired key. */
-  *deleteInSteps(key: string): Steps<void> {
-    yield* this.#store.removeExpiredInSteps(key) ?? [];
-    if (isString(this.#store.type(key))) this.delete(key);
-    else yield* this.#store.deleteInSteps(key);
+  /**
+   * Like `delete`, in steps, for a key that can have many elements. Also removes the elements of an expired key.
+   * @param seen if given, later writes stay
+   */
+  *deleteInSteps(key: string, seen?: VersionVector): Steps<void> {
+    const store = this.#store;
+    yield* store.removeExpiredInSteps(key) ?? [];
+    const type = store.type(key);
+    // The deletion of a register is a later write itself, so a hidden counter is deleted without `seen`.
+    yield* store.deleteInSteps(key, seen);
+    if (type === 'register' && store.type(key) === 'counter') store.delete(key);
   }
 
   /**

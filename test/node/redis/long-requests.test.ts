@@ -349,12 +349,39 @@ it.each(['SUNION', 'UNSUBSCRIBE', 'INFO'])('%s refuses more arguments than it ca
   expect(String(await client.call(name, ...items(() => 'a', 50_001)))).toMatch('at most 50000 arguments');
 });
 
-it('WATCH refuses keys whose versions EXEC could not compare in one step', async () => {
+it('WATCH accepts large keys', async () => {
   const large = keys.slice(0, 9);
   for (const key of large) node.store.register(key).set(new Uint8Array(1_000_000));
-  expect(await client.call('WATCH', ...large.slice(1))).toBe('OK');
-  expect(String(await client.call('WATCH', 'k0'))).toMatch('the watched keys are too large together');
-  expect([await client.call('UNWATCH'), await client.call('WATCH', 'k0')]).toEqual(['OK', 'OK']);
+  expect(await client.call('WATCH', ...large)).toBe('OK');
+});
+
+it.each([1, 600])('a command changes nothing if a name after %i items is too long', async (count) => {
+  const names = items((i) => `n${i}`, count);
+  // Each of these bytes takes four in the store.
+  const tooLong = new Uint8Array(1025).fill(0xff);
+  await client.call('HSET', 'hash', ...names.flatMap((name) => [name, 'v']));
+  await client.call('SADD', 'set', ...names);
+  await client.call('ZADD', 'sorted', ...names.flatMap((name) => ['1', name]));
+  await client.call('SET', 'n0', 'v');
+  for (const [start, item] of [
+    ['SADD new', '@'],
+    ['SREM set', '@'],
+    ['HSET new', '@ v'],
+    ['HMSET new', '@ v'],
+    ['HDEL hash', '@'],
+    ['ZADD new', '1 @'],
+    ['ZREM sorted', '@'],
+    ['GEOADD new', '1 1 @'],
+    ['PFADD new', '@'],
+    ['MSET', '@ v'],
+    ['DEL', '@'],
+  ] as const) {
+    const before = node.store.token();
+    const parts = [...names, tooLong].flatMap((name) => item.split(' ').map((part) => (part === '@' ? name : part)));
+    expect.soft(String(await client.call(...start.split(' '), ...parts)), start).toMatch('KEY_TOO_LONG');
+    expect.soft(node.store.token(), start).toBe(before);
+    await client.call('DEL', 'new');
+  }
 });
 
 it('copying, popping, taking and incrementing do not decode a long JSON value', async () => {

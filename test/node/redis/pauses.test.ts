@@ -5,15 +5,17 @@ import { TURN_MS, TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { Store } from '../../../src/store/store.js';
 import { aNode, urlOf } from '../nodes.js';
-import { RawClient, type Reply } from './raw-client.js';
+import { RawClient, type Reply, requestOf } from './raw-client.js';
 
 let store: Store;
 let client: RawClient;
+let url: string;
 
 beforeEach(async () => {
   const node = await aNode();
   store = node.store;
-  client = await RawClient.open(urlOf(node));
+  url = urlOf(node);
+  client = await RawClient.open(url);
 });
 
 async function call(...commands: readonly string[]): Promise<Reply> {
@@ -104,6 +106,50 @@ it.each([
   await call('RPUSH from a');
   expect(await interrupted(command, () => store.register(target).set('other'))).toBe(0);
   expect([store.register(target).get(), store.list('from').values()]).toEqual(['other', ['a']]);
+});
+
+it.each([
+  ['RENAME from to', 'to'],
+  ['MOVE from 1', `${markOf(1)}from`],
+  ['SWAPDB 0 1', `${markOf(1)}from`],
+])('%s leaves the writes of SDK clients that it has not copied under the old name', async (command, target) => {
+  await call('HSET from kept 1 changed 1');
+  const source = store.map('from');
+  const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => {
+    if (store.type(target) === undefined) return false;
+    checks.mockRestore();
+    source.set('changed', '2');
+    source.set('added', '2');
+    return false;
+  });
+  onTestFinished(() => checks.mockRestore());
+  await call(command);
+  expect(source.value()).toEqual({ changed: '2', added: '2' });
+  expect(store.map(target).value()).toEqual({ kept: '1', changed: '1' });
+});
+
+it.each([
+  { long: 'RENAME from to', writes: ['RPUSH from c'], from: ['c'], to: ['a', 'b'] },
+  { long: 'RENAME from to', writes: ['MULTI', 'LPOP from', 'RPUSH from c', 'EXEC'], from: ['c'], to: ['a', 'b'] },
+  { long: 'RENAME from to', writes: ["EVAL redis.call('RPUSH',KEYS[1],'c') 1 to"], from: [], to: ['a', 'b', 'c'] },
+  { long: 'COPY from to', writes: ['RPUSH to c'], from: ['a', 'b'], to: ['a', 'b', 'c'] },
+])('the writes of another Redis client follow $long (case %#)', async ({ long, writes, from, to }) => {
+  await call('RPUSH from a b', 'EVAL return(1) 0');
+  const [other, reader] = [await RawClient.open(url), await RawClient.open(url)];
+  // The long command pauses after its first step, until the node has received the writes.
+  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValueOnce(false).mockReturnValueOnce(true);
+  const paused = new Promise<() => void>((resolve) => {
+    vi.spyOn(TurnQueue.prototype, 'add').mockImplementationOnce(resolve);
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const reply = call(long);
+  const resume = await paused;
+  other.send(Buffer.concat(['PING', ...writes].map((write) => requestOf(write.split(' ')))));
+  expect([await other.reply(), await reader.call('LLEN', 'from')]).toEqual(['PONG', 2]);
+  resume();
+  await reply;
+  for (const _ of writes) expect(await other.reply()).not.toBeInstanceOf(Error);
+  expect([await call('LRANGE from 0 -1'), await call('LRANGE to 0 -1')]).toEqual([from, to]);
 });
 
 it('PFMERGE keeps an element that is added to the target meanwhile, and its expiry', async () => {

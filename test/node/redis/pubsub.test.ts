@@ -1,13 +1,15 @@
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
-import { finish } from '../../../src/base/steps.js';
-import type { TurnQueue } from '../../../src/node/clients/turn-queue.js';
+import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
+import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { Channels } from '../../../src/node/redis/channels.js';
+import { MessageLogs } from '../../../src/node/redis/message-logs.js';
+import { MessageOutbox } from '../../../src/node/redis/message-outbox.js';
 import { realTimers } from '../../../src/node/timers.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
+import type { Log } from '../../../src/store/handles/log.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';
@@ -16,6 +18,11 @@ function redisAt(node: MerganserNode): Redis {
   const redis = new Redis({ port: Number(new URL(urlOf(node)).port) });
   atTheEnd(() => redis.disconnect());
   return redis;
+}
+
+/** The log with the messages of a publisher, at its own node or another one. */
+function logAt(node: MerganserNode, publisher = node): Log {
+  return new MessageLogs(engineOf(node.store), realTimers).logOf(engineOf(publisher.store).replica.node);
 }
 
 it('subscribers of channels and patterns receive messages', async () => {
@@ -103,8 +110,8 @@ it('subscribers receive messages although a restored backup has malformed ones',
   await subscriber.subscribe('news');
   await us.waitFor(eu.store.token());
   const received = once(subscriber, 'message');
-  const log = engineOf(us.store).reservedLog('redis/messages', 1000);
-  for (const value of [null, 1, ['us-1'], ['us-2', 'channel', 'news', null]]) log.append(value);
+  const log = logAt(us);
+  for (const value of [null, 1, ['channel'], ['other', 'news', 'text'], ['channel', 'news', null]]) log.append(value);
   await publisher.publish('news', 'hello');
   expect(await received).toEqual(['news', 'hello']);
 });
@@ -116,7 +123,7 @@ async function acrossRegions(prepare?: (ofSubscriber: Engine) => void) {
   prepare?.(engineOf(eu.store));
   expect(await subscriber.call('SUBSCRIBE', 'news')).toEqual(['subscribe', 'news', 1]);
   await us.waitFor(eu.store.token());
-  return { us, subscriber, publisher };
+  return { us, eu, subscriber, publisher };
 }
 
 function refuse(): never {
@@ -152,14 +159,57 @@ it('a pop succeeds and notifies its own node although the notification cannot re
   expect(await local.reply()).toEqual(['pmessage', '__key*', `__keyspace@0__:${key}`, 'lpop']);
 });
 
-it('an idle publisher clears the log only when the messages of other nodes are old as well', async () => {
-  const engine = engineOf((await aNode()).store);
+it('a burst of one script reaches other regions completely, although they publish as well', async () => {
+  const { us, eu, subscriber, publisher } = await acrossRegions();
+  const [remote, remotePublisher] = [await RawClient.open(urlOf(us)), await RawClient.open(urlOf(eu))];
+  await remote.call('SUBSCRIBE', 'sport');
+  await eu.waitFor(us.store.token());
+  // The scripts never use up their time.
+  const clock = vi.spyOn(process, 'cpuUsage').mockReturnValue({ user: 0, system: 0 });
+  onTestFinished(() => clock.mockRestore());
+  const burst = "for i = 1, 1500 do redis.call('PUBLISH', ARGV[1], i) end";
+  await Promise.all([publisher.call('EVAL', burst, '0', 'news'), remotePublisher.call('EVAL', burst, '0', 'sport')]);
+  for (let i = 1; i <= 1500; i++) {
+    expect(await subscriber.reply()).toEqual(['message', 'news', `${i}`]);
+    expect(await remote.reply()).toEqual(['message', 'sport', `${i}`]);
+  }
+});
+
+it.each(['delivers again', 'has no subscribers'])('a publisher waits until a slow node %s', async (end) => {
+  const { us, eu, subscriber, publisher } = await acrossRegions();
+  const count = 120;
+  const textOf = (i: number): string => `${i}`.padEnd(60_000);
+  // The first work that waits for a turn after this message is its delivery.
+  const held = new Promise<() => void>((resolve) => {
+    vi.spyOn(TurnQueue.prototype, 'add').mockImplementationOnce(resolve);
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(false);
+  await publisher.call('PUBLISH', 'news', textOf(0));
+  const deliver = await held;
+  const isFull = vi.spyOn(MessageOutbox.prototype, 'isFull');
+  for (let i = 1; i < count; i++) publisher.send(requestOf(['PUBLISH', 'news', textOf(i)]));
+  await vi.waitFor(() => expect(isFull.mock.results.filter(({ value }) => value === true).length).toBeGreaterThan(3));
+  expect(logAt(us).size()).toBe(70);
+  const isDelivering = end === 'delivers again';
+  if (isDelivering) deliver();
+  else await subscriber.call('UNSUBSCRIBE');
+  for (let i = 0; i < (isDelivering ? count : 0); i++)
+    expect(await subscriber.reply()).toEqual(['message', 'news', textOf(i)]);
+  for (let i = 1; i < count; i++) expect(await publisher.reply()).toBe(0);
+  await eu.waitFor(us.store.token());
+  expect(logAt(eu, us).size()).toBeLessThanOrEqual(70);
+  expect(logAt(eu, us).last(count)).toEqual(logAt(us).last(count));
+});
+
+it('a log is cleared only when its newest message is old', async () => {
   const checks: (() => void)[] = [];
   const timers = { ...realTimers, after: (_: number, check: () => void) => (checks.push(check), () => undefined) };
-  const log = engine.reservedLog('redis/messages', 1000);
-  engine.reservedPresence('redis/subscribers').join('other');
-  finish(new Channels(engine, timers, {} as TurnQueue).publish('channel', 'news', Buffer.from('old')));
-  log.append(['other', 'channel', 'news', 'fresh'], { at: Date.now() + 59_000 });
+  const logs = new MessageLogs(engineOf((await aNode()).store), timers);
+  const log = logs.logOf('other');
+  log.append(['channel', 'news', 'old']);
+  logs.clearWhenIdle('other');
+  log.append(['channel', 'news', 'fresh'], { at: Date.now() + 59_000 });
   const sizeAfter = (ms: number): number => {
     const clocks = [Date, performance].map((clock) => {
       const later = clock.now() + ms;

@@ -19,7 +19,7 @@ it.each<[string, readonly Exchange[]]>([
       ['CONFIG SET hash-max-listpack-entries 10 hz 20', 'OK'],
       ['CONFIG GET hash-max-listpack-e*', ['hash-max-listpack-entries', '10']],
       ['CONFIG SET maxmemory 0', 'OK'],
-      ['CONFIG SET hz 30 maxmemory 1000', /^ERR CONFIG SET failed .*'maxmemory'/],
+      ['CONFIG SET hz 30 maxmemory much', /^ERR CONFIG SET failed .*'maxmemory'/],
       ['CONFIG GET hz', ['hz', '20']],
       ['CONFIG SET nothing 1', /^ERR Unknown option/],
       ['CONFIG SET hz 1 hz 2', /duplicate/],

@@ -8,7 +8,7 @@ import { dataTypeOf } from '../../../store/data-type.js';
 import type { Engine } from '../../../store/engine.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
 import { type Commands, type Context, ONE_KEY } from '../command.js';
-import { contentOf, writeContent } from '../copy-key.js';
+import { contentOf, moveKey, writeContent } from '../copy-key.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -29,16 +29,15 @@ export const DATABASE_COMMANDS: Commands = {
     keys: ONE_KEY,
     effects: ['read', 'write', 'delete'],
     mergeNote: 'as RENAME; both may succeed',
-    *run({ store, strings, client, reply }, request) {
+    *run(context, request) {
+      const { store, client, reply } = context;
       const database = databaseIn(request, 2);
       const [from, to] = [request.key(1), markOf(database) + request.name(1)];
       if (from === to) throw new RedisError(SAME_KEY);
       client.permissions.check('write', to);
       const isPossible = store.type(from) !== undefined && store.type(to) === undefined;
       const replaces = false;
-      const isWritten = isPossible && (yield* writeContent(store, to, yield* contentOf(store, from), replaces));
-      if (isWritten) yield* strings.deleteInSteps(from);
-      reply.oneOrZero(isWritten);
+      reply.oneOrZero(isPossible && (yield* moveKey(context, from, to, replaces)));
     },
   },
   swapdb: {
@@ -92,7 +91,7 @@ export function* forEachKey(
 
 /** Exchanges the keys of the databases with these two marks, name by name. */
 function* exchange(context: Context, [first, second]: readonly [string, string]): Steps<void> {
-  const { store } = context;
+  const { store, server } = context;
   const names = new Set<string>();
   for (const mark of [first, second])
     yield* forEachKey(store, databaseOf(mark), mark, function* (key) {
@@ -100,12 +99,20 @@ function* exchange(context: Context, [first, second]: readonly [string, string])
       yield;
     });
   for (const name of names) {
-    const [ofFirst, ofSecond] = [yield* contentOf(store, first + name), yield* contentOf(store, second + name)];
-    const changes = [replace(context, second + name, ofFirst), replace(context, first + name, ofSecond)];
-    // A key that exists in only one database is written to the other before it is deleted, so it never vanishes.
-    if (ofFirst.length === 0) changes.reverse();
-    for (const change of changes) yield* change;
+    const keys = [first + name, second + name] as const;
+    yield* server.heldKeys.hold(keys, exchangeKeys(context, keys));
   }
+}
+
+function* exchangeKeys(context: Context, [first, second]: readonly [string, string]): Steps<void> {
+  const { store } = context;
+  const replaces = true;
+  // A key that exists in only one database is written to the other before it is deleted, so it never vanishes.
+  if (store.type(second) === undefined) return void (yield* moveKey(context, first, second, replaces));
+  if (store.type(first) === undefined) return void (yield* moveKey(context, second, first, replaces));
+  const [ofFirst, ofSecond] = [yield* contentOf(store, first), yield* contentOf(store, second)];
+  yield* replace(context, second, ofFirst);
+  return yield* replace(context, first, ofSecond);
 }
 
 /** Whether a key exists and can be copied. Gauges and presences cannot: their content belongs to client sessions. */

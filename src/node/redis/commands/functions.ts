@@ -81,7 +81,7 @@ function functionIn({ server, client }: Context, request: Request, mustBeReadOnl
   const isReadOnly = found.flags.includes(NO_WRITES);
   if (mustBeReadOnly && !isReadOnly)
     throw new RedisError('ERR Can not execute a script with write flag using *_ro command.');
-  return { hash, functionName, isReadOnly };
+  return { hash, functionName, flags: found.flags };
 }
 
 /** FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE] */

@@ -8,6 +8,7 @@ import type { Scored, Sorted } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
 import { distance, hashOf, isOnMap, type Position, positionOf, scoreOf, UNITS } from '../geography.js';
 import { replyInParts } from '../long-replies.js';
+import { checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
@@ -126,8 +127,9 @@ function add({ store, reply }: Context, request: Request): void {
   reply.integer(words.has('ch') ? added + changed : added);
 }
 
-/** The scores of the positions from argument `from` on. Errors: ERR. */
+/** The scores of the positions from argument `from` on. Errors: ERR, also for a member that is too long. */
 function scoresIn(request: Request, from: number): number[] {
+  checkNames(request, from + 2, ADD_ITEM_LENGTH);
   const scores: number[] = [];
   for (let i = from; i < request.count; i += ADD_ITEM_LENGTH) scores.push(scoreOf(positionIn(request, i)));
   return scores;

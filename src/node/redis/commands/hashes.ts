@@ -14,6 +14,7 @@ import type { Engine } from '../../../store/engine.js';
 import type { MapHandle } from '../../../store/handles/map.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
 import { replyInParts, replyTexts } from '../long-replies.js';
+import { BY_NAMES, checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';
 import { RedisError } from '../redis-error.js';
 import { randomItems } from '../random-items.js';
@@ -43,11 +44,11 @@ export const HASHES: Commands = {
     ...write(atLeast(4), (map, request, { store, reply }) =>
       setFields(store, map, request, (created) => reply.integer(created)),
     ),
-    splitting: { firstItem: 2, itemLength: 2, combine: 'sum', check: (_, part) => checkValues(part, 3, 2) },
+    splitting: { firstItem: 2, itemLength: 2, combine: 'sum', check: (_, part) => checkFields(part) },
   },
   hmset: {
     ...write(atLeast(4), (map, request, { store, reply }) => setFields(store, map, request, () => reply.ok())),
-    splitting: { firstItem: 2, itemLength: 2, combine: 'last', check: (_, part) => checkValues(part, 3, 2) },
+    splitting: { firstItem: 2, itemLength: 2, combine: 'last', check: (_, part) => checkFields(part) },
   },
   // HSETNX key field value
   hsetnx: write(4, (map, request, { reply }) => {
@@ -81,9 +82,10 @@ export const HASHES: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: 'removes the value that has arrived in this region; concurrent writes survive',
-    splitting: { firstItem: 2, combine: 'sum' },
+    splitting: BY_NAMES,
     *run({ store, reply }, request) {
       const map = store.map(request.key(1));
+      checkNames(request, 2);
       let count = 0;
       for (const field of request.names(2)) {
         if (!map.has(field)) continue;
@@ -197,7 +199,7 @@ function setFields(
   done: (created: number) => void,
 ): Steps<void> | void {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
-  checkValues(request, 3, 2);
+  checkFields(request);
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
     const field = request.name(i);
@@ -207,6 +209,12 @@ function setFields(
     setField(store, map, field, request.bytesAt(i + 1), type);
   }
   return done(created);
+}
+
+/** Checks the pairs FIELD VALUE … after the key. Errors: KEY_TOO_LONG, VALUE_TOO_LARGE. */
+function checkFields(request: Request): void {
+  checkNames(request, 2, 2);
+  checkValues(request, 3, 2);
 }
 
 /** Continues `setFields` at an argument. Pauses while it removes the elements of large sets. */

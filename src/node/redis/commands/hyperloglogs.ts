@@ -5,7 +5,7 @@ import { bytesIn } from '../../../store/export/json-value.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../command.js';
 import { contentOf } from '../copy-key.js';
-import { checkKeyCount } from '../long-requests.js';
+import { BY_NAMES, checkKeyCount, checkNames } from '../long-requests.js';
 import { wrongType } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -17,9 +17,10 @@ export const HYPERLOGLOGS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: UNION,
-    splitting: { firstItem: 2, combine: 'largest' },
+    splitting: { ...BY_NAMES, combine: 'largest' },
     run({ store, reply }, request) {
       const unique = store.unique(request.key(1));
+      checkNames(request, 2);
       const lastWrite = store.dot;
       for (const element of request.names(2)) unique.add(element);
       // An element that leaves the estimate unchanged causes no write, so the store's write counter stays the same.

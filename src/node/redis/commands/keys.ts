@@ -4,7 +4,7 @@ import type { Steps } from '../../../base/steps.js';
 import type { Engine } from '../../../store/engine.js';
 import type { Client } from '../client.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, type Splitting, ONE_KEY, TWO_KEYS } from '../command.js';
-import { contentOf, writeContent } from '../copy-key.js';
+import { copyKey, moveKey } from '../copy-key.js';
 import { databaseIn, forEachKey, hasOwnContent, SAME_KEY } from './databases.js';
 import { Glob } from '../glob.js';
 import { withLimitedMemory } from '../large-reads.js';
@@ -12,12 +12,13 @@ import { replyTexts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
+import { checkKeys } from '../request-keys.js';
 import { FIRST_PAGE, NO_CURSOR, replyPage, scanKeys, scanOptions } from '../scan.js';
 import { redisTypeOf } from '../types.js';
 
 const REMOVAL = 'removes the content that has arrived in this region; concurrent writes survive';
 /** For commands whose arguments are all keys, and whose reply is a number of keys. */
-const BY_KEYS: Splitting = { firstItem: 1, combine: 'sum' };
+const BY_KEYS: Splitting = { firstItem: 1, combine: 'sum', check: (_, part) => checkKeys(part) };
 /** RANDOMKEY chooses among this many consecutive keys. */
 const RANDOM_CANDIDATES = 32;
 const ALL_DATABASES = Array.from({ length: DATABASES }, (_, i) => i);
@@ -93,7 +94,8 @@ export const KEYS: Commands = {
     keys: TWO_KEYS,
     effects: ['read', 'write'],
     mergeNote: 'the copy is a new write',
-    *run({ store, reply, client }, request) {
+    *run(context, request) {
+      const { store, reply, client } = context;
       let [replaces, targetPrefix] = [false, client.keyPrefix];
       for (let i = 3; i < request.count; i++) {
         if (request.word(i) === 'replace') replaces = true;
@@ -105,7 +107,7 @@ export const KEYS: Commands = {
       client.permissions.check('write', to);
       if (replaces) client.permissions.check('delete', to);
       const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
-      reply.oneOrZero(isPossible && (yield* writeContent(store, to, yield* contentOf(store, from), replaces)));
+      reply.oneOrZero(isPossible && (yield* copyKey(context, from, to, replaces)));
     },
   },
   flushdb: {
@@ -139,6 +141,7 @@ function* randomKey({ store, reply, client }: Context): Steps<void> {
 }
 
 function* remove({ store, strings, reply }: Context, request: Request): Steps<void> {
+  if (request.count > 2) checkKeys(request);
   let count = 0;
   for (let i = 1; i < request.count; i++) {
     const key = request.key(i);
@@ -156,12 +159,9 @@ function countExisting({ store, reply }: Context, request: Request): void {
 }
 
 /** Returns false if the target exists and must not be replaced. Errors: ERR if the source does not exist. */
-function* move({ store, strings }: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
-  if (store.type(from) === undefined) throw new RedisError(NO_KEY);
-  if (from === to) return true;
-  const isWritten = yield* writeContent(store, to, yield* contentOf(store, from), replaces);
-  if (isWritten) yield* strings.deleteInSteps(from);
-  return isWritten;
+function* move(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
+  if (context.store.type(from) === undefined) throw new RedisError(NO_KEY);
+  return from === to || (yield* moveKey(context, from, to, replaces));
 }
 
 /** Deletes the keys of databases, except those that belong to connected clients: gauges and presences. */

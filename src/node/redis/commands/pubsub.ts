@@ -44,6 +44,7 @@ function publish(kind: 'channel' | 'shard'): Command {
       const channel = request.name(1);
       client.permissions.check('write', channel);
       reply.integer(yield* server.channels.publish(kind, channel, request.bytesAt(2)));
+      client.hasFilledOutbox = server.channels.outbox.isFull();
     },
   };
 }

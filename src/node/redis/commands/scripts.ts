@@ -9,12 +9,13 @@ import {
   countedKeys,
   withSubcommands,
 } from '../command.js';
-import { ScriptWrites } from '../full-memory.js';
+import { checkMaxMemory, ScriptWrites } from '../full-memory.js';
 import { checkArgumentCount } from '../long-requests.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { promisesNoWrites } from '../scripts/first-line.js';
+import { flagsOf } from '../scripts/first-line.js';
 import type { ScriptCall } from '../scripts/interpreter.js';
+import type { ScriptRun } from '../scripts/scripts.js';
 
 const RUNS_IN_ONE_REGION =
   'the script runs in one region, and its effects merge with changes elsewhere like those of its commands';
@@ -31,11 +32,12 @@ export const SCRIPTS: Commands = {
   },
 };
 
-/** SCRIPT KILL and FUNCTION KILL. Scripts and functions end before another command begins, so there is none to end. */
+/** SCRIPT KILL and FUNCTION KILL. They find a script only if it has exceeded `busy-reply-threshold`. */
 export const KILL: Command = {
   arity: 2,
-  run() {
-    throw new RedisError('NOTBUSY No scripts in execution right now.');
+  run({ server, client, reply }) {
+    server.scripts.kill(client);
+    reply.ok();
   },
 };
 
@@ -82,8 +84,8 @@ export interface Callee {
   /** The SHA-1 of the script or library. */
   readonly hash: string;
   readonly functionName?: string;
-  /** Whether the script has promised to change nothing. */
-  readonly isReadOnly?: boolean;
+  /** Those of a function. A script has its flags in its first line. */
+  readonly flags?: readonly string[];
 }
 
 /**
@@ -110,15 +112,20 @@ export function evaluate(
       const { server, client, reply } = context;
       const { database } = client;
       const script = find(context, request, isReadOnly);
-      const source = server.scripts.textOf(script.hash);
-      const mustOnlyRead = isReadOnly || script.isReadOnly === true || promisesNoWrites(source);
+      const flags = script.flags ?? flagsOf(server.scripts.textOf(script.hash));
+      const mustOnlyRead = isReadOnly || flags?.includes('no-writes') === true;
+      const allowsOom = flags?.includes('allow-oom') === true;
+      // As in Redis, a script without a first line is refused only when it writes.
+      if (flags !== undefined && !mustOnlyRead && !allowsOom) checkMaxMemory(context);
       const execute = commandCallerFor(context, mustOnlyRead);
+      client.ignoresMaxMemory = allowsOom;
       try {
         const [keys, parameters] = [texts.slice(0, keyCount), texts.slice(keyCount)];
         server.scripts.run(client.credential, { ...script, keys, parameters, execute }, reply);
       } finally {
         // SELECT in a script applies to the script only.
         client.select(database);
+        client.ignoresMaxMemory = false;
       }
     }),
   };
@@ -127,7 +134,7 @@ export function evaluate(
 /** Keeps a script, and returns its hash. Errors: ERR if it is invalid. */
 function add({ server, client }: Context, source: Buffer): string {
   // Called only for its errors: it refuses an invalid first line.
-  promisesNoWrites(source);
+  flagsOf(source);
   return server.scripts.add(client.credential, source);
 }
 
@@ -146,7 +153,15 @@ export function isReady({ server, store }: Context): boolean {
 export function whenReady(execute: (context: Context, request: Request) => void): Command['run'] {
   const run = (context: Context, request: Request): void => {
     context.client.permissions.checkAny(['read', 'write', 'delete']);
-    context.server.scripts.withinLimit(() => execute(context, request));
+    const { server, client, store } = context;
+    const lastWrite = store.dot;
+    const scriptRun: ScriptRun = {
+      credential: client.credential,
+      hasWritten: () => store.dot !== lastWrite,
+      busyAfterMs: server.settings.busyAfterMs,
+      answerOthers: () => server.clients.forEach(({ connection }) => connection.answerWhileBusy()),
+    };
+    server.scripts.withinLimit(scriptRun, () => execute(context, request));
   };
   function* wait(context: Context, request: Request): Steps<void> {
     while (!isReady(context)) yield LATER;
@@ -191,7 +206,7 @@ function isAllowedInScript(name: string, command: Command): boolean {
   const changesSubscriptions = command.isForSubscribers === true && name !== 'ping';
   // Only the commands for scripts and functions have `isReady`.
   const concernsScripts = command.isReady !== undefined;
-  return !changesConnection && !changesSubscriptions && !concernsScripts;
+  return !changesConnection && !changesSubscriptions && !concernsScripts && command.mustRunAlone !== true;
 }
 
 /** Errors: ERR if the script may not send this request. */

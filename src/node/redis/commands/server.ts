@@ -57,7 +57,22 @@ export const SERVER: Commands = {
   slowlog: withSubcommands(() => SLOWLOG),
   latency: withSubcommands(() => LATENCY),
   module: withSubcommands(() => MODULE),
+  save: refused('a node with `--data` saves all the time, and `merganser backup` writes a backup'),
+  shutdown: refused('the signal SIGTERM stops a node'),
 };
+
+/** A command of Redis whose task a node solves in another way. */
+function refused(remedy: string): Command {
+  return {
+    arity: atLeast(1),
+    isAdministrative: true,
+    mustRunAlone: true,
+    mergeNote: `always refused: ${remedy}`,
+    run(_, request) {
+      throw new RedisError(`ERR ${request.word(0).toUpperCase()} is not supported: ${remedy}`);
+    },
+  };
+}
 
 /** WAIT NUMREPLICAS TIMEOUT. Replies with the number of other regions that have all earlier writes of this node. */
 function waitForRegions({ server: { gateway }, reply }: Context, request: Request): Blocked {

@@ -1,6 +1,8 @@
 /** Commands for sets. ../command.ts explains the fields of an entry. */
 import { finish, forEachInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
 import { set as setType } from '../../../crdt/set.js';
+import type { Engine } from '../../../store/engine.js';
+import type { SetHandle } from '../../../store/handles/set.js';
 import {
   ALL_KEYS,
   atLeast,
@@ -13,6 +15,7 @@ import {
   TWO_KEYS,
 } from '../command.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
+import { BY_NAMES, checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';
 import { popCount } from '../pops.js';
 import { randomItems } from '../random-items.js';
@@ -30,14 +33,12 @@ export const SETS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: ADD_WINS,
-    splitting: { firstItem: 2, combine: 'sum' },
+    splitting: BY_NAMES,
     run({ store, reply }, request) {
       const set = store.set(request.key(1));
+      checkNames(request, 2);
       let count = 0;
-      for (const element of request.names(2)) {
-        if (!set.has(element)) count++;
-        set.add(element);
-      }
+      for (const element of request.names(2)) if (add(store, set, element)) count++;
       reply.integer(count);
     },
   },
@@ -46,7 +47,7 @@ export const SETS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: ADD_WINS,
-    splitting: { firstItem: 2, combine: 'sum' },
+    splitting: BY_NAMES,
     run({ store, reply }, request) {
       const set = store.set(request.key(1));
       const found = new Set(request.names(2).filter((element) => set.has(element)));
@@ -74,7 +75,7 @@ export const SETS: Commands = {
       to.has(element);
       if (isThere) {
         // The removal comes last, because the addition can fail.
-        to.add(element);
+        add(store, to, element);
         if (to.key !== from.key) from.delete(element);
       }
       reply.oneOrZero(isThere);
@@ -131,6 +132,17 @@ export const SETS: Commands = {
     return (yield* intersection(yield* setsOf(context, keys))).size;
   }),
 };
+
+/**
+ * Returns whether the element is new. An existing one is added again, which protects it from a concurrent removal in
+ * another region. As in Redis, that is no change for WATCH.
+ */
+function add(store: Engine, set: SetHandle, element: string): boolean {
+  const isNew = !set.has(element);
+  if (isNew) set.add(element);
+  else store.keyWatches.ignore(() => set.add(element));
+  return isNew;
+}
 
 /** SPOP KEY [COUNT]. With a count, the reply is a set; without, one element or null. */
 function* popRandom({ store, reply }: Context, request: Request): Steps<void> {

@@ -4,6 +4,7 @@ import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
+import { BY_NAMES, checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';
 import { beginPopped, blockingMultiPop, blockingPop, multiPop, popCount, type Popping } from '../pops.js';
 import { randomItems } from '../random-items.js';
@@ -58,7 +59,7 @@ export const SORTED_SETS: Commands = {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: REMOVAL,
-    splitting: { firstItem: 2, combine: 'sum' },
+    splitting: BY_NAMES,
     run({ store, reply }, request) {
       const sorted = store.sorted(request.key(1));
       const found = new Set(request.names(2).filter((member) => sorted.has(member)));
@@ -179,8 +180,9 @@ function zadd({ store, reply, client }: Context, request: Request): void {
   else reply.integer(words.has('ch') ? added + changed : added);
 }
 
-/** The scores of the pairs from argument `from` on. Errors: ERR. */
+/** The scores of the pairs from argument `from` on. Errors: ERR, also for a member that is too long. */
 function scoresIn(request: Request, from: number): number[] {
+  checkNames(request, from + 1, 2);
   return Array.from({ length: (request.count - from) / 2 }, (_, i) => checkScore(request.float(from + 2 * i)));
 }
 

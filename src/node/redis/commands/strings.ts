@@ -8,6 +8,7 @@ import { type Expiry, MILLISECONDS, PAST, positiveExpiryIn, SECONDS, type TimeUn
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
+import { checkKeys } from '../request-keys.js';
 import { addFloat, BOTH_COUNT, checkValues, isString, replyValue, replyValues } from '../strings.js';
 
 /** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
@@ -324,6 +325,7 @@ function checkReplacements({ strings, client }: Context, request: Request): void
 
 /** Checks a part of a long MSET, so that a value that is too large at its end leaves all keys as they are. */
 function checkPart(context: Context, request: Request): void {
+  checkKeys(request, 2);
   checkReplacements(context, request);
   checkValues(request, 2, 2);
 }

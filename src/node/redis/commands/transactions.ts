@@ -7,17 +7,15 @@
  */
 import { checkKey } from '../../../base/key.js';
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
-import { VersionReader } from '../../../store/key-version.js';
 import { atLeast, type Commands, type Context } from '../command.js';
 import { checkMemoryFor } from '../full-memory.js';
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
+import { mayWriteHeldKey } from '../request-keys.js';
 
 /** A transaction that takes longer pauses, so that other clients are served. They may then see a part of it. */
 const LONG_MS = 50;
-/** EXEC reads the versions of all watched keys in one step, which takes 50 ms for this much `VersionReader.work`. */
-const MAX_WATCHED_BYTES = 8 << 20;
 
 export const TRANSACTIONS: Commands = {
   multi: {
@@ -49,45 +47,39 @@ export const TRANSACTIONS: Commands = {
     effects: ['read'],
     isNeverQueued: true,
     mergeNote: 'sees changes that have arrived in this region',
-    *run({ store, client, reply }, request) {
+    *run({ store, client, reply }, request): Steps<void> {
       if (client.queue !== undefined) throw new RedisError('ERR WATCH inside MULTI is not allowed');
       checkKeyCount('WATCH', client.watched.size + request.count - 1);
-      if (client.watched.size === 0) client.watchedBytes = 0;
-      for (const key of request.keys(1)) {
-        if (client.watched.has(key)) continue;
-        const versions = new VersionReader(store.replica);
-        const version = versions.read(checkKey(key));
-        if (client.watchedBytes + versions.work > MAX_WATCHED_BYTES)
-          throw new RedisError('ERR the watched keys are too large together; watch fewer or smaller keys');
-        client.watchedBytes += versions.work;
-        client.watched.set(key, version);
-        yield;
-      }
+      const keys = request.keys(1).map((key) => checkKey(key));
+      // The writes in a large frame have arrived before the watch, and must not count.
+      while (store.replica.overlay !== undefined) yield LATER;
+      for (const key of keys) if (!client.watched.has(key)) client.watched.set(key, store.keyWatches.add(key));
       reply.ok();
     },
   },
   unwatch: {
     arity: 1,
     run({ client, reply }) {
-      client.watched.clear();
+      client.unwatch();
       reply.ok();
     },
   },
 };
 
 function* exec(context: Context): Steps<void> {
-  const { store, client, reply, server } = context;
+  const { client, reply, server } = context;
   const { queue, queuedBytes, watched, hasQueueFailed } = client;
   if (queue === undefined) throw new RedisError('ERR EXEC without MULTI');
-  const versions = [...watched];
-  client.endTransaction();
-  if (hasQueueFailed) throw new RedisError('EXECABORT Transaction discarded because of previous errors.');
-  yield* waitUntilReady(context, queue);
-  // The node may have begun to stop meanwhile.
-  if (server.refusal !== undefined) throw server.refusal;
-  checkMemoryFor(context, queue);
-  const hasWatchedKeyChanged = versions.some(([key, version]) => store.version(key) !== version);
-  if (hasWatchedKeyChanged) return reply.nullArray();
+  try {
+    if (hasQueueFailed) throw new RedisError('EXECABORT Transaction discarded because of previous errors.');
+    yield* waitUntilReady(context, queue);
+    // The node may have begun to stop meanwhile.
+    if (server.refusal !== undefined) throw server.refusal;
+    checkMemoryFor(context, queue);
+    if ([...watched.values()].some((watch) => watch.hasChanged())) return reply.nullArray();
+  } finally {
+    client.endTransaction();
+  }
   client.mustFinishCommand = true;
   // `endTransaction` has reset this count, but the requests stay in memory until they are executed.
   client.queuedBytes = queuedBytes;
@@ -107,11 +99,16 @@ function* exec(context: Context): Steps<void> {
 /**
  * Waits until no command of the transaction would have to wait, which would let other clients in. Any command could
  * wait for a large transfer from another node (the `overlay`) to be merged; some have their own condition, `isReady`.
+ * Writes also wait for held keys.
  */
 function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<void> {
   const { store, commands } = context;
   const conditions = queue.flatMap((request) => commands.get(request.word(0))?.isReady ?? []);
-  while (store.replica.overlay !== undefined || !conditions.every((isReady) => isReady(context))) yield LATER;
+  const mustWait = (): boolean =>
+    store.replica.overlay !== undefined ||
+    !conditions.every((isReady) => isReady(context)) ||
+    queue.some((request) => mayWriteHeldKey(context, request));
+  while (mustWait()) yield LATER;
 }
 
 function* executeAll({ client, reply, commands, call }: Context, queue: readonly Request[]): Steps<void> {

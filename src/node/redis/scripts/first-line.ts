@@ -3,7 +3,7 @@
  */
 import { RedisError } from '../redis-error.js';
 
-/** The flags that are accepted. Only `no-writes` has an effect. The empty one results from `flags=`. */
+/** The flags that are accepted. Only `no-writes` and `allow-oom` have an effect. The empty one results from `flags=`. */
 const FLAGS: ReadonlySet<string> = new Set([
   '',
   'no-writes',
@@ -15,9 +15,9 @@ const FLAGS: ReadonlySet<string> = new Set([
 
 const MAX_LINE_BYTES = 4096;
 
-/** Whether a script promises to change nothing. Errors: ERR for an invalid first line. */
-export function promisesNoWrites(source: Buffer): boolean {
-  if (source.toString('latin1', 0, 2) !== '#!') return false;
+/** The flags of a script; undefined if it has no such line. Errors: ERR for an invalid first line. */
+export function flagsOf(source: Buffer): readonly string[] | undefined {
+  if (source.toString('latin1', 0, 2) !== '#!') return undefined;
   const end = source.includes('\n') ? source.indexOf('\n') : source.length;
   if (end > MAX_LINE_BYTES) throw new RedisError(`ERR the shebang can have at most ${MAX_LINE_BYTES} bytes`);
   const line = source.toString('utf8', '#!'.length, end);
@@ -32,5 +32,5 @@ export function promisesNoWrites(source: Buffer): boolean {
   });
   const unknown = flags.find((flag) => !FLAGS.has(flag));
   if (unknown !== undefined) throw new RedisError(`ERR Unexpected flag in script shebang: ${unknown}`);
-  return flags.includes('no-writes');
+  return flags;
 }

@@ -9,6 +9,7 @@
  * interpreter only if they have the same credential. The texts of scripts are shared by all clients.
  */
 import type { NodeLog } from '../../log.js';
+import type { Client } from '../client.js';
 import { RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import { Interpreter, type ResultReader, SCRIPT_BYTES, type ScriptCall, sha1 } from './interpreter.js';
@@ -16,12 +17,19 @@ import { MAX_BYTES, ScriptTimeout, TOP } from './lua.js';
 import { type CompiledLua, compileLua } from './lua-module.js';
 import { plainAt, type Plain } from './plain-values.js';
 import { writeResult } from './replies.js';
-import { MAX_MS, TimeLimit } from './time-limit.js';
+import { type BusyReplies, MAX_MS, TimeLimit } from './time-limit.js';
 
 /** The least recently used interpreters beyond this number are closed. */
 const MAX_INTERPRETERS = 64;
 /** The least recently used scripts beyond this size are forgotten. Clients send them again after NOSCRIPT. */
 const MAX_KEPT_BYTES = 16 << 20;
+
+/** A command that uses Lua. */
+export interface ScriptRun extends BusyReplies {
+  /** That of its client. */
+  readonly credential: string;
+  readonly hasWritten: () => boolean;
+}
 
 export class Scripts {
   readonly #log: NodeLog;
@@ -33,7 +41,8 @@ export class Scripts {
   /** The texts by their hash, the most recently used one last. */
   readonly #sources = new Map<string, Buffer>();
   #keptBytes = 0;
-  /** That of the present command. */
+  /** The present command, and its limit. */
+  #run: ScriptRun | undefined;
   #timeLimit: TimeLimit | undefined;
 
   constructor(log: NodeLog) {
@@ -65,13 +74,27 @@ export class Scripts {
   }
 
   /** Runs a command. All its work with Lua shares one limit for the time. */
-  withinLimit(command: () => void): void {
-    this.#timeLimit = new TimeLimit();
+  withinLimit(run: ScriptRun, command: () => void): void {
+    this.#run = run;
+    this.#timeLimit = new TimeLimit(run);
     try {
       command();
     } finally {
-      this.#timeLimit = undefined;
+      this.#run = this.#timeLimit = undefined;
     }
+  }
+
+  /** Whether a script is running, and has changed data. */
+  get hasWritten(): boolean {
+    return this.#run?.hasWritten() === true;
+  }
+
+  /** Ends the running script for another client. Errors: NOTBUSY, UNKILLABLE; NOT_ALLOWED for a foreign script. */
+  kill({ credential, permissions }: Client): void {
+    if (this.#timeLimit === undefined) throw new RedisError('NOTBUSY No scripts in execution right now.');
+    if (credential !== this.#run?.credential) permissions.checkAdmin();
+    if (this.hasWritten) throw new RedisError(`UNKILLABLE the script has changed data; it ends within ${MAX_MS} ms`);
+    this.#timeLimit.isKilled = true;
   }
 
   /** Number of scripts that are kept. */
@@ -151,6 +174,7 @@ export class Scripts {
     } catch (error) {
       const isTooDeep = error instanceof RangeError;
       if (!isTooDeep && !(error instanceof ScriptTimeout)) throw error;
+      if (this.#timeLimit?.isKilled === true) throw new RedisError(`ERR Script killed by user. script: ${hash}`);
       const cause = isTooDeep ? 'because it needs too much stack' : `after ${MAX_MS} ms`;
       throw new RedisError(`ERR script ${hash} was interrupted ${cause}; what it has written remains`);
     }

@@ -9,14 +9,39 @@
 export const MAX_MS = 1000;
 /** The first milliseconds count without being measured. */
 const UNMEASURED_MS = 10;
+/** Other clients are answered at this interval, or at ten times the duration of answering them if that is longer. */
+const ANSWER_MS = 5;
+const ANSWER_FACTOR = 10;
+
+/** How the node answers other clients during a long script (../busy-replies.ts). */
+export interface BusyReplies {
+  /** 0: never. */
+  readonly busyAfterMs: number;
+  readonly answerOthers: () => void;
+}
 
 export class TimeLimit {
+  /** Ends the time at once. */
+  isKilled = false;
+  readonly #busy: BusyReplies | undefined;
+  /** The value of `performance.now()` at which other clients are answered next. */
+  #answerAt = Number.POSITIVE_INFINITY;
   /** The value of `performance.now()` before which the time cannot be used up. */
   #checkAt = performance.now() + UNMEASURED_MS;
   #endsAtProcessorMs: number | undefined;
 
+  constructor(busy?: BusyReplies) {
+    this.#busy = busy;
+    if (busy !== undefined && busy.busyAfterMs > 0) this.#answerAt = performance.now() + busy.busyAfterMs;
+  }
+
   isOver(): boolean {
     const now = performance.now();
+    if (now >= this.#answerAt) {
+      this.#busy?.answerOthers();
+      this.#answerAt = now + Math.max(ANSWER_MS, ANSWER_FACTOR * (performance.now() - now));
+    }
+    if (this.isKilled) return true;
     if (now <= this.#checkAt) return false;
     const { user, system } = process.cpuUsage();
     const processorMs = (user + system) / 1000;

@@ -1,0 +1,86 @@
+/**
+ * The reserved keys through which messages of PUBLISH reach other nodes. They replicate like all data.
+ *
+ *   subscribers   a presence of the nodes that have subscribers
+ *   logs          one for each node, with the messages that were published there (message-outbox.ts)
+ *   receipts      a presence for each log. With it, each subscribed node reports the time of the last entry that it has
+ *                 delivered (message-inbox.ts)
+ *
+ * Each log has one writer, so the messages of a busy node cannot displace those of another. A log is cleared after a
+ * minute without a new entry, also by its readers, because its node may have ended.
+ */
+import type { Engine } from '../../store/engine.js';
+import type { ReservedLog } from '../../store/handles/log.js';
+import type { Presence } from '../../store/handles/presence.js';
+import type { Timers } from '../timers.js';
+import type { Text } from './strings.js';
+
+const SUBSCRIBERS = 'redis/subscribers';
+const LOGS = 'redis/messages/';
+const RECEIPTS = 'redis/receipts/';
+/** The largest cap of a log. The outbox limits its log by bytes instead. */
+const MAX_MESSAGES = 1_000_000;
+const IDLE_MS = 60_000;
+/** Memory for a message, besides its channel and content. */
+export const MESSAGE_BYTES = 200;
+/** A node reports a receipt whenever it has delivered this much of a log. */
+export const RECEIPT_BYTES: number = 256 << 10;
+
+export type Message = readonly [kind: 'channel' | 'shard', channel: string, content: Text];
+
+export class MessageLogs {
+  readonly store: Engine;
+  readonly #timers: Timers;
+  /** The nodes for whose logs `clearWhenIdle` has started a timer. */
+  readonly #scheduled = new Set<string>();
+
+  constructor(store: Engine, timers: Timers) {
+    this.store = store;
+    this.#timers = timers;
+  }
+
+  get subscribers(): Presence {
+    return this.store.reservedPresence(SUBSCRIBERS);
+  }
+
+  logOf(node: string): ReservedLog {
+    return this.store.reservedLog(LOGS + node, MAX_MESSAGES);
+  }
+
+  receiptsOf(node: string): Presence {
+    return this.store.reservedPresence(RECEIPTS + node);
+  }
+
+  /** The nodes whose logs have entries. */
+  publishers(): string[] {
+    return this.store.reservedNames(LOGS).map((name) => name.slice(LOGS.length));
+  }
+
+  /** Calls `changed` with the node of each log that changes. The store must not be used within the call. */
+  watch(changed: (node: string) => void): void {
+    this.store.watchReservedNames(LOGS.slice(0, 3), (name) => {
+      if (name.startsWith(LOGS)) changed(name.slice(LOGS.length));
+    });
+  }
+
+  /** Clears the log of a node when no message has followed for a while. */
+  clearWhenIdle(node: string): void {
+    if (this.#scheduled.has(node)) return;
+    this.#scheduled.add(node);
+    const check = (): void => {
+      // A node that refuses writes leaves the log to the other nodes.
+      const [newest] = this.store.isFenced ? [] : this.logOf(node).last(1);
+      const remainingMs = newest === undefined ? 0 : newest.at + IDLE_MS - Date.now();
+      if (remainingMs > 0) return void this.#timers.after(Math.min(remainingMs, IDLE_MS), check);
+      this.#scheduled.delete(node);
+      if (newest !== undefined) this.logOf(node).clear();
+      return undefined;
+    };
+    this.#timers.after(IDLE_MS, check);
+  }
+}
+
+/** Approximate memory of a message. All nodes compute the same number. */
+export function bytesOfMessage([, channel, content]: Message): number {
+  return MESSAGE_BYTES + channel.length + content.length;
+}

@@ -1,0 +1,108 @@
+/**
+ * Sends messages to the subscribers at other nodes, by appending them to the log of this node (message-logs.ts).
+ *
+ * The log is a sliding window. It is divided into *batches*, and a batch is removed after all subscribed nodes that are
+ * up have reported its delivery. While more than `WINDOW_BYTES` remain, the outbox `isFull`, and clients that publish
+ * wait. Scripts, transactions and keyspace notifications cannot wait, so the log can grow further. At the size limit of
+ * a key, the oldest messages are lost.
+ *
+ * Cost: an append to a log.
+ */
+import type { MerganserError } from '../../base/error.js';
+import type { ReservedLog } from '../../store/handles/log.js';
+import { bytesOfMessage, type Message, type MessageLogs, RECEIPT_BYTES } from './message-logs.js';
+
+/** With round trips of 100 ms, this allows about 150,000 short messages per second. */
+const WINDOW_BYTES = 4 << 20;
+/** This much stays after its delivery, for nodes that were down for a moment. */
+const KEPT_BYTES = 1 << 20;
+
+interface Batch {
+  count: number;
+  bytes: number;
+  /** The time of its last entry; infinite while the batch is open. */
+  endsAt: number;
+}
+
+export class MessageOutbox {
+  readonly #logs: MessageLogs;
+  readonly #node: string;
+  /** Oldest first. Entries of an earlier process belong to no batch, and are removed with the first one. */
+  readonly #batches: Batch[] = [];
+  #bytes = 0;
+
+  constructor(logs: MessageLogs) {
+    this.#logs = logs;
+    this.#node = logs.store.replica.node;
+  }
+
+  /** Whether publishers must wait until other nodes have delivered more. */
+  isFull(): boolean {
+    if (this.#bytes <= WINDOW_BYTES || this.#logs.store.isFenced) return false;
+    this.#removeDelivered();
+    return this.#bytes > WINDOW_BYTES;
+  }
+
+  /** Does nothing if no other node has subscribers. Errors: those of writes. */
+  send(message: Message): void {
+    if (this.#receivers().length === 0) return;
+    const log = this.#log;
+    try {
+      log.append(message);
+    } catch (error) {
+      if ((error as MerganserError).code !== 'VALUE_TOO_LARGE') throw error;
+      log.clear();
+      log.append(message);
+    }
+    this.#logs.clearWhenIdle(this.#node);
+    if (log.size() === 1) this.#forgetBatches();
+    this.#addToBatch(bytesOfMessage(message));
+  }
+
+  #addToBatch(bytes: number): void {
+    const isOpen = this.#batches.at(-1)?.endsAt === Number.POSITIVE_INFINITY;
+    if (!isOpen) this.#batches.push({ count: 0, bytes: 0, endsAt: Number.POSITIVE_INFINITY });
+    const batch = this.#batches.at(-1) as Batch;
+    batch.count++;
+    batch.bytes += bytes;
+    this.#bytes += bytes;
+    if (batch.bytes < RECEIPT_BYTES) return;
+    batch.endsAt = this.#log.last(1)[0]?.at ?? 0;
+    this.#removeDelivered();
+  }
+
+  #removeDelivered(): void {
+    if (this.#log.size() === 0) return this.#forgetBatches();
+    const deliveredUpTo = this.#deliveredUpTo();
+    const { maxCellBytes } = this.#logs.store.replica;
+    const before = this.#bytes;
+    for (let oldest = this.#batches[0]; oldest !== undefined && this.#bytes > KEPT_BYTES; oldest = this.#batches[0]) {
+      if (oldest.endsAt > deliveredUpTo && this.#bytes <= maxCellBytes) break;
+      this.#bytes -= oldest.bytes;
+      this.#batches.shift();
+    }
+    if (this.#bytes < before) this.#log.keepNewest(this.#batches.reduce((sum, { count }) => sum + count, 0));
+  }
+
+  /** Must be called after the log was cleared, by any node. */
+  #forgetBatches(): void {
+    this.#batches.length = 0;
+    this.#bytes = 0;
+  }
+
+  /** The time up to which all receivers have delivered the entries. */
+  #deliveredUpTo(): number {
+    const receipts = this.#logs.receiptsOf(this.#node).members();
+    const timeOf = (node: string): number => Number(receipts.find(({ member }) => member === node)?.meta ?? 0);
+    return Math.min(...this.#receivers().map(timeOf));
+  }
+
+  /** The other nodes that are up and have subscribers. */
+  #receivers(): string[] {
+    return this.#logs.subscribers.members().flatMap(({ member }) => (member === this.#node ? [] : member));
+  }
+
+  get #log(): ReservedLog {
+    return this.#logs.logOf(this.#node);
+  }
+}
