@@ -5,13 +5,17 @@
 import { createPublicKey, generateKeyPairSync, type KeyObject, randomBytes, sign, verify } from 'node:crypto';
 import type { Identity } from '../../sync/wire/identity.js';
 
-/** Matches a public key: 32 bytes, written as 43 characters of base64url. */
+const KEY_BYTES = 32;
+/** Matches a public key: its bytes, written as 43 characters of base64url. */
 const KEY = /^[\w-]{43}$/;
 
 export function newIdentity(): Identity {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
+  // Not as a JWK: Node.js locks the key during that export, and a garbage collection that frees the job which has
+  // generated the key then waits for the lock forever.
+  const encoded = publicKey.export({ type: 'spki', format: 'der' });
   return {
-    key: publicKey.export({ format: 'jwk' }).x as string,
+    key: encoded.subarray(-KEY_BYTES).toString('base64url'),
     sign: (text) => sign(null, Buffer.from(text), privateKey).toString('base64url'),
     verify: (key, text, signature) => {
       const signer = publicKeyOf(key);
