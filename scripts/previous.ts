@@ -32,7 +32,7 @@ export function buildOf(release: string): string {
 
 /** Returns the program that a build's `merganser` command runs. */
 export function commandOf(build: string): string {
-  return join(build, 'dist', 'cli', 'main.js');
+  return join(build, 'dist', 'cli', 'merganser.js');
 }
 
 /** Loads the parts of a build that the simulator runs. */

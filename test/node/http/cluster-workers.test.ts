@@ -1,13 +1,24 @@
-import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { run } from '../../example-code.js';
+
+/** Two workers of a Node.js cluster, each with a node at a free port. Prints both URLs. */
+const TWO_WORKERS = `
+  import cluster from 'node:cluster';
+  import { createNode } from 'merganser';
+
+  if (cluster.isPrimary) {
+    const urls = [];
+    for (let i = 0; i < 2; i++) {
+      cluster.fork().on('message', (url) => {
+        if (urls.push(url) === 2) process.stdout.write(urls.join(), () => process.exit());
+      });
+    }
+  } else process.send((await createNode({ listen: '127.0.0.1:0' })).url);
+`;
 
 // A free port is the same for all workers that share an address.
-it('workers of a Node.js cluster never share an address, because each has a store of its own', async () => {
-  const program = fileURLToPath(new URL('./two-workers.ts', import.meta.url));
-  const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', program]);
-  const [first, second] = stdout.split(',');
+it('workers of a Node.js cluster never share an address, because each has a store of its own', () => {
+  const [first, second] = run(TWO_WORKERS).split(',');
   expect(first).toMatch(/^http:/);
   expect(second).toMatch(/^http:/);
   expect(first).not.toBe(second);
