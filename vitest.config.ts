@@ -14,7 +14,7 @@ import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from '
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { SOAK } from './property-tests/runs.js';
 
-/** Files that take minutes. They start first, so that all workers end at about the same time. */
+/** Files that take half a minute or more. They start first, so that all workers end at about the same time. */
 const LONGEST = [
   'property-tests/simulator',
   'test/node/storage/kill',
@@ -22,6 +22,12 @@ const LONGEST = [
   'test/node/memory/full-heap',
   'test/node/memory/spill',
   'upgrade.test',
+  'test/node/clients/long-operations',
+  'test/examples/replay',
+  'test/node/restarts',
+  'test/chaos/',
+  'test/types.test',
+  'property-tests/sim-command',
 ];
 
 class LongestFirst extends BaseSequencer {
@@ -52,30 +58,39 @@ const LOADS_BUILD_ITSELF = { deps: { external: [/\/dist\//] } };
 
 /** Code that replaces or reloads modules. Vitest can do that only with modules that it transforms. */
 const REPLACES_MODULES = /vi\.(mock|resetModules)\(/;
-/** Tests of the layers without I/O. */
-const OF_PURE_LAYERS = /^(test|property-tests)\/(base|crdt|store|sync|protocol)\//;
-/** Code that changes or measures its whole process, or starts nodes. */
-const NEEDS_OWN_PROCESS = /\bvi\.|registerType|memoryUsage|node:v8|\/node\//;
+/**
+ * Code that measures its whole process, or changes it for good. A clock that is ahead belongs to that, because the
+ * incarnation numbers of a process never decrease.
+ */
+const NEEDS_OWN_PROCESS =
+  /registerType|memoryUsage|cpuUsage|maxMemory|process-memory|node:v8|executed-blocks|stubGlobal|useFakeTimers|setSystemTime|spyOn\(Date/;
 
-function testFilesWhere(condition: (file: string, code: string) => boolean): string[] {
+function testFilesWith(pattern: RegExp): string[] {
   return FOLDERS.flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((file) => join(folder, file)),
-  ).filter((file) => file.endsWith('.test.ts') && condition(file, readFileSync(join(ROOT, file), 'utf8')));
+  ).filter((file) => file.endsWith('.test.ts') && pattern.test(readFileSync(join(ROOT, file), 'utf8')));
 }
 
 function mainProjects(isBuilt: boolean): TestProjectInlineConfiguration[] {
   if (!isBuilt) return [{ extends: true, test: { name: 'merganser', include: FILES, exclude: OF_OTHER_PROJECTS } }];
-  const ofSources = testFilesWhere((_file, code) => REPLACES_MODULES.test(code));
-  const pure = testFilesWhere((file, code) => OF_PURE_LAYERS.test(file) && !NEEDS_OWN_PROCESS.test(code));
+  const ofSources = testFilesWith(REPLACES_MODULES);
+  const isolated = testFilesWith(NEEDS_OWN_PROCESS);
+  const exclude = [...OF_OTHER_PROJECTS, ...ofSources];
   const againstBuild = (test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration => ({
     extends: true,
     plugins: [importsFromBuild],
     test: { ...test, server: LOADS_BUILD_ITSELF },
   });
   return [
-    againstBuild({ name: 'merganser', include: FILES, exclude: [...OF_OTHER_PROJECTS, ...ofSources, ...pure] }),
     // These files share processes, because loading and optimising the code takes longer than most of their tests.
-    againstBuild({ name: 'pure', include: pure, isolate: false }),
+    againstBuild({
+      name: 'merganser',
+      include: FILES,
+      exclude: [...exclude, ...isolated],
+      isolate: false,
+      setupFiles: ['test/shared-process.ts'],
+    }),
+    againstBuild({ name: 'isolated', include: isolated, exclude }),
     { extends: true, test: { name: 'sources', include: ofSources } },
   ];
 }

@@ -47,7 +47,9 @@ function batch(fill: (writer: BatchWriter) => void): Uint8Array {
 async function aRobustNode(): Promise<MerganserNode> {
   const node = await aNode();
   atTheEnd(async () => {
-    const keys = await (await connect(urlOf(node))).keys();
+    const db = await connect(urlOf(node));
+    const keys = await db.keys();
+    await db.close();
     if (keys.length > 0) throw new Error(`nonsense was written: ${keys.join()}`);
   });
   return node;

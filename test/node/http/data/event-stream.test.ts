@@ -187,6 +187,7 @@ it('no value is read for a client that has not taken the previous one', () => {
     writeHead: () => response,
     flushHeaders: () => undefined,
     end: () => undefined,
+    destroy: () => undefined,
     write: () => (response.writableNeedDrain = true),
   });
   const source: LiveSource = {
