@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { S3Backing } from '../../src/objects/backing/s3.js';
+import { etagOfParts } from '../../src/objects/etag.js';
 import { inChunks, md5, never } from './an-object-store.js';
 import { CREDENTIALS } from './minio.js';
 
@@ -184,4 +185,24 @@ it('a listing continues after a page without names, unless the server repeats th
   expect(await server.store.list(options, never)).toMatchObject({ objects: [{ key: 'a' }] });
   expect(server.requests[1]!.url).toContain('continuation-token=t');
   await expect(server.store.list(options, never)).rejects.toThrow('does not advance');
+});
+
+describe('a completion of an upload in parts without an ETag', () => {
+  const bytes = Buffer.from('part');
+  const part = { size: bytes.length, md5: md5(bytes), read: () => inChunks(bytes) };
+  const joined = etagOfParts([part.md5, part.md5]);
+  const begun = '<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>';
+  const completed = '<CompleteMultipartUploadResult><Key>a</Key><ETag></ETag></CompleteMultipartUploadResult>';
+
+  it.each([
+    ['counts if the server has these parts', answerWith(200, {}, completed), joined, joined],
+    ['fails if the server has another object', answerWith(200, {}, completed), 'other-2', 'failed'],
+    ['fails if it is the page of a proxy', PAGE, joined, 'failed'],
+  ])('%s', async (_, completion, storedEtag, expected) => {
+    const server = await aServer();
+    const sent = answerWith(200, { etag: `"${part.md5}"` });
+    server.answers = [answerWith(200, {}, begun), sent, sent, completion, answerWith(200, { etag: `"${storedEtag}"` })];
+    const written = server.store.write('a', [part, part], { headers: {}, signal: never });
+    expect(await written.catch(() => 'failed')).toBe(expected);
+  });
 });

@@ -21,6 +21,7 @@ import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http
 import { Agent as EncryptingAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
+import { etagOfParts } from '../etag.js';
 import { compareNames, isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
@@ -258,7 +259,12 @@ export class S3Backing implements BackingStore {
         Parts.push({ ETag, PartNumber });
       }
       const parameters = { ...upload, ...conditionOf(write), MultipartUpload: { Parts } };
-      return etagOf(await this.#client.send(new CompleteMultipartUploadCommand(parameters), { abortSignal: signal }));
+      const answer = await this.#client.send(new CompleteMultipartUploadCommand(parameters), { abortSignal: signal });
+      // Ceph 16 confirms the upload with an empty ETag. The object must then have the ETag of these parts.
+      if (answer.ETag !== '') return etagOf(answer);
+      const expected = etagOfParts(parts.map(({ md5 }) => md5));
+      if ((await this.info(target.Key, signal))?.etag === expected) return expected;
+      throw new Error('its answer lacks an ETag, and it has another object than the uploaded one');
     } catch (error) {
       // Parts of an unfinished upload cost money.
       await this.#client.send(new AbortMultipartUploadCommand(upload)).catch(() => undefined);
