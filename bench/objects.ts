@@ -24,8 +24,11 @@ import { startRegion } from './peer.js';
 const MB = 1_000_000;
 const LARGE_BYTES = 100 * MB;
 const DELAY_MS = 50;
-/** Half of the rounds with single requests only let V8 compile the code. */
-const ROUNDS = 60;
+/** The number of single requests in a measurement. */
+const ROUNDS = 40;
+/** V8 optimises code that runs once per request only after this many requests. They have small bodies. */
+const WARM_UP_REQUESTS = 2000;
+const WARM_UP_CONNECTIONS = 20;
 const LARGE_ROUNDS = 10;
 const READERS = 1000;
 /** All of them together read 100 GB, which takes a minute. Without `--large`, the others leave after a tenth. */
@@ -166,27 +169,53 @@ async function inFrontOf(endpoint: string, region = 'us', join: string[] = []): 
   return [await startRegion(region, join, flags), `http://127.0.0.1:${port}/box`];
 }
 
+/** Calls `send` WARM_UP_REQUESTS times. */
+async function warmUp(send: (n: number) => Promise<unknown>): Promise<void> {
+  let next = 0;
+  const sendRest = async (): Promise<void> => {
+    while (next < WARM_UP_REQUESTS) await send(next++);
+  };
+  await Promise.all(Array.from({ length: WARM_UP_CONNECTIONS }, sendRest));
+}
+
+/** The median times of the node and its rival, in the rounds from `first` on. */
+async function medianTimes(first: number, round: (n: number) => Promise<[number, number]>): Promise<[number, number]> {
+  const times: [number, number][] = [];
+  for (let n = first; n < first + ROUNDS; n++) times.push(await round(n));
+  return [median(times.map(([ours]) => ours)), median(times.map(([, theirs]) => theirs))];
+}
+
+/** Measures processes that have just started, for the note, and again after the warm-up, for the result. */
+async function beforeAndAfter(
+  warm: () => Promise<void>,
+  round: (n: number) => Promise<[ours: number, theirs: number]>,
+): Promise<{ value: number; theirs: number; note: string }> {
+  const [oursAtStart, theirsAtStart] = await medianTimes(0, round);
+  await warm();
+  const [value, theirs] = await medianTimes(ROUNDS, round);
+  const note = `the first ${ROUNDS} requests: ${oursAtStart.toFixed(1)} ms, beside ${theirsAtStart.toFixed(1)} ms`;
+  return { value, theirs, note };
+}
+
 async function firstByte({ client }: S3Server, far: string): Promise<Figure> {
   const [node, bucket] = await inFrontOf(far);
   const signer = new S3Client({ endpoint: far, region: 'us-east-1', forcePathStyle: true });
+  const save = (Key: string, Body: Buffer) => client.send(new PutObjectCommand({ Bucket: 'box', Key, Body }));
   // Each read has an object of its own, because S3 answers a second read sooner. They are all stored before, so that
   // this work delays no read.
-  const reads: [string, string][] = [];
-  for (let n = 0; n < ROUNDS; n++) {
-    for (const Key of [`cold${n}`, `direct${n}`])
-      await client.send(new PutObjectCommand({ Bucket: 'box', Key, Body: randomBytes(MB, n) }));
-    const direct = await getSignedUrl(signer, new GetObjectCommand({ Bucket: 'box', Key: `direct${n}` }));
-    reads.push([`${bucket}/cold${n}`, direct]);
+  const directUrls: string[] = [];
+  await warmUp((n) => save(`small${n}`, SMALL));
+  for (let n = 0; n < 2 * ROUNDS; n++) {
+    for (const key of [`cold${n}`, `direct${n}`]) await save(key, randomBytes(MB, n));
+    directUrls.push(await getSignedUrl(signer, new GetObjectCommand({ Bucket: 'box', Key: `direct${n}` })));
   }
-  const times: [number[], number[]] = [[], []];
-  for (const [cold, direct] of reads) {
-    times[0].push(await firstByteMs(cold));
-    times[1].push(await firstByteMs(direct));
-  }
+  const { value, theirs, note } = await beforeAndAfter(
+    () => warmUp((n) => firstByteMs(`${bucket}/small${n}`)),
+    async (n) => [await firstByteMs(`${bucket}/cold${n}`), await firstByteMs(directUrls[n] as string)],
+  );
   await node.stop();
-  const [value, theirs] = times.map((all) => median(all.slice(ROUNDS / 2))) as [number, number];
   const name = `first byte of an object in S3, ${DELAY_MS} ms away`;
-  return { name, value, unit: 'ms', rivals: { S3: theirs }, atMost: theirs + 2 };
+  return { name, value, unit: 'ms', rivals: { S3: theirs }, atMost: theirs + 2, note };
 }
 
 async function manyReaders({ client }: S3Server, far: string): Promise<Figure[]> {
@@ -214,23 +243,31 @@ async function onTwoNodes(far: string): Promise<Figure> {
   const [second, bucket] = await inFrontOf(far, 'eu', [`ws://127.0.0.1:${first.port}/peer`]);
   const [keeper, keeperPort] = await startBare(RELAY);
   const [relay, relayPort] = await startBare(RELAY, `${keeperPort}`);
-  const times: [number[], number[]] = [[], []];
-  for (let n = 0; n < ROUNDS; n++) {
-    const body = randomBytes(MB, n);
-    times[0].push(await firstByteMs(`${bucket}/written${n}`, body));
-    // The upload would take the processor from the next write.
+  const relayUrl = `http://127.0.0.1:${relayPort}/`;
+  // An upload would take the processor from the next write.
+  const uploaded = async (): Promise<void> => {
     do await pause(DELAY_MS);
     while ((await statusOf(second)).objects.uploads['box']?.waiting !== 0);
-    times[1].push(await firstByteMs(`http://127.0.0.1:${relayPort}/`, body));
+  };
+  const warm = async (): Promise<void> => {
+    await warmUp((n) => Promise.all([`${bucket}/warm${n}`, relayUrl].map((url) => firstByteMs(url, SMALL))));
+    await uploaded();
+  };
+  const { value, theirs, note } = await beforeAndAfter(warm, async (n) => {
+    const body = randomBytes(MB, n);
+    const ours = await firstByteMs(`${bucket}/written${n}`, body);
+    await uploaded();
+    const bare = await firstByteMs(relayUrl, body);
     await pause(DELAY_MS);
-  }
+    return [ours, bare];
+  });
   relay.kill();
   keeper.kill();
-  if ((await statusOf(first)).objects.bytesInMemory !== ROUNDS * MB) throw new Error('the second node lacks objects');
+  const writtenBytes = 2 * ROUNDS * MB + WARM_UP_REQUESTS * SMALL.length;
+  if ((await statusOf(first)).objects.bytesInMemory !== writtenBytes) throw new Error('the second node lacks objects');
   await second.stop();
   await first.stop();
-  const [value, theirs] = times.map((all) => median(all.slice(ROUNDS / 2))) as [number, number];
-  return { name: 'write of 1 MB to two nodes', value, unit: 'ms', rivals: { 'node:http': theirs }, atMost: 5 };
+  return { name: 'write of 1 MB to two nodes', value, unit: 'ms', rivals: { 'node:http': theirs }, atMost: 5, note };
 }
 
 async function run(): Promise<Figure[]> {
