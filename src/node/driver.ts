@@ -10,6 +10,7 @@
  * 0.1 ms, so the next step begins 2 ms later, and sends everything that was written in between.
  *
  *   a local write              `wake`: schedules `step`
+ *   a write of an object       `hurry`: schedules `step` without the pause, because the answer waits for a peer
  *   a message from a peer      `received`: passes it to the replicator, and calls `wake`. Watchers are notified in the
  *                              next turn of the event loop, regardless of `flushMs`
  *   no step for IDLE_MS        `step`, for heartbeats and timeouts
@@ -25,6 +26,7 @@ import type { Engine } from '../store/engine.js';
 import type { Barrier } from '../sync/replication/barrier.js';
 import type { RequestedComparison } from '../sync/scrub/scrub.js';
 import type { Output } from '../sync/events.js';
+import type { Member } from '../sync/membership/member.js';
 import type { Membership } from '../sync/membership/membership.js';
 import type { Replicator } from '../sync/replicator.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
@@ -83,6 +85,8 @@ export class Driver implements TransportEvents {
   #steppedAt = Number.NEGATIVE_INFINITY;
   /** The shortest time between the beginnings of two steps, in milliseconds. */
   #pauseMs = 0;
+  /** The member that the next step asks for a confirmation (`hurry`). */
+  #confirmer: Member | undefined;
   #isStopped = false;
 
   constructor(options: DriverOptions) {
@@ -118,6 +122,8 @@ export class Driver implements TransportEvents {
     this.#steppedAt = performance.now();
     this.#runReportingErrors(() => store.runBackgroundWork(this.now()));
     replicator.tick(this.now());
+    if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
+    this.#confirmer = undefined;
     this.#carryOutOutputs();
     journal?.step();
     const tookMs = performance.now() - this.#steppedAt;
@@ -138,6 +144,17 @@ export class Driver implements TransportEvents {
     const wait = this.#steppedAt + this.#pauseMs - performance.now();
     if (wait <= 0) this.#immediateStep = setImmediate(() => this.step());
     else this.#delayedStep = setTimeout(() => this.step(), wait);
+  }
+
+  /**
+   * Requests a step in the next turn of the event loop, in which a member is asked to confirm the writes at once. Its
+   * usual acknowledgement would wait for the pauses between the steps of both nodes.
+   */
+  hurry(confirmer: Member): void {
+    this.#confirmer = confirmer;
+    if (this.#immediateStep !== undefined || this.#isStopped) return;
+    this.#cancelRequestedStep();
+    this.#immediateStep = setImmediate(() => this.step());
   }
 
   /** Notifies watchers and waiting callers in the next turn of the event loop. */

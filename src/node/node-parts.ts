@@ -281,7 +281,7 @@ export class NodeParts {
       cluster,
       copies,
       now: Date.now,
-      saved: () => this.#waitUntilSaved(),
+      saved: (urgency) => this.#waitUntilSaved(urgency === 'background'),
       hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
       isReady: () => this.readiness.isReady,
       caughtUp: () => freshWait.wait(),
@@ -313,8 +313,9 @@ export class NodeParts {
   /**
    * Resolves once another node or the disk has everything that was written here. A node that has neither a link nor a
    * disk has nothing to wait for, and returns false. Errors: TIMEOUT, SHUTTING_DOWN.
+   * @param isBackground whether no client waits, so that the writes can leave with the next usual frame
    */
-  async #waitUntilSaved(): Promise<boolean> {
+  async #waitUntilSaved(isBackground: boolean): Promise<boolean> {
     // `dot` is the number of this node's last write.
     const { dot, replica } = this.engine;
     const linked = (): Member[] => this.#runningMembers().filter(({ linkId }) => linkId !== undefined);
@@ -324,7 +325,9 @@ export class NodeParts {
     // The driver has `isOnDisk` only if the node has a data folder.
     const hasNowhereToSave = (): boolean => this.driver.isOnDisk === undefined && linked().length === 0;
     const isOver = (): boolean => isSaved() || hasNowhereToSave();
-    this.driver.wake();
+    const nearest = linked().find(({ region }) => region === this.#options.region) ?? linked()[0];
+    if (isBackground || nearest === undefined) this.driver.wake();
+    else this.driver.hurry(nearest);
     this.driver.requestSync();
     await this.waits.waitUntil(isOver, SAVE_MS);
     if (isOver()) return isSaved();

@@ -86,8 +86,11 @@ export interface ObjectsOptions {
   readonly maxCached: number;
   /** Milliseconds since 1970. */
   readonly now: () => number;
-  /** Resolves once the disk or another node has the records written so far; with false if there is neither. */
-  readonly saved: () => Promise<boolean>;
+  /**
+   * Resolves once the disk or another node has the records written so far; with false if there is neither. With
+   * 'background', no client waits, and the node does not hurry.
+   */
+  readonly saved: (urgency?: 'background') => Promise<boolean>;
   /** Whether the cluster has other nodes, including those that are down. */
   readonly hasMembers: () => boolean;
   /** Whether the node has received the records of its cluster since its start. */
@@ -252,7 +255,7 @@ export class Objects implements ObjectStore {
     };
     // A crash could bring the records back until their change is saved. After an error, garbage.ts finds the blobs.
     this.#options
-      .saved()
+      .saved('background')
       .then(release)
       .catch(() => undefined);
   }

@@ -158,6 +158,18 @@ describe('objects in several nodes', () => {
     }
   });
 
+  it('are acknowledged without a wait for the next step of the other node', async () => {
+    const started = vi.spyOn(Driver.prototype, 'start');
+    atTheEnd(() => started.mockRestore());
+    const [first, second] = (await aCluster('us', 'us')) as [MerganserNode, MerganserNode];
+    await put(first, 'a', bytesOf(10));
+    const step = vi.spyOn(started.mock.contexts[1] as Driver, 'step').mockReturnValue();
+    atTheEnd(() => step.mockRestore());
+    await put(first, 'b', bytesOf(10));
+    expect(first.status().peers).toMatchObject([{ state: 'live' }]);
+    expect(await read(second, 'b')).toEqual(bytesOf(10));
+  });
+
   it('survive the loss of the node that received them, although no node has a disk', async () => {
     const [first, second] = (await aCluster('us', 'us')) as [MerganserNode, MerganserNode];
     const bytes = bytesOf(SLICE_BYTES + 7);

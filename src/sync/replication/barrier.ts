@@ -128,6 +128,15 @@ export class Barriers {
     return this.#lastId;
   }
 
+  /**
+   * Lets a member confirm the frames that were sent to it so far. It answers on arrival, whereas an ACK waits for its
+   * next step. Does nothing if the member has no link.
+   */
+  requestConfirmation(member: Member): void {
+    const link = this.#links.to(member);
+    if (link?.writable === true) this.request(link);
+  }
+
   /** Whether a member has answered this request or a later one. */
   hasAnswered(link: Link, id: number): boolean {
     return (this.#answers.get(link)?.id ?? 0) >= id;
