@@ -103,10 +103,15 @@ const SPECIAL: Readonly<Record<string, Partial<Operation>>> = {
   'window.days': { name: 'UTC', n: 6 },
 };
 
+interface LongCall {
+  readonly prepare?: (store: Engine) => void;
+  readonly fill: (batch: BatchWriter) => void;
+  /** How many waits in a row must stay below the limit together. Counting is slow, so this suits many tiny steps. */
+  readonly waits?: number;
+}
+
 /** Long calls besides the methods of the types. */
-const CALLS: Readonly<
-  Record<string, { readonly prepare?: (store: Engine) => void; readonly fill: (batch: BatchWriter) => void }>
-> = {
+const CALLS: Readonly<Record<string, LongCall>> = {
   'reading a map with large values': {
     prepare: (store) => names.slice(0, 60).forEach((name) => store.map('key').set(name, names)),
     fill(batch) {
@@ -134,6 +139,7 @@ const CALLS: Readonly<
     },
   },
   'taking a document with a query that reads all of them': {
+    waits: 10,
     prepare(store) {
       for (let at = 0; at < 4 * SIZE; at++) store.collection('jobs').set(`${at}`, { at });
       store.collection('jobs').count();
@@ -203,21 +209,24 @@ function message(first: number, fill: (batch: BatchWriter) => void): Uint8Array 
 }
 
 /** Returns the most work during which one client waits for an answer to a ping while the other's batch is executed. */
-function longestWait(busy: WebSocket, other: WebSocket, batch: Uint8Array): Promise<number> {
-  return longestWaitDuring(other, () => {
+function longestWait(busy: WebSocket, other: WebSocket, batch: Uint8Array, waits = 1): Promise<number> {
+  const work = (): Promise<void> => {
     busy.send(batch);
     return answered(busy);
-  });
+  };
+  return longestWaitDuring(other, work, waits);
 }
 
-/** Returns the most work during which a client waits for an answer to a ping until the other work is done. */
-async function longestWaitDuring(other: WebSocket, work: () => Promise<unknown>): Promise<number> {
+/** Returns the most work during which a client waits for the answers to `waits` pings until the other work is done. */
+async function longestWaitDuring(other: WebSocket, work: () => Promise<unknown>, waits = 1): Promise<number> {
   let most = 0;
   executed();
   const done = work().then(() => true);
   for (let isDone = false; !isDone;) {
-    other.send(message(1, (ping) => ping.ping()));
-    await answered(other, true);
+    for (let i = 0; i < waits; i++) {
+      other.send(message(1, (ping) => ping.ping()));
+      await answered(other, true);
+    }
     most = Math.max(most, executed());
     isDone = await Promise.race([done, Promise.resolve(false)]);
   }
@@ -252,15 +261,14 @@ describe('while a client operates on a large key, another one waits for at most 
     expect(waits.filter(([, wait]) => wait > LIMIT)).toEqual([]);
   });
 
-  // Counting the blocks of each step is slow, and a `take` has hundreds of steps.
-  it.each(Object.entries(CALLS))('%s', { timeout: 600_000 }, async (_, { prepare, fill }) => {
+  it.each(Object.entries(CALLS))('%s', { timeout: 600_000 }, async (_, { prepare, fill, waits }) => {
     const node = await aNode();
     const store = engineOf(node.store);
     prepare?.(store);
     const busy = await aSocket(urlOf(node), 'a-session-of-the-busy-client');
     const other = await aSocket(urlOf(node), 'a-session-of-the-other-client');
     pace.stepsPerTurn = 1;
-    expect(await longestWait(busy, other, message(1, fill))).toBeLessThan(LIMIT);
+    expect(await longestWait(busy, other, message(1, fill), waits)).toBeLessThan(LIMIT);
   });
 
   const pairs = Array.from({ length: 10_000 }, (_, i) => [i, { i }]);
