@@ -96,6 +96,24 @@ describe('a backing store in S3', () => {
     await expect(listing).rejects.toThrow('no listing');
   });
 
+  it('takes NoSuchKey for a refused If-Match of a write, and for the success of a deletion', async () => {
+    const server = await aServer();
+    server.answers = [NO_SUCH_KEY];
+    const bytes = Buffer.from('a');
+    const part = { size: 1, md5: md5(bytes), read: () => inChunks(bytes) };
+    const write = { headers: {}, signal: never };
+    const results = await Promise.allSettled([
+      server.store.write('a', [part], { ...write, ifMatch: ['old'] }),
+      server.store.write('a', [part], write),
+      server.store.delete('a', never, 'old'),
+    ]);
+    expect(results).toMatchObject([
+      { reason: { code: 'VERSION_CHANGED' } },
+      { reason: { name: 'NoSuchKey' } },
+      { status: 'fulfilled' },
+    ]);
+  });
+
   it('signs the MD5 of a body, and does not hash the body again', async () => {
     const server = await aServer();
     const bytes = Buffer.from('a');

@@ -224,7 +224,7 @@ export class S3Backing implements BackingStore {
     signal: AbortSignal,
   ): Promise<IncomingMessage | 'missing'> {
     const command = new GetObjectCommand({ ...target, Range: conditions.range, IfMatch: conditions['if-match'] });
-    const answer = await unless('NoSuchKey', () => this.#client.send(command, { abortSignal: signal }));
+    const answer = await unless(['NoSuchKey'], () => this.#client.send(command, { abortSignal: signal }));
     if (answer === undefined) return 'missing';
     this.#directReads.noteRead(target.Key, (answer as unknown as Exchanged).request);
     return answer.Body as IncomingMessage;
@@ -233,8 +233,14 @@ export class S3Backing implements BackingStore {
   async write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string> {
     const target = this.#target(key);
     const [first] = parts;
-    if (parts.length === 1 && first !== undefined) return withKnownErrors(() => this.#writeWhole(target, first, write));
-    return withKnownErrors(() => this.#writeInParts(target, parts, write));
+    const isWhole = parts.length === 1 && first !== undefined;
+    const send = (): Promise<string> =>
+      isWhole ? this.#writeWhole(target, first, write) : this.#writeInParts(target, parts, write);
+    if ((write.ifMatch ?? write.ifNoneMatch) === undefined) return withKnownErrors(send);
+    // If the object does not exist, S3 refuses a condition with NoSuchKey.
+    const etag = await unless(['NoSuchKey'], send);
+    if (etag === undefined) throw versionChanged();
+    return etag;
   }
 
   /** Writes an object with a single request. Returns its ETag. */
@@ -306,8 +312,9 @@ export class S3Backing implements BackingStore {
 
   async delete(key: string, signal: AbortSignal, etag?: string): Promise<void> {
     const request = new DeleteObjectCommand({ ...this.#target(key), IfMatch: etag && quoted([etag]) });
-    // A server has no object whose key it refuses.
-    const { $metadata } = (await unless('BAD_KEY', () => this.#client.send(request, { abortSignal: signal }))) ?? {};
+    // A server has no object whose key it refuses. With a condition, it also reports an object that is gone already.
+    const { $metadata } =
+      (await unless(['BAD_KEY', 'NoSuchKey'], () => this.#client.send(request, { abortSignal: signal }))) ?? {};
     if ($metadata === undefined) return;
     // S3 answers 204. Another status can come from a proxy, or from a server that differs from S3.
     if ($metadata.httpStatusCode !== 204 && (await this.info(key, signal)) !== undefined)
@@ -481,20 +488,23 @@ async function withKnownErrors<T>(work: () => Promise<T>): Promise<T> {
   } catch (error) {
     const status = (error as S3ServiceException).$metadata?.httpStatusCode;
     // 412: the condition does not hold. 409: another conditional write was faster.
-    if (status === 412 || status === 409)
-      throw new MerganserError('VERSION_CHANGED', 'the object in S3 is not the one that the request expects');
+    if (status === 412 || status === 409) throw versionChanged();
     const { name, message } = error as Error;
     const code = (status === 400 || status === 501) && Object.hasOwn(REFUSALS, name) ? REFUSALS[name] : undefined;
     throw code === undefined ? error : new MerganserError(code, `the backing store refuses the object: ${message}`);
   }
 }
 
-/** Like `withKnownErrors`, but returns undefined for the error that has this name in the SDK, or this code. */
-async function unless<T>(expected: 'NoSuchKey' | 'BAD_KEY', work: () => Promise<T>): Promise<T | undefined> {
+function versionChanged(): MerganserError {
+  return new MerganserError('VERSION_CHANGED', 'the object in S3 is not the one that the request expects');
+}
+
+/** Like `withKnownErrors`, but returns undefined for the errors that have these names in the SDK, or these codes. */
+async function unless<T>(expected: readonly string[], work: () => Promise<T>): Promise<T | undefined> {
   try {
     return await withKnownErrors(work);
   } catch (error) {
-    if ((error instanceof MerganserError ? error.code : (error as Error).name) === expected) return undefined;
+    if (expected.includes(error instanceof MerganserError ? error.code : (error as Error).name)) return undefined;
     throw error;
   }
 }
