@@ -243,8 +243,8 @@ export class BackedBucket {
       return void this.#failedChanges.delete(key);
     } catch (error) {
       this.#failedChanges.set(key, change);
-      const wasAbortedByNoteChange = upload.signal.aborted && !stopped.aborted;
-      if (!wasAbortedByNoteChange) throw error;
+      const wasWithdrawn = upload.signal.aborted && !stopped.aborted;
+      if (!wasWithdrawn) throw error;
     } finally {
       removeAbortListener();
       this.#runningUploads.delete(key);
@@ -294,7 +294,8 @@ export class BackedBucket {
   discard(key: string): boolean {
     const change = this.#changeOf(key);
     if (change === undefined || !isDeepStrictEqual(change, this.#failedChanges.get(key))) return false;
-    // The operator chooses the version in the store, which the tombstone of a failed deletion would delete.
+    // The operator chooses the version in the store, which a running attempt or a tombstone could still delete.
+    this.#runningUploads.get(key)?.abort();
     this.#storage.records.tombstone(this.#options.bucket, key).delete();
     // No backed record stays, because a failed attempt may have reached the store.
     this.#finishChange(key, change, undefined);
@@ -332,7 +333,8 @@ export class BackedBucket {
     const { signal } = this.#closed;
     const cached = this.cache.recordOf(key);
     const timestamp = this.#nextTimestamp(key);
-    const write = { ...withBackedEtags(condition, cached), headers: withTimestamp(record.headers, timestamp), signal };
+    const headers = withTimestamp(record.headers, timestamp, 'direct');
+    const write = { ...withBackedEtags(condition, cached), headers, signal };
     try {
       const backedEtag = await this.#options.backing.write(key, this.#partsOf(record, signal), write);
       this.#finishChange(key, record, { ...record, timestamp, backedEtag, checked: Date.now() });

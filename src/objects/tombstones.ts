@@ -4,8 +4,8 @@
  *
  * A deletion leaves a *tombstone*, a replicated record with the timestamp of the deleted write. Once all members have
  * received the tombstone, none of them uploads that write any more. One node then looks into the store, deletes the
- * object if it has this timestamp or an earlier one, and removes the tombstone. Later writes stay, and so do writes
- * of other programs. Readers ignore tombstones.
+ * object if it has this timestamp or an earlier one, and removes the tombstone. Later writes stay, and so do direct
+ * writes and objects without a timestamp. Readers ignore tombstones.
  *
  * Each call of `follow` can move a tombstone one stage further:
  *
@@ -70,7 +70,8 @@ export class Tombstones {
   /** Writes a tombstone, unless there are too many or memory is full. @param deleted the timestamp of the write */
   add(key: string, deleted: number): void {
     const { records, hasMembers, maxKnown } = this.#storage;
-    if (!hasMembers() || this.#keys.size >= maxKnown) return;
+    const hasRoom = this.#keys.size < maxKnown || this.#keys.has(key);
+    if (!hasMembers() || !hasRoom) return;
     // A timestamp from a clock that was ahead would also cover the next writes.
     const timestamp = Math.min(deleted, records.nextTimestamp());
     if (timestamp > this.timestampOf(key)) records.tryWrite(() => records.tombstone(this.#bucket, key).set(timestamp));

@@ -24,6 +24,8 @@ import { describeFailure } from './backing/failure.js';
 import type { Condition, StoredHeaders } from './object-store.js';
 
 const TIMESTAMP_HEADER = 'x-amz-meta-merganser-timestamp';
+/** Follows the timestamp of a direct write: one without a change record (backed-bucket.ts). */
+const DIRECT_SUFFIX = '-direct';
 /** How often a request is sent with a condition, before the attempt fails or the condition is left out. */
 const CONDITIONAL_ATTEMPTS = 3;
 
@@ -75,15 +77,22 @@ export class WriteOrder {
   delete(key: string, timestamp: number, signal: AbortSignal, beforeRequest: (deleted: number) => void): Promise<void> {
     return this.#deleteIf(key, signal, async (stored) => {
       if (await this.#isLater(stored, timestamp)) return false;
+      signal.throwIfAborted();
       const deleted = timestampIn(stored.headers);
       if (deleted !== undefined) beforeRequest(deleted);
       return true;
     });
   }
 
-  /** Deletes an object if a node has written it with this timestamp or an earlier one. */
+  /**
+   * Deletes an object if a node has uploaded it with this timestamp or an earlier one. A direct write stays: it can
+   * begin before a deletion and succeed after it, and no node ever repeats it.
+   */
   deleteUpTo(key: string, timestamp: number, signal: AbortSignal): Promise<void> {
-    return this.#deleteIf(key, signal, ({ headers }) => (timestampIn(headers) ?? Infinity) <= timestamp);
+    return this.#deleteIf(key, signal, ({ headers }) => {
+      const isDirect = headers[TIMESTAMP_HEADER]?.endsWith(DIRECT_SUFFIX) === true;
+      return !isDirect && (timestampIn(headers) ?? Infinity) <= timestamp;
+    });
   }
 
   async #deleteIf(
@@ -159,8 +168,8 @@ function mayConcernCondition(error: unknown): boolean {
 }
 
 /** The headers of an object as the store receives them. */
-export function withTimestamp(headers: StoredHeaders, timestamp: number): StoredHeaders {
-  return { ...headers, [TIMESTAMP_HEADER]: String(timestamp) };
+export function withTimestamp(headers: StoredHeaders, timestamp: number, kind?: 'direct'): StoredHeaders {
+  return { ...headers, [TIMESTAMP_HEADER]: `${timestamp}${kind === 'direct' ? DIRECT_SUFFIX : ''}` };
 }
 
 /** The headers of an object as clients receive them. */
@@ -171,6 +180,6 @@ export function withoutTimestamp(headers: StoredHeaders): StoredHeaders {
 
 /** Undefined if another program has written the object. */
 export function timestampIn(headers: StoredHeaders): number | undefined {
-  const timestamp = Number(headers[TIMESTAMP_HEADER]);
+  const timestamp = Number(headers[TIMESTAMP_HEADER]?.replace(DIRECT_SUFFIX, ''));
   return Number.isSafeInteger(timestamp) ? timestamp : undefined;
 }

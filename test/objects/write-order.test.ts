@@ -67,6 +67,7 @@ function delayed(store: BackingStore, ...methods: ('info' | 'write' | 'delete')[
 interface Circumstances {
   readonly engine?: Engine;
   readonly aheadMs?: number;
+  readonly maxCached?: number;
   readonly haveAllAnswered?: boolean;
   /** Makes the node a member of a cluster, and says whether the other members have its writes. */
   readonly isDelivered?: () => boolean;
@@ -74,10 +75,11 @@ interface Circumstances {
 
 /** A node that receives no records of others, and answers a change when the store has it. */
 async function cutOff(backing: BackingStore, circumstances: Circumstances = {}): Promise<Objects> {
-  const { engine, aheadMs = 0, haveAllAnswered = true, isDelivered } = circumstances;
+  const { engine, aheadMs = 0, maxCached = 1000, haveAllAnswered = true, isDelivered } = circumstances;
   const objects = await objectStore({
     store: engine ?? new Engine({ node: 'a', incarnation: 1, clock: () => now + aheadMs }),
     backed: [{ bucket: 'box', backing, isWriteThrough: true, freshMs: 60_000 }],
+    maxCached,
     hasMembers: () => isDelivered !== undefined,
     caughtUp: () => Promise.resolve(haveAllAnswered),
     trackDelivery: () => isDelivered ?? (() => true),
@@ -138,6 +140,18 @@ describe.each([
 });
 
 describe('an old change', () => {
+  it('creates no file in a folder if it is aborted after its last byte', async () => {
+    const [store, upload, bytes] = [await aFolder(), new AbortController(), Buffer.from('old')];
+    async function* readAndAbort(): AsyncGenerator<Uint8Array> {
+      yield* inChunks(bytes);
+      upload.abort();
+    }
+    const part = { size: bytes.length, md5: md5(bytes), read: readAndAbort };
+    const written = store.write('k', [part], { headers: {}, signal: upload.signal, ifNoneMatch: ['*'] });
+    await expect(written).rejects.toThrow('aborted');
+    expect(await textIn(store)).toBeUndefined();
+  });
+
   it('deletes no write that overtakes its request', async () => {
     const store = await aFolder();
     const other = await cutOff(store);
@@ -204,9 +218,11 @@ describe('an old change', () => {
 });
 
 describe('the tombstone of a deletion', () => {
+  const anEngine = (): Engine => new Engine({ node: 'a', incarnation: 1, clock: () => now });
+
   /** Deletes an object in a cluster. Returns a function that lets all members receive that, and awaits the result. */
   async function deleted(store: BackingStore): Promise<[Objects, () => Promise<void>]> {
-    const engine = new Engine({ node: 'a', incarnation: 1, clock: () => now });
+    const engine = anEngine();
     let isDelivered = false;
     const objects = await cutOff(store, { engine, isDelivered: () => isDelivered });
     await change(objects, 'old');
@@ -232,6 +248,45 @@ describe('the tombstone of a deletion', () => {
     else await store.write('k', [{ size: bytes.length, md5: md5(bytes), read: () => inChunks(bytes) }], plain);
     await deliver();
     expect(await textIn(store)).toBe('later');
+  });
+
+  it('leaves a write on condition that began before the deleted one, and succeeded after the deletion', async () => {
+    const store = await aFolder();
+    const { view, held, resume } = delayed(store, 'write');
+    const slow = change(await cutOff(view), 'slow', { ifNoneMatch: ['*'] });
+    await held;
+    const [, deliver] = await deleted(store);
+    resume();
+    await slow;
+    await deliver();
+    expect(await textIn(store)).toBe('slow');
+  });
+
+  it('advances to the next deleted write while there is no room for further tombstones', async () => {
+    const engine = anEngine();
+    const objects = await cutOff(await aFolder(), { engine, isDelivered: () => false, maxCached: 1 });
+    const timestamps = new Set<number | undefined>();
+    for (const text of ['first', 'second']) {
+      await change(objects, text);
+      await change(objects, undefined);
+      timestamps.add(new Records(engine).tombstone('box', 'k').get());
+    }
+    expect(timestamps.size).toBe(2);
+  });
+
+  it('is not written by an attempt that was running when an operator discarded the deletion', async () => {
+    const [store, engine] = [await aFolder(), anEngine()];
+    const view = viewOf(store, { delete: () => Promise.reject(new Error('forbidden')) });
+    const objects = await cutOff(view, { engine, isDelivered: () => false });
+    await change(objects, 'kept');
+    await expect(change(objects, undefined)).rejects.toThrow('forbidden');
+    view.info = async (key, signal) => {
+      const info = await store.info(key, signal);
+      objects.discardUpload('box', key);
+      return info;
+    };
+    await objects.uploads.confirm('box', 'k');
+    expect(await new Records(engine).tombstoneKeys('box')).toEqual([]);
   });
 });
 

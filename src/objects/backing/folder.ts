@@ -99,6 +99,7 @@ export class FolderBacking implements BackingStore {
   /** Makes a finished file the object, if the condition holds. Errors: VERSION_CHANGED. */
   async #publish(key: string, file: string, condition: Condition, signal: AbortSignal): Promise<void> {
     const path = this.#pathOf(key);
+    signal.throwIfAborted();
     // Unlike `rename`, `link` fails if another process has created the file. The check below then refuses the write.
     if (condition.ifMatch === undefined && condition.ifNoneMatch?.includes('*') === true) {
       try {
