@@ -129,11 +129,7 @@ export class Recovery {
     const firstDamaged = files.findIndex((file) => file.damage !== undefined);
     const damage = files[firstDamaged]?.damage;
     if (damage !== undefined && !this.#options.acceptDamage) throw refusal(damage);
-    // The node will start, so the folder may change: unfinished checkpoints and replaced files are removed.
-    for (const name of names) if (name.endsWith('.checkpoint')) await disk.remove(name);
-    // The name of the checkpoint that replaces them may not be durable yet.
-    if (outdated.length > 0) await disk.sync();
-    for (const { number } of outdated) await disk.remove(journalName(number));
+    await this.#removeUnneeded(names, outdated);
     const torn = files.flatMap((file) => file.torn ?? []);
     return {
       files: files.map((file, i) => ({ ...file, isDamaged: damage !== undefined && i >= firstDamaged })),
@@ -143,6 +139,19 @@ export class Recovery {
       torn,
       damage,
     };
+  }
+
+  /** Removes unfinished checkpoints and replaced files. Call it only when it is certain that the node will start. */
+  async #removeUnneeded(names: readonly string[], outdated: readonly FoundFile[]): Promise<void> {
+    const { disk } = this.#options;
+    try {
+      for (const name of names) if (name.endsWith('.checkpoint')) await disk.remove(name);
+      // The name of the checkpoint that replaces them may not be durable yet.
+      if (outdated.length > 0) await disk.sync();
+      for (const { number } of outdated) await disk.remove(journalName(number));
+    } catch {
+      // A disk that refuses writes does not prevent the start. The next start removes the files.
+    }
   }
 
   /** Reads the header of a file. Errors: BAD_DATA_FOLDER if it belongs to another cluster. */

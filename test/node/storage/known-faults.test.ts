@@ -273,3 +273,13 @@ it('does not count the changes of the process before as synced until the disk ha
   expect(await journal.save()).toBe(true);
   expect(calls(await Machine.start(disk.restarted()))).toBe(5);
 });
+
+it('starts although the disk refuses to remove an unfinished checkpoint', async () => {
+  const disk = new FailingDisk(Random.seeded(1));
+  const first = await Machine.start(disk);
+  first.store.increment('calls', 5);
+  await first.settle();
+  await disk.create('9.checkpoint');
+  disk.error = new Error('EIO');
+  expect(calls(await Machine.start(disk))).toBe(5);
+});
