@@ -26,6 +26,8 @@ interface Watcher {
   /** Whether the key had expired, but was not removed yet. Its removal is no change, so only a creation counts. */
   readonly wasExpired: boolean;
   isWritten: boolean;
+  /** Whether a large frame has changed the key. That can happen within a transaction, whose rollback keeps it. */
+  isMerged: boolean;
 }
 
 export class KeyWatches {
@@ -44,14 +46,14 @@ export class KeyWatches {
     const { cells, changes } = access.replica;
     const existed = access.typeOf(key) !== undefined;
     const wasExpired = !existed && cells.cellsOfKey(key).some((cell) => cells.hasFlag(cell, EXPIRED));
-    const watcher = { key, wasExpired, isWritten: false };
+    const watcher = { key, wasExpired, isWritten: false, isMerged: false };
     const hash = cells.hashOfKey(key) & SMALL_INTEGER_BITS;
     const watchers = this.#watchers.get(hash) ?? new Set();
     this.#watchers.set(hash, watchers.add(watcher));
     this.#updateListeners();
     changes.seal();
     return {
-      hasChanged: () => watcher.isWritten || existed !== (access.typeOf(key) !== undefined),
+      hasChanged: () => watcher.isWritten || watcher.isMerged || existed !== (access.typeOf(key) !== undefined),
       end: () => {
         if (watchers.delete(watcher) && watchers.size === 0) this.#watchers.delete(hash);
         this.#updateListeners();
@@ -80,7 +82,7 @@ export class KeyWatches {
   readonly #noteCreation = (cell: number): void => this.#note(cell, 'creation');
 
   #note(keyCell: number, event: 'change' | 'creation'): void {
-    const { cells, changes } = this.#access.replica;
+    const { cells, changes, beforeImages } = this.#access.replica;
     const watchers = this.#watchers.get(cells.hashOf(keyCell) & SMALL_INTEGER_BITS);
     if (watchers === undefined) return;
     // The feed must report the next change of the cell as well.
@@ -88,7 +90,8 @@ export class KeyWatches {
     const key = cells.name(keyCell);
     for (const watcher of watchers) {
       const counts = watcher.key === key && (event === 'creation' || !watcher.wasExpired);
-      if (counts && !watcher.isWritten) this.#markWritten(watcher);
+      if (counts && beforeImages.mergedOverlay !== undefined) watcher.isMerged = true;
+      else if (counts && !watcher.isWritten) this.#markWritten(watcher);
     }
   }
 

@@ -61,6 +61,18 @@ describe('a large frame', () => {
     }
   });
 
+  it('changes a watched key although the transaction that has merged it fails', () => {
+    const [a, b] = [counters('a', 100), counters('b', 100)];
+    const watch = b.keyWatches.add('k7');
+    b.replica.apply([large(a, b)]);
+    const fail = (): void => {
+      b.increment('k7', 1);
+      throw new Error('rolled back');
+    };
+    expect(() => b.transaction(fail)).toThrow('rolled back');
+    expect(watch.hasChanged()).toBe(true);
+  });
+
   it('is merged before the next one', () => {
     const [a, b, c] = [counters('a', 10), counters('b', 20), store('c')];
     c.replica.apply([large(a, c)]);
