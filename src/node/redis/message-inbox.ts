@@ -34,6 +34,8 @@ export class MessageInbox {
   /** The nodes whose logs have changed since they were read. */
   readonly #changed = new Set<string>();
   #isReceiving = false;
+  /** Whether the inbox is closed, but the node is still among the subscribers. */
+  #mustLeave = false;
 
   constructor(logs: MessageLogs, turns: TurnQueue, deliver: (message: Message) => Steps<unknown>) {
     this.#logs = logs;
@@ -42,7 +44,10 @@ export class MessageInbox {
     logs.watch((node) => this.#noteChange(node));
   }
 
-  /** Begins to receive the messages that arrive from now on, unless it does already. Errors: those of writes. */
+  /**
+   * Begins to receive the messages that arrive from now on, unless it does already. Large frames must be merged before,
+   * or their old messages count as new. Errors: those of writes.
+   */
   open(): void {
     if (this.#readers !== undefined) return;
     const logs = this.#logs;
@@ -59,17 +64,26 @@ export class MessageInbox {
       logs.clearWhenIdle(node);
     }
     this.#readers = readers;
+    this.#mustLeave = false;
   }
 
   close(): void {
-    const { store, subscribers } = this.#logs;
     this.#readers = undefined;
     this.#changed.clear();
-    // A fenced store refuses writes, because the node stops or was evicted. Its presence then ends by itself.
-    if (!store.isFenced) subscribers.leave(store.replica.node);
+    this.#mustLeave = true;
+    this.#leave();
+  }
+
+  /** A fenced store refuses the write. The fence may be temporary, so each later message causes another attempt. */
+  #leave(): void {
+    const { store, subscribers } = this.#logs;
+    if (!this.#mustLeave || store.isFenced) return;
+    this.#mustLeave = false;
+    subscribers.leave(store.replica.node);
   }
 
   #noteChange(node: string): void {
+    if (this.#mustLeave) this.#turns.add(() => this.#leave());
     if (this.#readers === undefined || node === this.#logs.store.replica.node) return;
     this.#changed.add(node);
     if (this.#isReceiving) return;
@@ -134,7 +148,7 @@ export class MessageInbox {
       store.withLastMemory(() => this.#logs.receiptsOf(reader.node).join(store.replica.node, at));
       reader.unreportedBytes = 0;
     } catch (error) {
-      // The store refuses writes. The next message causes another attempt.
+      // The store refuses writes. The next message causes another attempt; publishers wait for it only for a while.
       if (!(error instanceof MerganserError)) throw error;
     }
   }

@@ -6,8 +6,8 @@
  *   receipts      a presence for each log. With it, each subscribed node reports the time of the last entry that it has
  *                 delivered (message-inbox.ts)
  *
- * Each log has one writer, so the messages of a busy node cannot displace those of another. A log is cleared after a
- * minute without a new entry, also by its readers, because its node may have ended.
+ * Only one node appends to a log, so the messages of a busy node cannot displace those of another. A log is cleared
+ * after a minute without a new entry, also by its readers, because its node may have ended.
  */
 import type { Engine } from '../../store/engine.js';
 import type { ReservedLog } from '../../store/handles/log.js';

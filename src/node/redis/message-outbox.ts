@@ -6,6 +6,8 @@
  * wait. Scripts, transactions and keyspace notifications cannot wait, so the log can grow further. At the size limit of
  * a key, the oldest messages are lost.
  *
+ * A node that keeps the outbox full for `MAX_STALL_MS` without a new receipt is ignored until it sends one.
+ *
  * Cost: an append to a log.
  */
 import type { MerganserError } from '../../base/error.js';
@@ -16,6 +18,13 @@ import { bytesOfMessage, type Message, type MessageLogs, RECEIPT_BYTES } from '.
 const WINDOW_BYTES = 4 << 20;
 /** This much stays after its delivery, for nodes that were down for a moment. */
 const KEPT_BYTES = 1 << 20;
+const MAX_STALL_MS = 60_000;
+
+/** A receiver whose last receipt has kept the outbox full since a value of `performance.now()`. */
+interface Stall {
+  readonly receipt: number;
+  readonly since: number;
+}
 
 interface Batch {
   count: number;
@@ -30,6 +39,8 @@ export class MessageOutbox {
   /** Oldest first. Entries of an earlier process belong to no batch, and are removed with the first one. */
   readonly #batches: Batch[] = [];
   #bytes = 0;
+  /** By the node. */
+  readonly #stalls = new Map<string, Stall>();
 
   constructor(logs: MessageLogs) {
     this.#logs = logs;
@@ -90,11 +101,25 @@ export class MessageOutbox {
     this.#bytes = 0;
   }
 
-  /** The time up to which all receivers have delivered the entries. */
+  /** The time up to which all receivers have delivered the entries, except those that have stalled for too long. */
   #deliveredUpTo(): number {
     const receipts = this.#logs.receiptsOf(this.#node).members();
-    const timeOf = (node: string): number => Number(receipts.find(({ member }) => member === node)?.meta ?? 0);
-    return Math.min(...this.#receivers().map(timeOf));
+    const receivers = this.#receivers();
+    for (const node of this.#stalls.keys()) if (!receivers.includes(node)) this.#stalls.delete(node);
+    const timeOf = (node: string): number => {
+      const receipt = Number(receipts.find(({ member }) => member === node)?.meta ?? 0);
+      return this.#stalledMs(node, receipt) < MAX_STALL_MS ? receipt : Number.POSITIVE_INFINITY;
+    };
+    return Math.min(...receivers.map(timeOf));
+  }
+
+  /** The time since a receiver first kept the outbox full with its present receipt; 0 if it never has. */
+  #stalledMs(node: string, receipt: number): number {
+    const stall = this.#stalls.get(node);
+    if (stall?.receipt === receipt) return performance.now() - stall.since;
+    const keepsFull = this.#bytes > WINDOW_BYTES && receipt < (this.#batches[0] as Batch).endsAt;
+    if (keepsFull) this.#stalls.set(node, { receipt, since: performance.now() });
+    return 0;
   }
 
   /** The other nodes that are up and have subscribers. */

@@ -1,7 +1,9 @@
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { EncodedFrame, replicate } from '../../../property-tests/store/exchange.js';
 import { MerganserError } from '../../../src/base/error.js';
+import { finish } from '../../../src/base/steps.js';
 import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
@@ -10,6 +12,8 @@ import { MessageOutbox } from '../../../src/node/redis/message-outbox.js';
 import { realTimers } from '../../../src/node/timers.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import type { Log } from '../../../src/store/handles/log.js';
+import { Random } from '../../../src/testing/random.js';
+import { store } from '../../store/a-store.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';
@@ -200,6 +204,52 @@ it.each(['delivers again', 'has no subscribers'])('a publisher waits until a slo
   await eu.waitFor(us.store.token());
   expect(logAt(eu, us).size()).toBeLessThanOrEqual(70);
   expect(logAt(eu, us).last(count)).toEqual(logAt(us).last(count));
+});
+
+it('publishers ignore a node that sends no receipt for a minute, until it sends one', async () => {
+  const logs = new MessageLogs(engineOf((await aNode()).store), realTimers);
+  const outbox = new MessageOutbox(logs);
+  const send = (count: number): boolean => {
+    for (let i = 0; i < count; i++) outbox.send(['channel', 'news', ''.padEnd(60_000)]);
+    return outbox.isFull();
+  };
+  logs.subscribers.join('silent');
+  expect(send(80)).toBe(true);
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 61_000);
+  onTestFinished(() => clock.mockRestore());
+  expect([send(1), send(80)]).toEqual([false, false]);
+  logs.receiptsOf(logs.store.replica.node).join('silent', 1);
+  expect(send(80)).toBe(true);
+});
+
+it('a node whose last subscriber has left during a temporary fence is no receiver afterwards', async () => {
+  const { us, eu, subscriber, publisher } = await acrossRegions();
+  const engine = engineOf(eu.store);
+  engine.fence(new MerganserError('READ_ONLY', 'refused by peers'), { isTemporary: true });
+  await subscriber.call('UNSUBSCRIBE');
+  engine.removeTemporaryFence();
+  await publisher.call('PUBLISH', 'news', 'hello');
+  const { subscribers } = new MessageLogs(engineOf(us.store), realTimers);
+  await vi.waitFor(() => expect(subscribers.members()).toEqual([]));
+});
+
+it('SUBSCRIBE omits the old messages in a large frame that is not merged yet', async () => {
+  const node = await aNode();
+  const [engine, other] = [engineOf(node.store), store('other')];
+  const subscriber = await RawClient.open(urlOf(node));
+  const log = new MessageLogs(other, realTimers).logOf('other');
+  log.append(['channel', 'news', 'old']);
+  const frame = finish(new EncodedFrame(other, undefined, false).decodeInSteps(engine, Random.seeded(1)));
+  const merging = vi.spyOn(engine.replica, 'runDeferredWork').mockReturnValue(false);
+  onTestFinished(() => merging.mockRestore());
+  engine.replica.apply([frame]);
+  subscriber.send(Buffer.concat([requestOf(['PING']), requestOf(['SUBSCRIBE', 'news'])]));
+  await subscriber.reply();
+  engine.replica.finishMerging();
+  await subscriber.reply();
+  log.append(['channel', 'news', 'new']);
+  replicate(other, engine);
+  expect(await subscriber.reply()).toEqual(['message', 'news', 'new']);
 });
 
 it('a log is cleared only when its newest message is old', async () => {

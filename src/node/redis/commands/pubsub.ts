@@ -3,7 +3,7 @@
  * `write` to publish, `read` to subscribe.
  */
 import { MAX_SUBSCRIPTIONS } from '../../../base/limits.js';
-import type { Steps } from '../../../base/steps.js';
+import { LATER, type Steps } from '../../../base/steps.js';
 import type { SubscriptionKind } from '../client.js';
 import { atLeast, type Command, type Commands, type Context, withSubcommands } from '../command.js';
 import { Glob } from '../glob.js';
@@ -54,7 +54,9 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
   return {
     arity: atLeast(2),
     isForSubscribers: true,
-    run({ server, client, reply }, request) {
+    *run({ store, server, client, reply }, request): Steps<void> {
+      // A large frame can contain old messages, which the client must not receive.
+      while (store.replica.overlay !== undefined) yield LATER;
       const names = request.names(1);
       if (names.length + client.subscriptionCount > MAX_SUBSCRIPTIONS)
         throw new RedisError(`ERR a client can have at most ${MAX_SUBSCRIPTIONS} subscriptions`);
