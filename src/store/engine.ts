@@ -11,10 +11,8 @@ import { type ExpiryOptions, NEVER } from '../base/expiry-time.js';
 import { MAX_CELLS } from '../base/limits.js';
 import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
 import { utf8 } from '../base/text.js';
-import { hasDotsBeyond } from '../crdt/chain.js';
 import { counter } from '../crdt/counter.js';
 import type { TypeName } from '../crdt/crdt.js';
-import type { VersionVector } from '../crdt/version-vector.js';
 import { Access, checkCount } from './access.js';
 import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
@@ -44,6 +42,7 @@ import { SnapshotView } from './snapshots/snapshot-view.js';
 import type { Rights } from './escrow/rights.js';
 import { ExpiryCleanup } from './expiry/expiry-cleanup.js';
 import { KeyImport } from './export/key-import.js';
+import { isNewerThanCopy, type Move, updateCopy } from './moved-key.js';
 import { KeyWatches } from './key-watches.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
@@ -76,7 +75,6 @@ export class Engine extends Store {
   readonly #access: Access;
   readonly #maxCells: number;
   /** Keys that imports are writing in several steps. */
-  readonly #keysInImport = new Set<string>();
   readonly #presences: PresenceCleanup;
   readonly #expiry: ExpiryCleanup;
 
@@ -306,7 +304,7 @@ export class Engine extends Store {
    * @param isTrial checks everything, but changes nothing
    */
   importKeys(replaces: boolean, isTrial: boolean): KeyImport {
-    return new KeyImport(this, this.#access, this.#keysInImport, replaces, isTrial);
+    return new KeyImport(this, this.#access, replaces, isTrial);
   }
 
   /** The names of up to `limit` keys with a prefix, after the name `after`. Waits until large frames are merged. */
@@ -319,21 +317,30 @@ export class Engine extends Store {
 
   /**
    * Deletes a key in steps. Elements that are added meanwhile may stay. If so, an expiry set meanwhile stays too.
-   * @param seen if given, the elements with later writes stay; a key without elements then stays as a whole
+   * @param move if given, the writes that its copy lacks reach the copy or stay (moved-key.ts). What stays keeps the
+   *   expiry. A key without elements stays as a whole if it `mustBeCopiedAgain`
    */
-  *deleteInSteps(key: string, seen?: VersionVector): Steps<void> {
-    const { cells, slots } = this.replica;
+  *deleteInSteps(key: string, move?: Move): Steps<void> {
+    const access = this.#access;
     const type = this.type(key);
     const handle: unknown = type === undefined ? undefined : this.open(type, key);
-    const isKept = seen && ((cell: number): boolean => hasDotsBeyond(slots, cells.head(cell), seen));
     if (!(handle instanceof ContainerHandle)) {
-      if (isKept === undefined || !cells.cellsOfKey(key).some(isKept)) this.delete(key);
+      if (move === undefined || !this.mustBeCopiedAgain(key, move)) this.delete(key);
     } else {
-      const version = expiryVersion(this.#access, key);
-      yield* handle.clearExceptInSteps(isKept);
-      const hasNewExpiry = expiryVersion(this.#access, key) !== version && this.type(key) !== undefined;
-      if (!hasNewExpiry) removeExpiry(this.#access, key);
+      const version = expiryVersion(access, key);
+      yield* handle.clearExceptInSteps(
+        move && ((cell) => isNewerThanCopy(access, cell, move) && !updateCopy(this, access, cell, move)),
+      );
+      const mayKeepExpiry = move !== undefined || expiryVersion(access, key) !== version;
+      if (!mayKeepExpiry || this.type(key) === undefined) removeExpiry(access, key);
     }
+  }
+
+  /** Whether a key without elements, such as a counter or a log, has writes that its copy lacks. */
+  mustBeCopiedAgain(key: string, move: Move): boolean {
+    const type = this.type(key);
+    if (type === undefined || this.open(type, key) instanceof ContainerHandle) return false;
+    return this.replica.cells.cellsOfKey(key).some((cell) => isNewerThanCopy(this.#access, cell, move));
   }
 
   /** The number of elements of a key; 0 if it is no container. */

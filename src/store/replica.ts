@@ -143,6 +143,8 @@ export class Replica {
   readonly onRollback: (() => void)[] = [];
   /** Called with each cell under a reserved name that was created or has changed. */
   readonly onReservedChange: Set<(cell: number) => void> = new Set();
+  /** The keys that imports have written in part (export/key-import.ts). */
+  readonly keysInImport: Set<string> = new Set();
   /** Called with the cell of each key of users that becomes visible. */
   onKeyCreated: ((cell: number) => void) | undefined;
   /**

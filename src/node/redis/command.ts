@@ -139,6 +139,11 @@ export interface Command {
    * first removed in steps, as for every write with one key. Not for commands that wait for other clients.
    */
   readonly targetAt?: number;
+  /**
+   * Whether the command waits while any key is held (held-keys.ts). Required if it may write keys that `keys` omits, or
+   * if it holds keys itself. A command that changes data and has no `keys` always waits.
+   */
+  readonly mayWriteAnyKey?: true;
   /** Absent if a request must take effect as a whole, or is never long. */
   readonly splitting?: Splitting;
   /** Whether a client can use the command before it has authenticated. */

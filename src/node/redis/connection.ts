@@ -15,7 +15,7 @@
  * The connection executes no requests (`#mustWait`) while it is
  *
  *   paused    the client has used up its time slice (clients/turn-share.ts), and other clients are served first;
- *             or its next request is postponed (`mustPostpone`)
+ *             or its command waits for a held key (held-keys.ts) or for room in the outbox (message-outbox.ts)
  *   full      the client does not read its replies. The node then stops reading from the client as well
  *   blocked   a command waits for other clients
  *   ending    this node is closing the connection
@@ -36,9 +36,10 @@ import { Client, type ClientConnection, type ConnectionState } from './client.js
 import { type Blocked, changesData, type Context } from './command.js';
 import { COMMANDS } from './command-table.js';
 import { DirectSocket } from './direct-socket.js';
-import { attempt, commandOf, execute, mustPostpone } from './execution.js';
+import { attempt, commandOf, execute } from './execution.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
+import { mayWriteHeldKey } from './request-keys.js';
 import { RequestReader } from './request-reader.js';
 import type { Server } from './server.js';
 import type { Strings } from './strings.js';
@@ -70,8 +71,8 @@ const PROBE_AFTER_MS = 60_000;
 
 /** The token of a client at a node that requires none. */
 const NO_TOKEN = '';
-/** A postponed request is examined again after this time. */
-const POSTPONED_MS = 2;
+/** A publisher examines a full outbox again after this time. */
+const FULL_OUTBOX_MS = 2;
 
 /** What all connections share. */
 export interface ConnectionHost {
@@ -277,14 +278,17 @@ export class RedisConnection implements ClientConnection {
     const bytes = this.#direct.readNow();
     if (bytes === undefined) return;
     this.#reader.add(bytes);
-    try {
-      while (this.#reader.next())
-        this.push((reply) => answerWhileBusy({ ...this.#context, reply }, this.#reader.request));
-    } catch (error) {
-      if (!(error instanceof RedisError)) throw error;
-      this.push((reply) => reply.error(error.message));
-      this.end();
-    }
+    let isMalformed = false;
+    this.push((reply) => {
+      try {
+        while (this.#reader.next()) answerWhileBusy({ ...this.#context, reply }, this.#reader.request);
+      } catch (error) {
+        if (!(error instanceof RedisError)) throw error;
+        reply.error(error.message);
+        isMalformed = true;
+      }
+    });
+    if (isMalformed) this.end();
   }
 
   interrupt(error?: string): boolean {
@@ -424,10 +428,11 @@ export class RedisConnection implements ClientConnection {
 
   /**
    * Executes the next request, or continues a long command. Returns false if no request is complete, or if it must wait:
-   * for a departed client, or because it is postponed. Errors: a `RedisError`.
+   * for a departed client, a held key or the outbox. Errors: a `RedisError`.
    */
   #executeNext(): boolean {
     if (this.#steps !== undefined) {
+      if (this.#pauseForHeldKey()) return false;
       this.#continueSteps(this.#steps);
       return true;
     }
@@ -438,12 +443,8 @@ export class RedisConnection implements ClientConnection {
       return false;
     }
     if (!this.#isPostponed && !this.#reader.next()) return false;
-    const mayHaveToWait = client.hasFilledOutbox || !server.heldKeys.isEmpty;
-    this.#isPostponed = mayHaveToWait && mustPostpone(this.#context, this.#reader.request);
-    if (this.#isPostponed) {
-      this.#pauseFor(POSTPONED_MS);
-      return false;
-    }
+    this.#isPostponed = (client.hasFilledOutbox && this.#pauseForOutbox()) || this.#pauseForHeldKey();
+    if (this.#isPostponed) return false;
     const sizeBefore = replies.size;
     const modeBefore = client.replyMode;
     if (modeBefore === 'skip') client.replyMode = 'on';
@@ -463,6 +464,27 @@ export class RedisConnection implements ClientConnection {
     this.#sendOwnMessages();
     this.#serveWaiting();
     return true;
+  }
+
+  /** Pauses if other nodes still lack too many messages. Returns whether it has paused. */
+  #pauseForOutbox(): boolean {
+    this.client.hasFilledOutbox = this.#host.server.channels.outbox.isFull();
+    if (this.client.hasFilledOutbox) this.#pauseFor(FULL_OUTBOX_MS);
+    return this.client.hasFilledOutbox;
+  }
+
+  /** Pauses until a hold ends, if the present request may write a held key. Returns whether it has paused. */
+  #pauseForHeldKey(): boolean {
+    if (!mayWriteHeldKey(this.#context, this.#reader.request)) return false;
+    this.#isPaused = true;
+    this.#socket.pause();
+    this.#afterHold(() => this.#unpause());
+    return true;
+  }
+
+  #afterHold(work: () => void): void {
+    const { heldKeys, gateway } = this.#host.server;
+    heldKeys.waiters.set(this.client, () => gateway.turns.add(work));
   }
 
   /** Serves other clients that are blocked on a key which this client has just changed. */
@@ -505,6 +527,10 @@ export class RedisConnection implements ClientConnection {
     const tryReply = (giveUp?: () => void): boolean => {
       // An earlier event has already ended this wait.
       if (this.#unblock !== unblock) return false;
+      if (giveUp === undefined && mayWriteHeldKey(this.#context, this.#reader.request)) {
+        this.#afterHold(() => tryReplyAndResume());
+        return false;
+      }
       replies.respVersion = this.client.respVersion;
       giveUp?.();
       // True: the reply is written. False: the command must wait further. Otherwise: the steps that write a long reply.

@@ -3,33 +3,50 @@
  * imports that under the new name. The copy is a new write: concurrent writes to the original do not reach it.
  *
  * Other Redis clients wait with their writes until the copy is complete (held-keys.ts). SDK clients and other regions
- * cannot wait, so a move removes only the writes that it has copied; later ones stay under the old name.
+ * cannot wait. A move passes their later writes on to the copy, or leaves them under the old name (store/moved-key.ts).
  */
-import { finish, type Steps } from '../../base/steps.js';
+import { finish, LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../../store/access.js';
 import type { Engine } from '../../store/engine.js';
-import { readPlainKey } from '../../store/export/plain-key.js';
+import { isImportable, readPlainKey } from '../../store/export/plain-key.js';
 import type { Context } from './command.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 
 /** Returns false if the target exists and must not be replaced; then nothing has changed. Errors: as `contentOf`. */
-export function copyKey({ store, server }: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
+export function copyKey(
+  { store, server, client }: Context,
+  from: string,
+  to: string,
+  replaces: boolean,
+): Steps<boolean> {
   function* copy(): Steps<boolean> {
     return yield* writeContent(store, to, yield* contentOf(store, from), replaces);
   }
-  return server.heldKeys.hold([to], copy());
+  return server.heldKeys.hold(client, (key) => key === to, copy());
 }
 
 /** Like `copyKey`, and then deletes the source. */
 export function moveKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
-  function* move(): Steps<boolean> {
-    const copied = context.store.replica.vv.clone();
-    const isWritten = yield* copyKey(context, from, to, replaces);
-    if (isWritten) yield* context.strings.deleteInSteps(from, copied);
-    return isWritten;
+  const { store, strings, server, client } = context;
+  function* copyAndDelete(): Steps<boolean> {
+    let move = { to, copied: store.replica.vv.clone() };
+    if (!(yield* copyKey(context, from, to, replaces))) return false;
+    while (store.mustBeCopiedAgain(from, move)) {
+      move = { to, copied: store.replica.vv.clone() };
+      const replacesCopy = true;
+      // This copy pauses only if it must, or a busy key would change again each time.
+      for (const step of copyKey(context, from, to, replacesCopy)) if (step === LATER) yield step;
+    }
+    yield* strings.deleteInSteps(from, move);
+    return true;
   }
-  return context.server.heldKeys.hold([from, to], move());
+  return server.heldKeys.hold(client, (key) => key === from || key === to, copyAndDelete());
+}
+
+/** The error for a key whose type cannot be imported, such as a gauge or a bounded counter. */
+export function notCopyable(type: string): RedisError {
+  return new RedisError(`ERR a key of the type ${type} cannot be copied or moved`);
 }
 
 /**
@@ -37,6 +54,8 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
  * snapshot, so writes during the pauses do not affect the result. Errors: ERR for a type that cannot be copied.
  */
 export function* contentOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
+  const type = store.type(key);
+  if (type !== undefined && !isImportable(type)) throw notCopyable(type);
   const view = store.snapshotView();
   try {
     const content: PlainKey[] = [];
@@ -44,9 +63,6 @@ export function* contentOf(store: Engine, key: string): Steps<readonly PlainKey[
       content.push(part);
       if (part.more === true) yield;
     }
-    const type = store.type(key);
-    if (content.length === 0 && type !== undefined)
-      throw new RedisError(`ERR a ${type} cannot be copied: its content belongs to connected clients`);
     return content;
   } finally {
     view.close();

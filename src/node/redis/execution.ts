@@ -12,7 +12,7 @@ import { withLimitedMemory } from './large-reads.js';
 import { checkLength, executeInParts, splittingIfLong } from './long-requests.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
-import { checkPermissions, keyPositionsIn, mayWriteHeldKey } from './request-keys.js';
+import { checkPermissions, keyPositionsIn } from './request-keys.js';
 
 /** An error reply quotes at most this many characters of the request. */
 const MAX_QUOTED_CHARACTERS = 128;
@@ -65,15 +65,6 @@ export function execute(context: Context, request: Request, isResumed = false): 
     replyError(context, error);
     return undefined;
   }
-}
-
-/** Whether a request must not begin yet: other nodes lack earlier messages of its client, or it writes a held key. */
-export function mustPostpone(context: Context, request: Request): boolean {
-  const { client, server } = context;
-  client.hasFilledOutbox &&= server.channels.outbox.isFull();
-  if (client.hasFilledOutbox) return true;
-  request.keyPrefix = client.keyPrefix;
-  return client.queue === undefined && mayWriteHeldKey(context, request);
 }
 
 /** Runs a command that has passed all checks. At its end, reports its changes, its duration and its audit entry. */

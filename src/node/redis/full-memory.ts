@@ -25,12 +25,20 @@ export const REMOVALS: ReadonlySet<string> = new Set(
   ].flatMap((names) => names.split(' ')),
 );
 
+/** The commands that write only a little metadata. They work above `maxmemory`, so that clients can free memory. */
+const METADATA_WRITES: ReadonlySet<string> = new Set(
+  [
+    'expire pexpire expireat pexpireat persist getex',
+    'xreadgroup xclaim xautoclaim xgroup|destroy xgroup|delconsumer xgroup|setid',
+  ].flatMap((names) => names.split(' ')),
+);
+
 /** Errors: EXECABORT if memory is full, and the transaction may need some. */
 export function checkMemoryFor(context: Context, queue: readonly Request[]): void {
-  const mayNeedMemory = (request: Request): boolean =>
-    addsData(context, request) || ['eval', 'evalsha', 'fcall'].includes(request.word(0));
-  const refusal = isAboveMaxMemory(context) ? ABOVE_MAX_MEMORY : refusalOf(context.store);
-  if (refusal !== undefined && queue.some(mayNeedMemory))
+  const runsScript = (request: Request): boolean => ['eval', 'evalsha', 'fcall'].includes(request.word(0));
+  const has = (test: typeof writes): boolean => queue.some((request) => test(context, request) || runsScript(request));
+  const refusal = isAboveMaxMemory(context) && has(addsData) ? ABOVE_MAX_MEMORY : refusalOf(context.store);
+  if (refusal !== undefined && (refusal === ABOVE_MAX_MEMORY || has(writes)))
     throw new RedisError(`EXECABORT Transaction discarded because of: ${refusal}`);
 }
 
@@ -60,11 +68,19 @@ function refusalOf(store: Engine): string | undefined {
   }
 }
 
-function addsData({ commands }: Context, request: Request): boolean {
+/** Whether a request may write anything except removals. */
+function writes({ commands }: Context, request: Request): boolean {
   const name = request.word(0);
-  const { effects = [], subcommands } = commands.get(name) ?? {};
-  const writes = effects.includes('write') || subcommands?.()[request.word(1)]?.effects?.includes('write') === true;
-  return writes && !REMOVALS.has(name);
+  const command = commands.get(name);
+  const { effects = [] } = command?.subcommands?.()[request.word(1)] ?? command ?? {};
+  return effects.includes('write') && !REMOVALS.has(name);
+}
+
+function addsData(context: Context, request: Request): boolean {
+  const name = request.word(0);
+  if (name === 'function') return ['load', 'restore'].includes(request.word(1));
+  const fullName = name === 'xgroup' ? `${name}|${request.word(1)}` : name;
+  return writes(context, request) && !METADATA_WRITES.has(fullName);
 }
 
 /** Runs the commands of one script. */

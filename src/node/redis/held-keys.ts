@@ -1,30 +1,43 @@
 /**
- * The keys that commands such as RENAME are copying. Copying a large key takes many steps, and other clients are served
+ * The keys that a command such as RENAME is copying. Copying a large key takes many steps, and other clients are served
  * in between. Their writes to the source would miss the copy, and the copy would overwrite those to the target. So a
- * request of a Redis client that may write a held key waits until the key is released. Reads do not wait.
+ * command of another Redis client that may write a held key neither begins nor continues until the hold ends
+ * (`mayWriteHeldKey`). Reads do not wait.
  *
- * Invariant: a command waits only before it begins, and so holds no key meanwhile. There is no deadlock.
+ * Invariants: at most one client holds keys, because each command that copies has `mayWriteAnyKey`. The holder never
+ * waits for a client that waits for it, so there is no deadlock.
  */
-import type { Steps } from '../../base/steps.js';
+import { assert } from '../../base/assert.js';
+import { LATER, type Steps } from '../../base/steps.js';
+import type { Client } from './client.js';
+
+type KeyTest = (key: string) => boolean;
 
 export class HeldKeys {
-  /** The keys of each command that holds some. */
-  readonly #holds = new Set<readonly string[]>();
-  isEmpty = true;
+  /** Undefined while no key is held. */
+  current: { readonly client: Client; readonly includes: KeyTest } | undefined;
+  /** The clients that wait for the end of the hold, in order, and how each continues. */
+  readonly waiters: Map<Client, () => void> = new Map();
 
-  /** Runs steps while the keys are held. */
-  *hold<T>(keys: readonly string[], steps: Steps<T>): Steps<T> {
-    this.#holds.add(keys);
-    this.isEmpty = false;
-    try {
+  /** Runs steps while keys are held. A hold within another one must include no further keys. */
+  *hold<T>(client: Client, includes: KeyTest, steps: Steps<T>): Steps<T> {
+    if (this.current !== undefined) {
+      assert(this.current.client === client, 'only one client holds keys');
       return yield* steps;
-    } finally {
-      this.#holds.delete(keys);
-      this.isEmpty = this.#holds.size === 0;
     }
-  }
-
-  get keys(): ReadonlySet<string> {
-    return new Set([...this.#holds].flat());
+    this.current = { client, includes };
+    let result: T;
+    let hadWaiters: boolean;
+    try {
+      result = yield* steps;
+    } finally {
+      this.current = undefined;
+      hadWaiters = this.waiters.size > 0;
+      for (const wake of this.waiters.values()) wake();
+      this.waiters.clear();
+    }
+    // The waiters continue before the holder's next command, which may hold keys again.
+    if (hadWaiters) yield LATER;
+    return result;
   }
 }

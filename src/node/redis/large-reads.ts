@@ -13,6 +13,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { MerganserError } from '../../base/error.js';
 import { LATER, type Steps } from '../../base/steps.js';
+import type { Client } from './client.js';
 import type { Context } from './command.js';
 
 /** The elements that one command may hold, in bytes. */
@@ -24,6 +25,9 @@ const LARGE_BYTES = MAX_BYTES / 64;
 export function* withLimitedMemory({ store, server, client, reply }: Context, steps: Steps<void>): Steps<void> {
   const { replica } = store;
   const tryToBecomeLargeReader = (): boolean => (server.largeReader ??= client) === client;
+  // If the large reader waits for keys that this client holds, waiting for it would be a deadlock.
+  const isAwaitedByLargeReader = (): boolean =>
+    server.heldKeys.current?.client === client && server.heldKeys.waiters.has(server.largeReader as Client);
   let listedBytes = 0;
   try {
     replica.listedBytes = reply.cutBytes = 0;
@@ -40,7 +44,7 @@ export function* withLimitedMemory({ store, server, client, reply }: Context, st
       // Transactions and scripts cannot wait.
       const canWait = !client.mustFinishCommand && !client.isInScript;
       const isLarge = growth > 0 && client.commandBytes > LARGE_BYTES;
-      if (isLarge && canWait) while (!tryToBecomeLargeReader()) yield LATER;
+      if (isLarge && canWait) while (!tryToBecomeLargeReader() && !isAwaitedByLargeReader()) yield LATER;
       else if (isLarge) tryToBecomeLargeReader();
       yield step;
       replica.listedBytes = reply.cutBytes = 0;

@@ -35,20 +35,23 @@ export function checkKeys(request: Request, step = 1): void {
   for (let i = 1; i < request.count; i += step) if (request.length(i) >= MAX_KEY_BYTES / 4) checkKey(request.key(i));
 }
 
-/** Whether a request must wait, because another command is copying one of its keys (held-keys.ts). */
-export function mayWriteHeldKey({ server: { heldKeys }, commands }: Context, request: Request): boolean {
-  if (heldKeys.isEmpty) return false;
+/** Whether a request must neither begin nor continue, because another client is copying a key (held-keys.ts). */
+export function mayWriteHeldKey({ server, client, commands }: Context, request: Request): boolean {
+  const hold = server.heldKeys.current;
+  if (hold === undefined || hold.client === client) return false;
   const parent = commands.get(request.word(0));
   const command = parent?.subcommands?.()[request.word(1)] ?? parent;
-  // Only the commands for scripts have `isReady`. A script declares the keys that it may write.
-  if (command?.keys === undefined || (!changesData(command) && command.isReady === undefined)) return false;
   // The execution of a malformed request reports the error.
-  if (!acceptsCount(command, request.count)) return false;
+  if (command === undefined || !acceptsCount(command, request.count)) return false;
+  if (client.queue !== undefined && command.isNeverQueued !== true) return false;
+  if (command.mayWriteAnyKey === true) return true;
+  if (!changesData(command)) return false;
+  if (command.keys === undefined) return true;
+  request.keyPrefix = client.keyPrefix;
   try {
     const positions = keyPositionsIn(request, command.keys);
-    const { keys } = heldKeys;
-    // A waiting request is examined repeatedly, which would take too long for very many keys.
-    return positions.length > ITEMS_AT_ONCE || positions.some((i) => keys.has(request.key(i)));
+    // A long command is examined after each pause, which would take too long for very many keys.
+    return positions.length > ITEMS_AT_ONCE || positions.some((i) => hold.includes(request.key(i)));
   } catch (error) {
     if (error instanceof RedisError) return false;
     throw error;

@@ -14,7 +14,7 @@ import { EncodedValue } from '../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { finish, isSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { toStorable } from '../../base/value.js';
-import type { VersionVector } from '../../crdt/version-vector.js';
+import type { Move } from '../../store/moved-key.js';
 import { jsonPieces } from '../../store/export/json-text.js';
 import { toJson } from '../../store/export/json-value.js';
 import type { Engine } from '../../store/engine.js';
@@ -141,14 +141,14 @@ export class Strings {
 
   /**
    * Like `delete`, in steps, for a key that can have many elements. Also removes the elements of an expired key.
-   * @param seen if given, later writes stay
+   * @param move if given, no write that its copy lacks is lost
    */
-  *deleteInSteps(key: string, seen?: VersionVector): Steps<void> {
+  *deleteInSteps(key: string, move?: Move): Steps<void> {
     const store = this.#store;
     yield* store.removeExpiredInSteps(key) ?? [];
     const type = store.type(key);
-    // The deletion of a register is a later write itself, so a hidden counter is deleted without `seen`.
-    yield* store.deleteInSteps(key, seen);
+    // The deletion of a register is a later write itself, so a hidden counter is deleted without `move`.
+    yield* store.deleteInSteps(key, move);
     if (type === 'register' && store.type(key) === 'counter') store.delete(key);
   }
 

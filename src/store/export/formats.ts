@@ -160,10 +160,7 @@ export const streamFormat: KeyFormat<Stream> = {
   },
 };
 
-/**
- * Unlike `Stream.add`, accepts an identifier before the newest one, because a client can append to a stream while an
- * import writes it. `ascendingIds` has checked the order of the imported entries.
- */
+/** Writes entries while `Stream.add` refuses those of clients. `ascendingIds` has checked their order. */
 class ImportedEntries extends StreamCells {
   insert(id: string, value: unknown): void {
     this.writeValue(sortKeyOf(checkId(id)), toStorable(value));

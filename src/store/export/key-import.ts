@@ -59,14 +59,13 @@ export class KeyImport {
   readonly #keysInImport: Set<string>;
 
   /**
-   * @param keysInImport shared by all imports of the store
    * @param replaces whether existing keys are replaced
    * @param isTrial checks everything, but changes nothing
    */
-  constructor(store: StoreWithSteps, access: Access, keysInImport: Set<string>, replaces: boolean, isTrial: boolean) {
+  constructor(store: StoreWithSteps, access: Access, replaces: boolean, isTrial: boolean) {
     this.#store = store;
     this.#access = access;
-    this.#keysInImport = keysInImport;
+    this.#keysInImport = access.replica.keysInImport;
     this.#replaces = replaces;
     this.#isTrial = isTrial;
   }
@@ -78,9 +77,9 @@ export class KeyImport {
     const isFirstObject = continued === undefined;
     // `finish` throws here, because the rest of the previous key is missing.
     if (!isFirstObject && (continued.key !== key || continued.type !== type)) this.finish();
-    if (isFirstObject) yield* this.#waitForOthers(key);
-    const outcome = continued?.outcome ?? this.#outcomeOf(plain);
-    if (outcome === 'imported') yield* this.#write(plain, isFirstObject);
+    const outcome = continued?.outcome ?? (yield* this.#begin(plain));
+    if (outcome === 'imported' && !isFirstObject) yield* this.#check(plain);
+    if (outcome === 'imported') yield* this.#write(plain);
     this.#continued = more === true ? { key, type, outcome } : undefined;
     if (more !== true) this.summary[outcome]++;
   }
@@ -107,6 +106,24 @@ export class KeyImport {
     }
   }
 
+  /** Decides what happens to a key, and checks its first object. A new key is still free when this method returns. */
+  *#begin(plain: PlainKey): Steps<Outcome> {
+    const { key } = plain;
+    for (;;) {
+      yield* this.#waitForOthers(key);
+      const outcome = this.#outcomeOf(plain);
+      if (outcome !== 'imported') return outcome;
+      const isTaken = (): boolean => this.#store.type(key) !== undefined || this.#keysInImport.has(key);
+      const isReplacement = isTaken();
+      // An existing key is replaced only after all of the new one has arrived and was checked.
+      this.#replacement = isReplacement ? [] : undefined;
+      this.#checkPart = newCheckOfParts(plain, isReplacement);
+      yield* this.#check(plain);
+      // A client or another import may have created the key during a pause of the check.
+      if (isReplacement || !isTaken()) return outcome;
+    }
+  }
+
   /** Waits until no other import is writing the key. */
   *#waitForOthers(key: string): Steps<void> {
     while (this.#keysInImport.has(key)) yield LATER;
@@ -120,13 +137,13 @@ export class KeyImport {
     return isMissing || this.#replaces ? 'imported' : 'existing';
   }
 
-  *#write(plain: PlainKey, isFirst: boolean): Steps<void> {
+  *#check(plain: PlainKey): Steps<void> {
     checkSetting(this.#access, plain);
-    // An existing key is replaced only after all of the new one has arrived and was checked.
-    if (isFirst && this.#store.type(plain.key) !== undefined) this.#replacement = [];
+    yield* this.#checkPart?.(plain) ?? [];
+  }
+
+  *#write(plain: PlainKey): Steps<void> {
     const replacement = this.#replacement;
-    const checkPart = (this.#checkPart ??= newCheckOfParts(plain, replacement !== undefined));
-    yield* checkPart(plain);
     if (this.#isTrial || replacement !== undefined) yield* this.#tryWriting(plain);
     replacement?.push(plain);
     if (plain.more !== true) this.#replacement = this.#checkPart = undefined;

@@ -63,7 +63,7 @@ export function newCheckOfParts(first: PlainKey, isReplacement: boolean): (plain
   return function* checkPart(plain) {
     if (elements === undefined && plain.more === true)
       throw new MerganserError('BAD_ARGUMENT', `a ${type} takes one line, without "more"`);
-    if (setting !== undefined && (plain[setting] ?? firstSetting) !== firstSetting)
+    if (setting !== undefined && plain[setting] !== firstSetting)
       throw new MerganserError('BAD_ARGUMENT', `the lines of ${describeValue(key)} differ in "${setting}"`);
     if (elements !== undefined && check !== undefined) yield* forEachInSteps(elements.parse(plain.value), check);
   };

@@ -22,7 +22,7 @@ export interface AddOptions {
 }
 
 export class Stream<T = unknown> extends StreamCells {
-  /** Adds an entry. Errors: BAD_VALUE, VALUE_TOO_LARGE, TYPE_CONFLICT; then nothing has changed. */
+  /** Adds an entry. Errors: BAD_VALUE, VALUE_TOO_LARGE, TYPE_CONFLICT, KEY_IN_IMPORT; then nothing has changed. */
   append(value: T, options?: ExpiryOptions): void {
     if (options === undefined) this.add(value);
     else this.expiring(options, () => this.add(value));
@@ -34,6 +34,9 @@ export class Stream<T = unknown> extends StreamCells {
    */
   add(value: T, options: AddOptions = NO_OPTIONS): string {
     const { id } = checkKnown(options, { id: true });
+    // Readers need the identifiers of an actor to ascend with its dots, and an import has older identifiers to write.
+    if (this.access.replica.keysInImport.has(this.key))
+      throw new MerganserError('KEY_IN_IMPORT', `${describeValue(this.key)} is being imported or copied; try again`);
     const storable = toStorable(value);
     const time = this.access.replica.clock.next();
     const last = this.largestId;

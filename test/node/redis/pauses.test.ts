@@ -112,20 +112,127 @@ it.each([
   ['RENAME from to', 'to'],
   ['MOVE from 1', `${markOf(1)}from`],
   ['SWAPDB 0 1', `${markOf(1)}from`],
-])('%s leaves the writes of SDK clients that it has not copied under the old name', async (command, target) => {
-  await call('HSET from kept 1 changed 1');
+])('%s neither loses nor doubles the writes of SDK clients', async (command, target) => {
+  await call('HSET from kept 1 changed 1 number 100', 'HINCRBY from counter 100');
   const source = store.map('from');
+  afterCopyTo(target, () => {
+    source.set('changed', '2');
+    for (const field of ['number', 'counter']) source.increment(field);
+    source.set('added', '2', { ttl: 1_000_000 });
+  });
+  await call(command);
+  expect([source.value(), store.ttl('from')]).toEqual([{ added: '2' }, expect.toSatisfy(Number.isFinite)]);
+  expect(store.map(target).value()).toEqual({ kept: '1', changed: '2', number: '101', counter: 101 });
+});
+
+/** Calls `change` between two steps, as soon as the target of a copy exists. */
+function afterCopyTo(target: string, change: () => void): void {
   const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => {
     if (store.type(target) === undefined) return false;
     checks.mockRestore();
-    source.set('changed', '2');
-    source.set('added', '2');
+    change();
     return false;
   });
   onTestFinished(() => checks.mockRestore());
-  await call(command);
-  expect(source.value()).toEqual({ changed: '2', added: '2' });
-  expect(store.map(target).value()).toEqual({ kept: '1', changed: '1' });
+}
+
+it.each<[string, (key: string) => void, (key: string) => unknown]>([
+  ['sorted set', (key) => store.sorted(key).increment('a', 1), (key) => store.sorted(key).score('a')],
+  ['counter', (key) => store.counter(key).increment(1), (key) => store.counter(key).value()],
+  ['register', (key) => store.register(key).increment(1), (key) => store.register(key).get()],
+  ['log', (key) => store.log(key).append('entry'), (key) => store.log(key).size()],
+  ['sketch', (key) => store.quantiles(key).add(5), (key) => store.quantiles(key).summary()?.count],
+])('RENAME of a %s counts each addition once', async (_, add, read) => {
+  add('from');
+  afterCopyTo('to', () => add('from'));
+  await call('RENAME from to');
+  expect([store.type('from'), read('to')]).toEqual([undefined, 2]);
+});
+
+it('copies refuse a bounded counter and a gauge before they change anything', async () => {
+  await call('SET a 1', 'MG.GAUGE.INCR gauge', 'SELECT 2', 'SET gauge 1', 'SELECT 0');
+  expect(String(await call('SWAPDB 0 2'))).toMatch('cannot be copied');
+  await call('MG.BOUNDED.INCR bounded 5 MIN 0 INITIAL 10');
+  const before = store.keys();
+  for (const command of ['RENAME bounded a', 'RENAME gauge b', 'MOVE bounded 1', 'COPY bounded b', 'SWAPDB 0 1'])
+    expect.soft(String(await call(command)), command).toMatch('cannot be copied');
+  expect(store.keys()).toEqual(before);
+});
+
+/** Begins a command, and pauses it when `isTime`. Returns a function that continues it, and returns its reply. */
+async function pausedWhen(sender: RawClient, command: string, isTime: () => boolean): Promise<() => Promise<Reply>> {
+  const paused = new Promise<() => void>((resolve) => {
+    const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => {
+      if (!isTime()) return false;
+      checks.mockReturnValue(false);
+      vi.spyOn(TurnQueue.prototype, 'add').mockImplementationOnce(resolve);
+      return true;
+    });
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const reply = sender.call(...command.split(' '));
+  const resume = await paused;
+  return () => (resume(), reply);
+}
+
+/** Fills the list `from` with more elements than an import writes in one step. */
+function fillSource(): number {
+  const length = 1200;
+  for (let i = 0; i < length; i++) store.list('from').append(`${i}`);
+  return length;
+}
+
+const hasTarget = (): boolean => store.type('to') !== undefined;
+
+it.each([
+  { writes: ['FLUSHALL'], length: 0 },
+  { writes: ['SWAPDB 0 1'], length: 0 },
+  { writes: ['SELECT 1', 'MULTI', 'SELECT 0', 'RPOP to 200', 'EXEC'], length: 1000 },
+  { writes: ['RPUSH short 1', 'SORT short STORE to'], length: 1 },
+  { writes: ["EVAL redis.call('DEL','to') 0"], length: 0 },
+])('$writes waits for a RENAME, although its keys do not show the conflict', async ({ writes, length }) => {
+  fillSource();
+  await call('EVAL return(1) 0');
+  const other = await RawClient.open(url);
+  for (const write of writes.slice(0, -1)) await other.call(...write.split(' '));
+  const finishRename = await pausedWhen(client, 'RENAME from to', hasTarget);
+  other.send(Buffer.concat([requestOf(['PING']), requestOf((writes.at(-1) as string).split(' '))]));
+  await other.reply();
+  expect(store.list('to').size()).toBe(1000);
+  await finishRename();
+  expect(await other.reply()).not.toBeInstanceOf(Error);
+  expect([await call('LLEN from'), await call('LLEN to')]).toEqual([0, length]);
+});
+
+it('a write of another key does not wait for a RENAME', async () => {
+  fillSource();
+  const other = await RawClient.open(url);
+  const finishRename = await pausedWhen(client, 'RENAME from to', hasTarget);
+  expect([await other.call('SET', 'k', '1'), await other.call('DEL', 'k')]).toEqual(['OK', 1]);
+  expect(await finishRename()).toBe('OK');
+});
+
+it('an element that RENAME has copied is not popped by a command that has begun before', async () => {
+  const length = fillSource();
+  const popper = await RawClient.open(url);
+  const finishPop = await pausedWhen(popper, `LPOP from ${length}`, () => store.list('from').size() < length);
+  const finishRename = await pausedWhen(client, 'RENAME from to', hasTarget);
+  const popped = finishPop();
+  await finishRename();
+  expect(((await popped) as Reply[]).length + store.list('to').size()).toBe(length);
+});
+
+it('a blocked pop waits until the target of RENAME is complete', async () => {
+  const length = fillSource();
+  const [popper, reader] = [await RawClient.open(url), await RawClient.open(url)];
+  popper.send(Buffer.concat([requestOf(['PING']), requestOf(['BRPOP', 'to', '0'])]));
+  await popper.reply();
+  const seen = new Promise<void>((resolve) => onTestFinished(store.watch('list', 'to', () => resolve())));
+  const finishRename = await pausedWhen(client, 'RENAME from to', hasTarget);
+  await seen;
+  for (const _ of [1, 2]) await reader.call('PING');
+  await finishRename();
+  expect(await popper.reply()).toEqual(['to', `${length - 1}`]);
 });
 
 it.each([

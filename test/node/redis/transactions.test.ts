@@ -3,6 +3,7 @@ import { finish, type Steps } from '../../../src/base/steps.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { DirectSocket } from '../../../src/node/redis/direct-socket.js';
 import { Scripts } from '../../../src/node/redis/scripts/scripts.js';
+import { MAX_MS, TimeLimit } from '../../../src/node/redis/scripts/time-limit.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
@@ -144,6 +145,14 @@ it('above maxmemory, commands that add data are refused, also while they are que
   expect(await client!.call('SET', 'k', '4')).toBe('OK');
 });
 
+it('above maxmemory, clients can consume a stream and let it expire, but cannot load functions', async () => {
+  await callAll(client!, 'XADD s * a 1; XGROUP CREATE s g 0; CONFIG SET maxmemory 1');
+  for (const command of ['XREADGROUP GROUP g c STREAMS s >', 'XGROUP DESTROY s g', 'GETEX k', 'EXPIRE s 0'])
+    expect.soft(await client!.call(...command.split(' ')), command).not.toBeInstanceOf(Error);
+  for (const command of ['XGROUP CREATE s g 0 MKSTREAM', 'FUNCTION LOAD code'])
+    expect.soft(String(await client!.call(...command.split(' '))), command).toMatch(/^Error: OOM/);
+});
+
 describe('while a script exceeds busy-reply-threshold', () => {
   /** Sends the commands of the other client when the script has begun, and returns the words of their replies. */
   async function during(script: string, commands: readonly string[], hasBegun = () => true): Promise<string[]> {
@@ -168,6 +177,17 @@ describe('while a script exceeds busy-reply-threshold', () => {
     expect(await during('while true do end', commands)).toEqual(['BUSY', 'OK', 'BUSY', 'EXECABORT', 'OK']);
     expect(String(await client!.reply())).toMatch('killed by user');
     expect(await other!.call('GET', 'n')).toBeNull();
+  });
+
+  it('the answers to other clients do not use up its time', () => {
+    let ms = 0;
+    vi.spyOn(performance, 'now').mockImplementation(() => ms);
+    vi.spyOn(process, 'cpuUsage').mockImplementation(() => ({ user: 1000 * ms, system: 0 }));
+    const limit = new TimeLimit({ busyAfterMs: 100, answerOthers: () => (ms += 2 * MAX_MS) });
+    const isOverAfter = (more: number): boolean => ((ms += more), limit.isOver());
+    const results = [50, 50, 50, MAX_MS].map(isOverAfter);
+    vi.restoreAllMocks();
+    expect(results).toEqual([false, false, false, true]);
   });
 
   it('SCRIPT KILL is refused after the script has written', async () => {

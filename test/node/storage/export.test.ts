@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
+import { finish } from '../../../src/base/steps.js';
 import { TYPE_NAMES } from '../../../src/crdt/schema.js';
 import { exportKeys, ImportMemory, importKeys } from '../../../src/node/storage/export.js';
 import type { Engine } from '../../../src/store/engine.js';
@@ -502,15 +503,30 @@ it('a gauge keeps its own share if the shares of other nodes prevent its replace
   expect(db.gauge('k').value()).toBe(3);
 });
 
-it('a stream is replaced completely although a client appends to it meanwhile', () => {
+it.each([false, true])('a stream refuses the entries of clients while it is imported (replaced: %s)', (isReplaced) => {
   const db = store();
-  db.stream('k').add('old');
+  const stream = db.stream('k');
+  if (isReplaced) stream.add('old');
   const steps = db.importKeys(true, false).add({ key: 'k', type: 'stream', value: [...ENTRIES, ['5000-0', 'last']] });
-  while (steps.next().done !== true) if (db.stream('k').size() === ENTRIES.length) db.stream('k').add('appended');
-  expect(
-    db
-      .stream('k')
-      .last(2)
-      .map(({ value }) => value),
-  ).toEqual(['last', 'appended']);
+  while (stream.size() < ENTRIES.length) steps.next();
+  expect(() => stream.add('refused')).toThrow(expect.objectContaining({ code: 'KEY_IN_IMPORT' }));
+  finish(steps);
+  stream.add('appended');
+  expect(stream.last(2).map(({ value }) => value)).toEqual(['last', 'appended']);
+});
+
+it('an import leaves a stream alone that is created while its first line is checked', () => {
+  const db = store();
+  const keyImport = db.importKeys(false, false);
+  const steps = keyImport.add({ key: 'k', type: 'stream', value: ENTRIES });
+  steps.next();
+  db.stream('k').add('of a client', { id: '7-0' });
+  finish(steps);
+  expect([keyImport.summary.existing, db.stream('k').last()]).toEqual([1, [{ id: '7-0', value: 'of a client' }]]);
+});
+
+it('an import refuses a later line that omits the setting of the first', () => {
+  const keyImport = store().importKeys(false, false);
+  finish(keyImport.add({ key: 'k', type: 'window', keep: 90 * 86_400_000, value: [[NOW, 5]], more: true }));
+  expect(() => finish(keyImport.add({ key: 'k', type: 'window', value: [[NOW, 7]] }))).toThrow('differ in "keep"');
 });

@@ -247,7 +247,7 @@ export function expiryIn(parameters: Address['parameters']): ExpiryOptions | und
   });
   if (ttl === undefined && expireAt === undefined) return undefined;
   const options = ttl === undefined ? { expireAt } : { ttl, ...(expireAt !== undefined && { expireAt }) };
-  // Called only for its errors, so the present time does not matter.
+  // Called only for its errors.
   checkExpiry(options);
   return options;
 }

@@ -7,8 +7,9 @@ import type { Steps } from '../../../base/steps.js';
 import { dataTypeOf } from '../../../store/data-type.js';
 import type { Engine } from '../../../store/engine.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
+import { isImportable } from '../../../store/export/plain-key.js';
 import { type Commands, type Context, ONE_KEY } from '../command.js';
-import { contentOf, moveKey, writeContent } from '../copy-key.js';
+import { contentOf, moveKey, notCopyable, writeContent } from '../copy-key.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -28,6 +29,7 @@ export const DATABASE_COMMANDS: Commands = {
     arity: 3,
     keys: ONE_KEY,
     effects: ['read', 'write', 'delete'],
+    mayWriteAnyKey: true,
     mergeNote: 'as RENAME; both may succeed',
     *run(context, request) {
       const { store, client, reply } = context;
@@ -49,12 +51,13 @@ export const DATABASE_COMMANDS: Commands = {
       request.integer(1, 'ERR invalid first DB index');
       request.integer(2, 'ERR invalid second DB index');
       const marks = [markOf(databaseIn(request, 1)), markOf(databaseIn(request, 2))] as const;
-      const { client } = context;
+      const { client, server } = context;
+      const isHeld = (key: string): boolean => marks.includes(markOf(databaseOf(key)));
       // Stopping between the two writes of an exchange would lose a key. Within EXEC, the flag is already set.
       const mustFinishBefore = client.mustFinishCommand;
       client.mustFinishCommand = true;
       try {
-        if (marks[0] !== marks[1]) yield* exchange(context, marks);
+        if (marks[0] !== marks[1]) yield* server.heldKeys.hold(client, isHeld, exchange(context, marks));
       } finally {
         client.mustFinishCommand = mustFinishBefore;
       }
@@ -89,19 +92,23 @@ export function* forEachKey(
   }
 }
 
-/** Exchanges the keys of the databases with these two marks, name by name. */
+/**
+ * Exchanges the keys of the databases with these two marks, name by name. Gauges and presences stay. Errors: ERR, before
+ * the first write, if a key cannot be copied, or would replace a gauge or presence.
+ */
 function* exchange(context: Context, [first, second]: readonly [string, string]): Steps<void> {
-  const { store, server } = context;
+  const { store } = context;
   const names = new Set<string>();
   for (const mark of [first, second])
     yield* forEachKey(store, databaseOf(mark), mark, function* (key) {
-      if (hasOwnContent(store, key)) names.add(key.slice(mark.length));
+      if (!hasOwnContent(store, key)) return;
+      const name = key.slice(mark.length);
+      for (const type of [store.type(first + name), store.type(second + name)])
+        if (type !== undefined && !isImportable(type)) throw notCopyable(type);
+      names.add(name);
       yield;
     });
-  for (const name of names) {
-    const keys = [first + name, second + name] as const;
-    yield* server.heldKeys.hold(keys, exchangeKeys(context, keys));
-  }
+  for (const name of names) yield* exchangeKeys(context, [first + name, second + name]);
 }
 
 function* exchangeKeys(context: Context, [first, second]: readonly [string, string]): Steps<void> {
@@ -115,7 +122,7 @@ function* exchangeKeys(context: Context, [first, second]: readonly [string, stri
   return yield* replace(context, first, ofSecond);
 }
 
-/** Whether a key exists and can be copied. Gauges and presences cannot: their content belongs to client sessions. */
+/** Whether a key exists, and is no gauge or presence, whose content belongs to client sessions. */
 export function hasOwnContent(store: Engine, key: string): boolean {
   const type = store.type(key);
   return type !== undefined && dataTypeOf(type).share === undefined;

@@ -24,8 +24,9 @@ export const DUMP: Commands = {
     arity: atLeast(4),
     keys: ONE_KEY,
     effects: ['write', 'delete'],
+    mayWriteAnyKey: true,
     mergeNote: 'the last write wins; elements of both regions remain',
-    *run({ store, strings, reply }, request) {
+    *run({ store, strings, reply, server, client }, request) {
       const key = request.key(1);
       const { replaces, expireAt } = optionsIn(request);
       const checkFree = (): void => {
@@ -38,8 +39,9 @@ export const DUMP: Commands = {
       checkFree();
       const expiringParts = expireAt === undefined ? parts : parts.map((part) => ({ ...part, expireAt }));
       const hasExpired = expireAt !== undefined && expireAt <= Date.now();
+      const write = writeContent(store, key, expiringParts, replaces);
       if (hasExpired) yield* strings.deleteInSteps(key);
-      else if (!(yield* writeContent(store, key, expiringParts, replaces))) throw new RedisError(BUSY_KEY);
+      else if (!(yield* server.heldKeys.hold(client, (held) => held === key, write))) throw new RedisError(BUSY_KEY);
       reply.ok();
     },
   },

@@ -246,7 +246,7 @@ function radiusSearch({ isFromMember, isReadOnly }: { isFromMember: boolean; isR
     arity: atLeast(radiusAt + 2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write', 'delete'],
-    ...(!isReadOnly && { mergeNote: `with STORE, ${STORES}` }),
+    ...(!isReadOnly && { mayWriteAnyKey: true, mergeNote: `with STORE, ${STORES}` }),
     run(context, request) {
       const sorted = context.store.sorted(request.key(1));
       const unit = unitIn(request, radiusAt + 1);

@@ -69,6 +69,7 @@ export const KEYS: Commands = {
     arity: 3,
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
+    mayWriteAnyKey: true,
     mergeNote: 'a copy and a removal: concurrent writes to the old key stay there',
     *run(context, request) {
       const replaces = true;
@@ -80,6 +81,7 @@ export const KEYS: Commands = {
     arity: 3,
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
+    mayWriteAnyKey: true,
     mergeNote: 'as RENAME; both may succeed',
     *run(context, request) {
       const { store, reply } = context;
@@ -93,6 +95,7 @@ export const KEYS: Commands = {
     arity: atLeast(3),
     keys: TWO_KEYS,
     effects: ['read', 'write'],
+    mayWriteAnyKey: true,
     mergeNote: 'the copy is a new write',
     *run(context, request) {
       const { store, reply, client } = context;

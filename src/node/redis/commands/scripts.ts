@@ -100,7 +100,7 @@ export function evaluate(
     arity: atLeast(3),
     keys: countedKeys(2),
     isReady,
-    ...(isReadOnly ? {} : { mergeNote: RUNS_IN_ONE_REGION }),
+    ...(isReadOnly ? {} : { mayWriteAnyKey: true, mergeNote: RUNS_IN_ONE_REGION }),
     run: whenReady((context, request) => {
       checkArgumentCount(request);
       const keyCount = request.integer(2);

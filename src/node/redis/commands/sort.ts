@@ -61,7 +61,9 @@ function sort({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
-    ...(isReadOnly ? {} : { mergeNote: 'with STORE, the result of each region is added: elements of both remain' }),
+    ...(isReadOnly
+      ? {}
+      : { mayWriteAnyKey: true, mergeNote: 'with STORE, the result of each region is added: elements of both remain' }),
     *run(context, request) {
       const { store, strings, reply } = context;
       const options = optionsIn(context, request, isReadOnly);

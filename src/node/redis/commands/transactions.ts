@@ -12,7 +12,6 @@ import { checkMemoryFor } from '../full-memory.js';
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
-import { mayWriteHeldKey } from '../request-keys.js';
 
 /** A transaction that takes longer pauses, so that other clients are served. They may then see a part of it. */
 const LONG_MS = 50;
@@ -31,7 +30,13 @@ export const TRANSACTIONS: Commands = {
       reply.ok();
     },
   },
-  exec: { arity: 1, isNeverQueued: true, mergeNote: 'both are executed, and their effects merge', run: exec },
+  exec: {
+    arity: 1,
+    isNeverQueued: true,
+    mayWriteAnyKey: true,
+    mergeNote: 'both are executed, and their effects merge',
+    run: exec,
+  },
   discard: {
     arity: 1,
     isNeverQueued: true,
@@ -99,16 +104,11 @@ function* exec(context: Context): Steps<void> {
 /**
  * Waits until no command of the transaction would have to wait, which would let other clients in. Any command could
  * wait for a large transfer from another node (the `overlay`) to be merged; some have their own condition, `isReady`.
- * Writes also wait for held keys.
  */
 function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<void> {
   const { store, commands } = context;
   const conditions = queue.flatMap((request) => commands.get(request.word(0))?.isReady ?? []);
-  const mustWait = (): boolean =>
-    store.replica.overlay !== undefined ||
-    !conditions.every((isReady) => isReady(context)) ||
-    queue.some((request) => mayWriteHeldKey(context, request));
-  while (mustWait()) yield LATER;
+  while (store.replica.overlay !== undefined || !conditions.every((isReady) => isReady(context))) yield LATER;
 }
 
 function* executeAll({ client, reply, commands, call }: Context, queue: readonly Request[]): Steps<void> {

@@ -39,7 +39,10 @@ export class TimeLimit {
     const now = performance.now();
     if (now >= this.#answerAt) {
       this.#busy?.answerOthers();
-      this.#answerAt = now + Math.max(ANSWER_MS, ANSWER_FACTOR * (performance.now() - now));
+      const answeringMs = performance.now() - now;
+      this.#answerAt = now + Math.max(ANSWER_MS, ANSWER_FACTOR * answeringMs);
+      // The answers must not use up the time of the script.
+      if (this.#endsAtProcessorMs !== undefined) this.#endsAtProcessorMs += answeringMs;
     }
     if (this.isKilled) return true;
     if (now <= this.#checkAt) return false;
