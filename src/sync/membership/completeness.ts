@@ -12,6 +12,9 @@
  * Links to all configured addresses are not enough. Example: A, B and C are members. A and B restart together and find
  * each other, but not C, which has writes that they lack. Both stay incomplete until they have the member table of C.
  *
+ * The members on the disk enter the table even if they may not be all, as in a cluster that was never declared new.
+ * The node then stays incomplete, but counts them in fresh reads and in its status.
+ *
  * An incomplete node gets no initial rights of bounded counters. While any member is incomplete, no write counts as
  * known to all (replication/cluster-view.ts).
  */
@@ -44,9 +47,10 @@ export class Completeness {
   /** Tries the three ways in order. Way 2 adds the saved members to the table. Returns whether one succeeded. */
   #tryToComplete(now: number): boolean {
     if ([...this.#links.all()].some((link) => this.#confirmsTable(link))) return true;
-    // The members on the disk count even if the cluster was declared new.
     const { savedMembers } = this.#membership;
-    return savedMembers.canResume ? savedMembers.resume(now) : this.#isFirst();
+    savedMembers.resume(now);
+    // The members on the disk count even if the cluster was declared new, so way 3 waits for them.
+    return savedMembers.hasResumedAll || (!savedMembers.isPending && this.#isFirst());
   }
 
   /** Whether the peer is complete and has the same member table. */
@@ -58,6 +62,6 @@ export class Completeness {
   /** Whether this node became complete by way 3, which no longer applies, and has met no other node since. */
   #hasLostItsReason(): boolean {
     const { table, savedMembers } = this.#membership;
-    return table.size === 1 && !this.#isFirst() && !savedMembers.hasResumed;
+    return table.size === 1 && !this.#isFirst() && !savedMembers.hasResumedAll;
   }
 }

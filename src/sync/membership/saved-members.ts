@@ -37,8 +37,8 @@ export class SavedMembers {
   readonly #fromDisk = new Set<string>();
   /** Saved members whose data has not arrived since this process started. */
   readonly #awaited = new Set<string>();
-  /** Whether this node has continued with the members of its disk. */
-  hasResumed = false;
+  /** Whether this node has continued with the members of its disk, and the disk had all of them. */
+  hasResumedAll = false;
 
   constructor(table: MemberTable, members: Members, own: OwnRow) {
     this.#table = table;
@@ -74,7 +74,7 @@ export class SavedMembers {
   get tableToSave(): SavedTable {
     const { node, complete, forgotten } = this.#own.current;
     return {
-      complete: complete || this.canResume,
+      complete: complete || this.#saved?.complete === true,
       forgotten: Math.max(forgotten, this.#saved?.forgotten ?? 0),
       rows: [...this.#table.all(), ...this.#onlyOnDisk].filter((row) => row.node !== node),
     };
@@ -110,22 +110,22 @@ export class SavedMembers {
     return (this.#saved?.rows ?? []).filter((row) => !hasLeftOrWasEvicted(row)).map(({ region }) => region);
   }
 
-  /** Whether the disk has all members, so that the node can `resume`. */
-  get canResume(): boolean {
-    return this.#saved?.complete === true;
+  /** Whether the disk knows something of the members that `resume` has yet to add. */
+  get isPending(): boolean {
+    return this.#saved !== undefined && (this.#saved.complete || this.#saved.rows.length > 0);
   }
 
   /**
    * Adds the saved members to the member table. Called if this node has joined without meeting a member that knows all
-   * nodes. Returns false, and does nothing, if this node has not joined yet.
+   * nodes. Does nothing if this node has not joined yet.
    */
-  resume(now: number): boolean {
+  resume(now: number): void {
     const own = this.#own.current;
     const saved = this.#saved;
-    if (saved === undefined || own.state !== 'alive') return false;
+    if (saved === undefined || own.state !== 'alive') return;
     const rows = this.#validRows;
     this.#saved = undefined;
-    this.hasResumed = true;
+    this.hasResumedAll = saved.complete;
     if (saved.forgotten > own.forgotten) {
       this.#own.announce({ forgotten: saved.forgotten }, now);
       this.#members.setForgotten(saved.forgotten);
@@ -136,7 +136,6 @@ export class SavedMembers {
       const isNew = this.#table.put(hasLeftOrWasEvicted(row) ? row : withoutMark(row), now);
       if (isNew) this.#fromDisk.add(row.node);
     }
-    return true;
   }
 
   /**

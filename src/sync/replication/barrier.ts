@@ -3,8 +3,9 @@
  * client before the barrier began.
  *
  * This node requests the version vector of every member, and the barrier is over when this replica covers all answers.
- * Members without a link are reported (`missing`), because the barrier cannot include writes that only they have. A
- * barrier has no timeout of its own: the caller stops waiting, and calls `end`.
+ * Members without a link are reported (`missing`), because the barrier cannot include writes that only they have. So are
+ * members that a restarted node knows only from its disk. A barrier has no timeout of its own: the caller stops
+ * waiting, and calls `end`.
  *
  * Example: a client writes in `eu`, and the write is confirmed. Then another client begins a fresh read in `us`.
  * The answer of `eu` includes that write, so the read waits until the write has arrived in `us`.
@@ -30,6 +31,8 @@ import type { Links } from '../links.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Member } from '../membership/member.js';
 import type { Members } from '../membership/members.js';
+import type { Membership } from '../membership/membership.js';
+import type { SavedMembers } from '../membership/saved-members.js';
 import type { Link } from '../link.js';
 import { type BarrierAnswer, readBarrier, writeBarrierAnswer, writeBarrierRequest } from '../wire/barrier-message.js';
 import { checkOwnWrites } from './diverged-writes.js';
@@ -47,10 +50,12 @@ interface Query {
 export class Barrier {
   readonly id: number;
   readonly #queries: Query[] = [];
-  readonly #unreachable: Member[] = [];
+  readonly #unreachable: Pick<Member, 'region'>[];
 
-  constructor(id: number) {
+  /** @param unmet the members that are not in the member table yet */
+  constructor(id: number, unmet: readonly Pick<Member, 'region'>[]) {
     this.id = id;
+    this.#unreachable = [...unmet];
   }
 
   /** Adds a member. @param linkId the link used for the request; undefined if there is none */
@@ -87,6 +92,7 @@ export class Barriers {
   readonly #replica: Replica;
   readonly #members: Members;
   readonly #table: MemberTable;
+  readonly #savedMembers: SavedMembers;
   readonly #links: Links;
   /** For each peer, the newest request that it has answered, and the hash of its member table in the last answer. */
   readonly #answers = new WeakMap<Link, { readonly id: number; readonly tableHash: number }>();
@@ -98,18 +104,19 @@ export class Barriers {
 
   constructor(
     replica: Replica,
-    { members, table }: { readonly members: Members; readonly table: MemberTable },
+    { members, table, savedMembers }: Pick<Membership, 'members' | 'table' | 'savedMembers'>,
     links: Links,
   ) {
     this.#replica = replica;
     this.#members = members;
     this.#table = table;
+    this.#savedMembers = savedMembers;
     this.#links = links;
   }
 
   /** Requests the version vector of every member. The caller must call `end`. */
   begin(): Barrier {
-    const barrier = new Barrier(++this.#lastId);
+    const barrier = new Barrier(++this.#lastId, this.#savedMembers.unmet);
     this.#open.set(barrier.id, barrier);
     for (const member of this.#members.others()) {
       const link = this.#links.to(member);

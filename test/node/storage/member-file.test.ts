@@ -56,6 +56,16 @@ it('keeps the members that a restarted node has not met yet, in case it crashes 
   expect(await MemberFile.read(disk)).toMatchObject({ incarnation: 900, complete: true, rows: [{ node: 'b' }] });
 });
 
+it('lets a restarted node miss its saved members in a barrier, also if it was declared the first node', () => {
+  const lab = new Lab();
+  const { replicator, store } = lab.start('a', { incarnation: 900, isFirst: () => true });
+  replicator.membership.savedMembers.load({ ...membership.savedMembers.tableToSave, complete: false });
+  const regions = [membership.table.get('b')?.region];
+  expect(replicator.barriers.begin().missing(store.replica.vv)).toEqual(regions);
+  lab.run(100);
+  expect(replicator.barriers.begin().missing(store.replica.vv)).toEqual(regions);
+});
+
 it('lets a restarted node wait for a member that is older than the forgotten ones', () => {
   const restarted = restartWith({ ...membership.savedMembers.tableToSave, forgotten: 500 }, false);
   expect([restarted.own.complete, restarted.table.get('b')?.incarnation]).toEqual([true, 1]);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../../src/client/index.js';
+import { createNode } from '../../../src/node/create-node.js';
 import type { NodeEnd } from '../../../src/node/node-options.js';
 import type { RegionProcess } from '../../../src/testing/real/region-process.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
@@ -167,6 +168,22 @@ describe('a node with a data folder', () => {
     const again = await aNode({ region: 'us', node: 'us', data, eager: true });
     again.store.increment('calls');
     await expect(again.durable(1, { timeoutMs: 1 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+  });
+
+  it('counts the members that have not returned yet in a cluster without bootstrap', async () => {
+    const options = { region: 'us', node: 'us', data: await aFolder(), listen: '127.0.0.1:0', settleMs: 0, stopMs: 0 };
+    const us = await createNode(options);
+    atTheEnd(() => us.close());
+    const eu = await aNode({ region: 'eu', node: 'eu', join: [urlOf(us)], stopMs: 0 });
+    await eu.close();
+    await us.close();
+    const again = await createNode(options);
+    atTheEnd(() => again.close());
+    expect(await again.fresh()).toEqual({ unreachable: ['eu'] });
+    await vi.waitFor(() => expect(again.members().map(({ node }) => node)).toEqual(['eu', 'us']));
+    expect(again.status()).toMatchObject({ complete: false, peers: [{ node: 'eu' }] });
+    again.evict('eu', { force: true });
+    expect(await again.fresh()).toEqual({ unreachable: [] });
   });
 
   it('refuses a folder that another node uses, or that belongs to another cluster', async () => {
