@@ -38,7 +38,7 @@ export const ERRORS = {
     'A transaction function returned a promise. Transactions are synchronous: await first, then write.',
   TRANSACTION_NESTED: 'A transaction was started inside another one. Do the work in the outer one.',
   VERSION_CHANGED:
-    'A key has changed since its version was read, so nothing of the transaction was done. Read the version and the value again, and repeat the transaction.',
+    'A key does not have the expected version, so nothing was done. Read the version and the value again, and repeat the request or transaction.',
   READ_ONLY: 'A snapshot shows one moment and cannot be changed. Write to the store.',
   SNAPSHOT_CLOSED:
     'The snapshot was closed, by the program, or by the node because it was open for too long or took too much memory; the message says which. Take a new one and read it in less time.',
@@ -85,8 +85,7 @@ export const ERRORS = {
     'The server at this address is no Merganser node. Check the host, the port, the path, and whether the address begins with ws:// or wss://.',
   TOO_FEW_REGIONS:
     'The write requires more other regions than the cluster has, and was not done. Start a node in another region (merganser start --region NAME --join URL), or use a smaller `durable`.',
-  TIMEOUT:
-    'The answer did not arrive in time; the message names the operation. A client’s write may have been done unless `mayBeDone` is false.',
+  TIMEOUT: 'The answer did not arrive in time; the message names the operation. A write may still have been done.',
   TOO_MANY_SESSIONS:
     'The access token has more sessions with `exactlyOnce` at this node than its limit. Close clients that are not used any more, give each service a token of its own, or connect without `exactlyOnce`. The client tries again by itself: a session whose client was lost ends after an hour.',
   TOO_MANY_SUBSCRIPTIONS:

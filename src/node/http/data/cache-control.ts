@@ -10,13 +10,14 @@
  * Source: RFC 9111, section 5.2.
  */
 import type { IncomingMessage } from 'node:http';
+import { wrongArgument } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
 
 /** A directive, and its argument with or without quotes. */
 const DIRECTIVE = /([\w-]+)(?:=(?:"([^"]*)"|([^\s,]*)))?/g;
-const POSITIVE_INTEGER = /^0*[1-9]\d*$/;
+const INTEGER = /^-?\d+$/;
 
-/** The time to live in milliseconds; undefined for no limit. Errors: BAD_ARGUMENT if the header forbids storing. */
+/** The time to live in milliseconds; undefined for no limit. Errors: BAD_ARGUMENT, also if storing is forbidden. */
 export function ttlIn({ headers }: IncomingMessage): number | undefined {
   const header = headers['cache-control'];
   if (header === undefined) return undefined;
@@ -27,7 +28,8 @@ export function ttlIn({ headers }: IncomingMessage): number | undefined {
   const name = directives.has('s-maxage') ? 's-maxage' : 'max-age';
   const seconds = directives.get(name);
   if (seconds === undefined) return undefined;
-  if (!POSITIVE_INTEGER.test(seconds)) throw forbiddenBy(`${name}=${seconds}`);
+  if (!INTEGER.test(seconds)) throw wrongArgument(`Cache-Control: ${name} must be a whole number of seconds`, seconds);
+  if (Number(seconds) <= 0) throw forbiddenBy(`${name}=${seconds}`);
   return Math.min(1000 * Number(seconds), Number.MAX_SAFE_INTEGER);
 }
 

@@ -6,8 +6,9 @@
  *
  * Cost: at most 8 MB, when 1,000 URLs and answers of 4,096 characters are remembered.
  */
+import { MerganserError } from '../../../base/error.js';
 import type { HeaderList } from '../whole-answer.js';
-import { addressIn, takeSwitch } from './address.js';
+import { type Address, addressIn, takeSwitch } from './address.js';
 import type { Command } from './command.js';
 import { anyRead } from './store-commands.js';
 
@@ -37,6 +38,7 @@ export class RecentReads {
     const recent = this.#reads.get(url);
     if (recent !== undefined) return recent;
     const address = addressIn(url);
+    refuseFresh(address);
     const isLive = takeSwitch(address.parameters, 'watch');
     const read: UrlRead = { url, command: anyRead(address), isLive, answer: undefined };
     if (url.length > MAX_CHARACTERS) return read;
@@ -47,6 +49,15 @@ export class RecentReads {
     this.#reads.set(url, read);
     return read;
   }
+}
+
+/** Errors: BAD_ARGUMENT for `?fresh`, which users try because the SDK has a method of this name. */
+function refuseFresh({ resource, element, parameters }: Address): void {
+  const text = parameters.get('fresh');
+  const isCondition = resource === 'collections' && element === undefined && text !== '';
+  if (text === undefined || isCondition) return;
+  const remedy = 'to read the latest writes of all regions, send the header Cache-Control: no-cache';
+  throw new MerganserError('BAD_ARGUMENT', `there is no parameter "fresh"; ${remedy}`);
 }
 
 /** Remembers the answer to a read, unless it is long. */

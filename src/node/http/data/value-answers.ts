@@ -40,18 +40,21 @@ export class ValueAnswers {
     this.#memory = memory;
   }
 
-  /** Returns the rest of the work if the value is large. Errors: NOT_FOUND, and those of the read. */
+  /** Returns the rest of the work if the value is large. Errors: NOT_FOUND, VERSION_CHANGED, and those of the read. */
   answer(request: IncomingMessage, response: ServerResponse, urlRead: UrlRead): Steps<void> | undefined {
     const { url, command, answer: last } = urlRead;
-    const knownTags = request.headers['if-none-match'];
+    const { 'if-none-match': knownTags, 'if-match': requiredTags } = request.headers;
     const stamp = command.stamp?.(this.#store);
     // An unchanged document: the last answer for this URL is sent again (recent-reads.ts).
-    if (last !== undefined && last.stamp === stamp && knownTags === undefined)
+    if (last !== undefined && last.stamp === stamp && knownTags === undefined && requiredTags === undefined)
       return sendWhole(response, 200, last.headers, last.body);
 
     const { target, operation, read, page } = command;
     const isReadOfType = typeOf(operation.code) !== undefined;
     const tag = isReadOfType ? entityTag(this.#store, target.type, target.name) : undefined;
+    // `*` holds for any value, even one without a tag. If there is no value, the answer is NOT_FOUND.
+    if (requiredTags !== undefined && requiredTags !== '*' && !matches(requiredTags, tag))
+      throw new MerganserError('VERSION_CHANGED', `${url} does not have the version that If-Match names`);
     const form = request.headers.accept?.startsWith(JSON_TYPE) === true ? '-json' : '-bytes';
     const notModified = knownTags === undefined ? undefined : notModifiedHeaders(knownTags, tag, form);
     if (notModified !== undefined) return void response.writeHead(304, notModified).end();

@@ -15,6 +15,7 @@ import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
 import { isSteps, type Steps } from '../../../base/steps.js';
+import { compareText } from '../../../base/text-order.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import { isShare, Op } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
@@ -130,10 +131,16 @@ export class WriteRequest {
     sessions.detach(session, EXECUTING);
   }
 
-  /** Equal requests of one client have the same session, also after its token was rotated. */
+  /**
+   * Requests of one client for the same write have the same session, also after its token was rotated. `durable` and the
+   * order of the parameters do not change the write.
+   */
   #sessionIdOf(key: string): string {
     const { method, url } = this.#request;
-    const hash = createHash('sha256').update(JSON.stringify([key, method, url, this.#permissions.owner]));
+    const { parameters, ...path } = addressIn(url as string);
+    parameters.delete('durable');
+    const query = [...parameters].sort(([a], [b]) => compareText(a, b));
+    const hash = createHash('sha256').update(JSON.stringify([key, method, path, query, this.#permissions.owner]));
     return `http/${hash.update(this.#body).digest('base64url')}`;
   }
 

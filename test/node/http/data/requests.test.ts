@@ -228,6 +228,24 @@ describe('data over HTTP', () => {
     },
   );
 
+  it('explains a max-age that is no number, and how to ask for a fresh read', async () => {
+    const { http } = await aServer();
+    const refused = await http('PUT /v1/registers/a', '1', { 'cache-control': 'max-age=abc' });
+    expect(shown(refused)).toEqual([400, 'BAD_ARGUMENT', expect.stringContaining('whole number of seconds')]);
+    for (const path of ['registers/a?fresh', 'collections/c/1?fresh=true', 'collections/c?fresh'])
+      expect(shown(await http(`GET /v1/${path}`))[2]).toContain('Cache-Control: no-cache');
+    expect((await http('GET /v1/collections/c?fresh=true')).status).toBe(200);
+  });
+
+  it.each(['/v1/registers/a', '/v1/collections/c/1'])('obeys If-Match in a read of %s', async (path) => {
+    const { http } = await aServer();
+    await http(`PUT ${path}`, '{"n": 1}');
+    const { etag = '' } = (await http(`GET ${path}`)).headers;
+    const statusWith = async (tag: string): Promise<number> =>
+      (await http(`GET ${path}`, undefined, { 'if-match': tag })).status;
+    expect([await statusWith('"other"'), await statusWith(etag), await statusWith('*')]).toEqual([412, 200, 200]);
+  });
+
   it('reads max-age in every spelling, and refuses it where it would have no effect', async () => {
     const { node, http } = await aServer();
     for (const value of ['Max-Age=60', 'max-age="60"', 'max-age=060', 'max-age=0,s-maxage=60']) {

@@ -28,6 +28,13 @@ describe('a request that is repeated with its Idempotency-Key', () => {
     expect((await repeated).status).toBe(503);
   });
 
+  it('counts once, also with another durability or order of its parameters', async () => {
+    const [us, , toUs] = await twoRegions();
+    for (const query of ['durable=1&ttl=60000', 'ttl=60000&durable=0', 'ttl=60000'])
+      expect((await toUs(`POST /v1/counters/orders?${query}`, '{"increment": 1}', once)).status).toBe(204);
+    expect(us.store.counter('orders').value()).toBe(1);
+  });
+
   it('counts once, also at another node', async () => {
     const [us, eu, toUs, toEu] = await twoRegions();
     const line = 'POST /v1/counters/orders';
