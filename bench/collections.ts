@@ -21,7 +21,7 @@ const LIVE = 10_000;
 const BATCH = 1000;
 /** Runs of each measurement; the best one counts. */
 const RUNS = 5;
-const INDEXES = ['state', ['account', 'at']];
+const INDEXES = ['state', ['account', 'at']] as const;
 
 function engine(): Engine {
   return new Engine({ node: 'us', incarnation: 1, clock: () => 1_700_000_000_000 });

@@ -32,5 +32,5 @@ export type { SnapshotCollection } from '../store/collections/snapshot-collectio
 export type { StandardSchema } from '../store/collections/schema.js';
 export type { Explanation } from '../store/collections/search.js';
 export type * from '../store/handle-source.js';
-export { Store, type TransactionOptions } from '../store/store.js';
+export { Store, type Synchronous, type TransactionOptions } from '../store/store.js';
 export type { DocumentFunction, YjsArray, YjsDocument, YjsMap, YjsText } from '../store/yjs/yjs-document.js';

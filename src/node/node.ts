@@ -25,7 +25,7 @@ import type { ObjectStore } from '../objects/object-store.js';
 import type { AnyDocument } from '../store/collections/collection.js';
 import type { ExactDigest } from '../store/exact-digest.js';
 import type { ImportSummary } from '../store/export/key-import.js';
-import type { Store } from '../store/store.js';
+import type { Store, Synchronous } from '../store/store.js';
 import { auditCall } from './audit.js';
 import type { LeaveOptions, MemberStatus } from './cluster.js';
 import type { CollectionBacking } from './collection-backing.js';
@@ -190,8 +190,8 @@ export class MerganserNode {
    * missing rights from other regions. Gives up after two seconds by default. Errors: INSUFFICIENT_RIGHTS and all
    * errors of `work`; SHUTTING_DOWN.
    */
-  async acquire<T>(work: (store: Store) => T, options: WaitOptions = NO_OPTIONS): Promise<T> {
-    return this.#parts.waits.retryWithRights(() => this.store.transaction(work), checkKnown(options, WAIT));
+  async acquire<T>(work: (store: Store) => Synchronous<T>, options: WaitOptions = NO_OPTIONS): Promise<T> {
+    return this.#parts.waits.retryWithRights(() => this.store.transaction<T>(work), checkKnown(options, WAIT));
   }
 
   /** Saves and loads the documents of a collection whose policy names a bucket. Errors: BAD_KEY. */

@@ -18,6 +18,7 @@ import { MerganserError } from '../base/error.js';
 import { MAX_KEY_BYTES } from '../base/limits.js';
 import { fitsInBytes, isWellFormed } from '../base/text.js';
 import type { Engine } from '../store/engine.js';
+import type { Synchronous } from '../store/store.js';
 import type { Register } from '../store/handles/register.js';
 import type { ObjectInfo, Part, StoredHeaders, Upload } from './object-store.js';
 import type { Blob } from './slices/slice.js';
@@ -169,9 +170,9 @@ export class Records {
    * Runs changes as one transaction. Without memory for further records, it refuses them. Errors: OUT_OF_MEMORY,
    * SHUTTING_DOWN and others with which the node refuses writes.
    */
-  write<T>(change: () => T): T {
+  write<T>(change: () => Synchronous<T>): T {
     this.#store.checkMemory();
-    return this.#store.transaction(change);
+    return this.#store.transaction<T>(change);
   }
 
   /** Runs changes that a cache can do without, as one transaction. Returns false if the node refuses them. */

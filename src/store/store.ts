@@ -33,6 +33,10 @@ export interface TransactionOptions {
   readonly if?: Versions | undefined;
 }
 
+/** The result of a transaction's function. For a promise it is a text, which the compiler shows in its error. */
+export type Synchronous<T> =
+  T extends PromiseLike<unknown> ? 'a transaction cannot be async: await first, then write' : T;
+
 /** Use `createNode`, whose `store` this is. */
 export class Store extends HandleSource {
   readonly #access: Access;
@@ -50,7 +54,8 @@ export class Store extends HandleSource {
 
   /**
    * Documents with indexes and queries. `indexes` and `ttl` declare its policy, which all regions share. Errors:
-   * BAD_KEY, BAD_ARGUMENT; CONFIG_CONFLICT if its documents have another expiry.
+   * BAD_KEY; BAD_ARGUMENT, also for a new policy within a transaction; CONFIG_CONFLICT if its documents have another
+   * expiry.
    */
   collection<T extends object = AnyDocument>(name: string, options: CollectionOptions<T> = NO_OPTIONS): Collection<T> {
     return new Collection<T>(this.#access, name, options);
@@ -60,16 +65,19 @@ export class Store extends HandleSource {
    * Runs `work` synchronously. If it throws, all of its writes are undone. Errors: those of `work`; VERSION_CHANGED if
    * a condition does not hold; TRANSACTION_ASYNC, TRANSACTION_NESTED.
    */
-  transaction<T>(work: (tx: Store) => T, options: TransactionOptions = NO_OPTIONS): T {
+  transaction<T>(work: (tx: Store) => Synchronous<T>, options: TransactionOptions = NO_OPTIONS): T {
     const conditions = checkVersions(checkKnown(options, { if: true }).if);
     checkFunction('a transaction', work);
     if (this.#access.guard.isInTransaction)
       throw new MerganserError('TRANSACTION_NESTED', 'a transaction is already open');
     checkConditions(this.#access.replica, conditions);
     return this.#access.guard.atomically(() => {
-      const result = work(this);
+      const result = work(this) as T;
       if (typeof result === 'object' && result !== null && 'then' in result)
-        throw new MerganserError('TRANSACTION_ASYNC', 'the transaction function returned a promise');
+        throw new MerganserError(
+          'TRANSACTION_ASYNC',
+          'the transaction function returned a promise; its writes so far are undone, but those after an await will take effect outside any transaction',
+        );
       return result;
     });
   }

@@ -77,6 +77,7 @@ describe('a transaction', () => {
       tx.increment('calls');
       await Promise.resolve();
     };
+    // @ts-expect-error: the compiler refuses it as well
     expect(() => db.transaction(work)).toThrow(expect.objectContaining({ code: 'TRANSACTION_ASYNC' }));
     expect(db.size).toBe(0);
     db.transaction((tx) => tx.increment('calls'));

@@ -17,6 +17,34 @@ function expectEqual(a: LabNode, b: LabNode): void {
   expect(a.store.digest()).toBe(b.store.digest());
 }
 
+describe('a document of a collection with a ttl', () => {
+  /** `a` runs `work` while `b` updates the document. Returns the document and its seconds left at both nodes. */
+  function afterConcurrentUpdate(work: (store: Engine) => unknown): unknown[] {
+    const { lab, a, b } = pair();
+    a.store.collection('pages', { ttl: MINUTE }).set('home', { title: 'Home' });
+    lab.run(10_000);
+    work(a.store);
+    b.store.collection('pages').update('home', { hits: 1 });
+    lab.run(200);
+    expectEqual(a, b);
+    return [a.store.collection('pages').get('home'), Math.round((a.store.ttl('pages:home') as number) / 1000)];
+  }
+
+  it('still expires if an update has survived its deletion', () => {
+    expect(afterConcurrentUpdate((store) => store.collection('pages').delete('home'))).toEqual([{ hits: 1 }, 50]);
+    expect(afterConcurrentUpdate((store) => store.delete('pages:home'))).toEqual([{ hits: 1 }, 50]);
+  });
+
+  it.each([
+    [undefined, 60],
+    [Infinity, Infinity],
+  ])('does not end earlier than a concurrent set with the ttl %s says', (ttl, seconds) => {
+    const replace = (store: Engine): void =>
+      store.collection('pages').set('home', { title: 'New' }, ttl ? { ttl } : {});
+    expect(afterConcurrentUpdate(replace)).toEqual([{ hits: 1, title: 'New' }, seconds]);
+  });
+});
+
 describe('a key with an expiry', () => {
   it('ends in every region at its time, and then leaves nothing behind', () => {
     const { lab, a, b } = pair();

@@ -12,6 +12,7 @@ import type { AnyDocument, Collection, Entry } from '../../store/collections/col
 import { checkCountQuery, type Query } from '../../store/collections/query.js';
 import { SnapshotCollection } from '../../store/collections/snapshot-collection.js';
 import type { Engine } from '../../store/engine.js';
+import type { Synchronous } from '../../store/store.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 
 const READS: readonly number[] = [Op.store.find, Op.store.count, Op.store.explain, Op.store.ids, Op.store.policy];
@@ -85,14 +86,14 @@ export function writeDocument(store: Engine, key: string, operation: Operation):
 export function takeDocument<R>(
   store: Engine,
   operation: Operation,
-  keep: (taken: Entry<AnyDocument> | undefined, prefix: string) => R,
+  keep: (taken: Entry<AnyDocument> | undefined, prefix: string) => Synchronous<R>,
 ): Steps<R> {
   const { name, query = {}, atLeastOnce = false, ...changes } = readCollectionOperand(operation);
   const options = changes.set === undefined ? { atLeastOnce } : { atLeastOnce, set: changesIn(changes) };
   const collection = store.collection(name);
   // A transaction, so that the document stays if its result is too large to keep.
   const complete = (take: () => Entry<AnyDocument> | undefined): R =>
-    store.transaction(() => keep(take(), documentPrefix(name)));
+    store.transaction<R>(() => keep(take(), documentPrefix(name)));
   return collection.takeInSteps(query, options, complete);
 }
 

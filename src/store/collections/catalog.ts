@@ -90,6 +90,8 @@ export class Catalog {
   readonly #changedPolicies = new Set<string>();
   /** Indexes that have begun to add or remove the elements of a long array. */
   readonly #unfinished = new Set<ValueIndex>();
+  /** Functions that begin the live queries which were requested within a transaction. */
+  readonly #postponedWatches = new Set<() => void>();
 
   constructor(access: Access) {
     this.#access = access;
@@ -223,9 +225,22 @@ export class Catalog {
    * those of `search`.
    */
   watch(name: string, query: CheckedQuery, report: Report): () => void {
-    const end = this.#liveQueriesOf(this.#forQuery(name, query.mayScan)).add(query, report);
     this.#access.replica.changes.requestStep();
-    return end;
+    if (this.#access.guard.isInTransaction) return this.#watchLater(name, query, report);
+    return this.#liveQueriesOf(this.#forQuery(name, query.mayScan)).add(query, report);
+  }
+
+  /** Begins a live query on `notify`, because its present result contains writes that may never be committed. */
+  #watchLater(name: string, query: CheckedQuery, report: Report): () => void {
+    // Only for the errors, which belong to the caller.
+    this.search(name, query).find();
+    let end = (): void => void this.#postponedWatches.delete(begin);
+    const begin = (): void => {
+      end();
+      end = this.watch(name, { ...query, mayScan: true }, report);
+    };
+    this.#postponedWatches.add(begin);
+    return () => end();
   }
 
   /**
@@ -254,8 +269,10 @@ export class Catalog {
 
   /** Reports changes to live queries. Errors: the first that a watcher threw, after all watchers were called. */
   notify(): void {
+    if (this.#access.replica.overlay !== undefined) return;
+    for (const begin of this.#postponedWatches) begin();
     const live = this.#collections.where(({ hasLiveQueries }) => hasLiveQueries);
-    if (live.length === 0 || this.#access.replica.overlay !== undefined) return;
+    if (live.length === 0) return;
     // Live queries must not fall further and further behind if each step writes more than `run` usually examines.
     this.run(this.#backlogAtNotify > CELLS_PER_QUERY ? this.#cellsToReduce(this.#backlogAtNotify) : CELLS_PER_STEP);
     this.#backlogAtNotify = this.#changedCells.left;

@@ -36,13 +36,13 @@ import { toStorable, type Value } from '../../base/value.js';
 import { map } from '../../crdt/map.js';
 import { type Access, UNUSED_NAME } from '../access.js';
 import { NO_CELL } from '../cells.js';
-import { expireIfLive, removeExpiry, requestedExpiry, writeExpiring } from '../expiry/key-expiry.js';
+import { expireIfLive, expiryTime, removeExpiry, requestedExpiry, writeExpiring } from '../expiry/key-expiry.js';
 import { MapHandle } from '../handles/map.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { utf8 } from '../../base/text.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { type Catalog, catalogOf } from './catalog.js';
-import { isPath } from './field.js';
+import { type FieldName, isPath } from './field.js';
 import {
   checkPolicy,
   type CollectionPolicy,
@@ -71,6 +71,8 @@ export interface Change<T> {
 }
 
 export interface CollectionOptions<T> extends CollectionPolicy {
+  /** A field, or several: `['state', ['state', 'at'], 'skills[]']`. */
+  readonly indexes?: readonly NoInfer<FieldName<T> | readonly FieldName<T>[]>[];
   /** Checks every document that this program writes: a validator of Zod, Valibot, ArkType or another library. */
   readonly schema?: StandardSchema<T>;
 }
@@ -246,7 +248,7 @@ export class Collection<T extends object = AnyDocument> {
     const { documents } = this.#catalog;
     const document = documents.find(key);
     let fields = changedFieldsOf(changes);
-    const time = requestedExpiry(this.#access, options);
+    const requested = requestedExpiry(this.#access, options);
     if (document === NO_CELL) {
       // Invalid values are an error even if the document does not exist.
       checkValues(fields);
@@ -261,9 +263,23 @@ export class Collection<T extends object = AnyDocument> {
       // Merges and maps can give a document more fields than the limit. It must remain possible to change or take it.
       if (handle.size() > sizeBefore) checkFieldCount(handle.size());
     };
+    const time = requested ?? this.#expiryToRepeat(key);
     if (time === undefined) this.#access.guard.atomically(write);
     else writeExpiring(this.#access, key, map.tag, time, write);
     return true;
+  }
+
+  /**
+   * The present expiry of a document, if `update` must write it again. A concurrent deletion removes the expiry that it
+   * has seen, so the changed fields would otherwise stay for ever. Without a `ttl` in the policy, this is unsafe: a
+   * concurrent `set` writes no expiry then, and its document would end at the repeated time.
+   */
+  #expiryToRepeat(key: string): number | undefined {
+    if (this.#catalog.policyOf(this.name).ttl === undefined) return undefined;
+    // After a jump of the clock, a time that is written again would be compared with the new clock.
+    if (this.#access.replica.expiryIndex.unadoptedTime !== undefined) return undefined;
+    const time = expiryTime(this.#access, map.name, key);
+    return time === NEVER ? undefined : time;
   }
 
   /** Deletes a document. Concurrent changes of its fields in other regions survive. Returns whether it existed. */
@@ -447,7 +463,7 @@ export class Collection<T extends object = AnyDocument> {
   /**
    * Calls `changed` after this turn with the present result of a query, and after each turn in which it changed with
    * the documents that entered, changed or left. Those that left have no `doc`. Returns a function that ends this.
-   * Errors: those of `find`.
+   * Within a transaction, the query begins after it. Errors: those of `find`.
    */
   watch(query: Query<T>, changed: (changes: readonly Change<T>[]) => void, options?: NoOptions): () => void {
     refuseOptions(options);

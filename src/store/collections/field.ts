@@ -23,6 +23,27 @@ export interface Field {
   distance: number;
 }
 
+/**
+ * The names of the fields of `T`, with paths and lists. Any name is allowed where the fields are not declared, and below
+ * the third level, because a type can contain itself.
+ */
+export type FieldName<T, Above extends unknown[] = []> = Above['length'] extends 3
+  ? string
+  : T extends unknown
+    ? string extends keyof T
+      ? string
+      : { [F in keyof T & string]: `${F}${Suffix<T[F], Above>}` }[keyof T & string]
+    : never;
+
+/** The text that can follow the name of a field whose value has the type `V`. */
+type Suffix<V, Above extends unknown[]> = unknown extends V
+  ? string
+  : V extends readonly unknown[]
+    ? '[]'
+    : V extends string | number | boolean | null | undefined
+      ? ''
+      : `.${FieldName<V, [...Above, V]>}`;
+
 const LIST = '[]';
 
 /** The fields that were parsed last, by name. Queries name the same ones again and again. */

@@ -84,7 +84,7 @@ export function writePolicy(access: Access, name: string, { ttl, ...rest }: Stor
 
 /**
  * Adds what a program needs to the policy. Errors: CONFIG_CONFLICT if documents already have another expiry or backing
- * store.
+ * store; BAD_ARGUMENT if the policy would change within a transaction.
  */
 export function declarePolicy(access: Access, name: string, needed: StoredPolicy): void {
   const present = readPolicy(access, name);
@@ -103,12 +103,13 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
       'CONFIG_CONFLICT',
       `documents of ${name} are saved in the bucket ${present.backing}, not ${backing}; to change it, call collection('${name}').configure({ … })`,
     );
-  if (isNew || indexes.length > present.indexes.length || backing !== present.backing)
-    writePolicy(access, name, {
-      indexes,
-      ...(ttl !== undefined && { ttl }),
-      ...(backing !== undefined && { backing }),
-    });
+  if (!isNew && indexes.length <= present.indexes.length && backing === present.backing) return;
+  if (access.guard.isInTransaction)
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `declare the policy of ${name} before the transaction, because a rollback would undo it; its handle works within transactions`,
+    );
+  writePolicy(access, name, { indexes, ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) });
 }
 
 function registerOf(access: Access, name: string): Register<StoredPolicy> {

@@ -42,7 +42,7 @@ export interface Comparison<V> {
   /** One of these values. */
   readonly in?: readonly V[];
   /** The first characters of a string. */
-  readonly startsWith?: string;
+  readonly startsWith?: V extends string ? string : never;
 }
 
 /** The value of a field, or a comparison. `null` also matches documents without the field. */
@@ -138,7 +138,7 @@ const MAX_VALUES = 10_000;
 const MAX_CONDITIONS = 64;
 const COMPARISONS = { gt: true, gte: true, lt: true, lte: true, in: true, startsWith: true };
 /** An order as other databases write it: `at desc`, `at:asc`, `state,at`, or `+at`, whose plus a URL turns into a space. */
-const FOREIGN_ORDER = /[\s:](?:asc|desc)$|,|^[+ ]/i;
+const FOREIGN_ORDER = /[\s:](?:asc|desc)$|,|^-?[+ ]/i;
 
 /** Errors: BAD_ARGUMENT. */
 export function checkQuery(query: object): CheckedQuery {
@@ -204,10 +204,10 @@ function checkPrevious(after: Previous | null, order: Order | undefined): Place 
 }
 
 function checkOrder(order: string): Order {
-  const isDescending = typeof order === 'string' && order.startsWith('-');
-  const field = parseField(isDescending ? order.slice(1) : order);
-  if (FOREIGN_ORDER.test(field.name))
+  if (typeof order !== 'string' || FOREIGN_ORDER.test(order))
     throw wrongArgument("order is one field, such as 'at', or '-at' for descending order", order);
+  const isDescending = order.startsWith('-');
+  const field = parseField(isDescending ? order.slice(1) : order);
   if (field.isList)
     throw new MerganserError('BAD_ARGUMENT', `documents cannot be sorted by the elements of ${field.name}`);
   return { field, isDescending };

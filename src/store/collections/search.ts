@@ -48,7 +48,7 @@ export interface Explanation {
   /** Fields whose conditions are tested document by document. */
   readonly tested: readonly string[];
   /** Whether all matching documents are read and then sorted, because no index has them in order. */
-  readonly isSorted: boolean;
+  readonly sortsResult: boolean;
   /** Documents that the query read and did not return. */
   readonly skipped: number;
   readonly returned: number;
@@ -346,7 +346,7 @@ export class Search {
     return {
       index: index?.fields.map(({ name }) => name),
       tested: rest.map(({ field }) => field.name),
-      isSorted: !isOrdered,
+      sortsResult: !isOrdered,
       skipped: this.#skipped,
       returned,
     };

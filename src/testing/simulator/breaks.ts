@@ -213,7 +213,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'no-rollback': {
     bug: 'the writes of a transaction that throws are kept',
     introduce: ({ store }) => {
-      store.transaction = (work) => work(store);
+      store.transaction = (work) => work(store) as never;
     },
   },
 };

@@ -253,7 +253,7 @@ describe('a query', () => {
     expect(collection.explain({ state: 'queued', order: 'at', limit: 1 })).toEqual({
       index: ['state', 'at'],
       tested: [],
-      isSorted: false,
+      sortsResult: false,
       skipped: 0,
       returned: 1,
     });
@@ -442,6 +442,26 @@ describe('a live query', () => {
     collection.watch(query, (changes) => reports.push(changes.map(({ id, doc }) => `${id} ${doc?.state ?? 'left'}`)));
     return reports;
   }
+
+  it('reports only committed documents if it begins within a transaction', () => {
+    const db = store();
+    const collection = calls(db);
+    const ended = vi.fn<() => void>();
+    let reports: string[][] = [];
+    const work = (): never => {
+      collection.set('c4', { state: 'up', account: 'acme', at: 1 });
+      collection.delete('c2');
+      reports = follow(collection, { state: 'up' });
+      collection.watch({}, ended)();
+      throw new Error('abort');
+    };
+    expect(() => db.transaction(work)).toThrow('abort');
+    db.notifyWatchers();
+    collection.delete('c2');
+    db.notifyWatchers();
+    expect(reports).toEqual([['c2 up'], ['c2 left']]);
+    expect(ended).not.toHaveBeenCalled();
+  });
 
   it('reports the result, and then once per turn what has changed in it', () => {
     const db = store();
@@ -704,6 +724,33 @@ describe('the policy of a collection', () => {
     a.store.collection('calls', { indexes: ['agent'] });
     lab.run(100);
     expect(b.store.collection('calls').policy().indexes.flat().sort()).toEqual(['agent', 'at', 'state']);
+  });
+
+  it('cannot be declared within a transaction, whose rollback would remove it from under the handle', () => {
+    const db = store();
+    expect(() => db.transaction(calls as never)).toThrow('declare the policy of calls before the transaction');
+    calls(db);
+    expect(db.transaction(() => calls(db).count())).toBe(3);
+  });
+
+  it('names only fields of the type of the documents', () => {
+    interface Job {
+      readonly priority: number;
+      readonly tags?: readonly string[];
+      readonly owner: { readonly name: string; readonly boss?: Job['owner'] };
+      readonly labels: Readonly<Record<string, string>>;
+    }
+    const db = store();
+    const jobs = db.collection<Job>('jobs', { indexes: ['tags[]', ['owner.boss.name', 'priority'], 'labels.any'] });
+    // @ts-expect-error: a misspelt field
+    db.collection<Job>('jobs', { indexes: ['priorty'] });
+    // @ts-expect-error: a misspelt path in a compound index
+    db.collection<Job>('jobs', { indexes: [['priority', 'owner.nme']] });
+    // @ts-expect-error: a number has no elements
+    db.collection<Job>('jobs', { indexes: ['priority[]'] });
+    // @ts-expect-error: a number has no first characters
+    expect(jobs.find({ priority: { startsWith: 'a' } })).toEqual([]);
+    expect(() => jobs.find({ order: ['priority', 'owner'] as never })).toThrow('order is one field');
   });
 
   it('cannot be declared with another ttl, but changed', () => {
