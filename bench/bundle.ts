@@ -5,6 +5,7 @@
 import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'vite';
+import { constantFunctions } from '../scripts/constant-functions.js';
 
 const FOLDER = join(import.meta.dirname, '../.cache/bench');
 
@@ -23,7 +24,7 @@ export async function bundleOf(program: string): Promise<string> {
     configFile: false,
     logLevel: 'warn',
     publicDir: false,
-    plugins: [keepsLocations],
+    plugins: [keepsLocations, constantFunctions],
     build: {
       ssr: program,
       target: 'node20',

@@ -11,12 +11,26 @@
  * The library for certificates becomes a part of the files: it consists of a hundred ES modules, which `require` loads slowly and Jest not at
  * all. So does the builder of XML, with its dependencies: its CommonJS form has another default export than its ES module.
  */
+import { relative, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { defineConfig, type Plugin, type Rolldown } from 'vite';
 import manifest from '../package.json' with { type: 'json' };
+import { constantFunctions } from './constant-functions.js';
 
 const FOLDER = 'dist/bundle';
 const INCLUDED = /^(?:@peculiar\/|asn1js|fast-xml-builder|path-expression-matcher|xml-naming)/;
+
+/** A file of the bundle, for the modules whose path in `dist` matches. A module goes to the first matching file. */
+function group(name: string, paths: RegExp): { name: string; test: (id: string) => boolean } {
+  return { name, test: (id) => paths.test(relative('dist', id).replaceAll(sep, '/')) };
+}
+
+const GROUPS = [
+  // Clients and commands need these modules too, and must not load the engine for them.
+  group('base', /^(?:base\/.*|crdt\/(?:crdt|schema|settings)|store\/collections\/schema)\.js$/),
+  // The hot paths of a node, which are fastest within one file.
+  group('engine', /^(?:crdt|store|sync)\//),
+];
 
 /** Maps the name of each CommonJS file to the ES module of the same package entry. */
 const entries = Object.fromEntries(
@@ -56,6 +70,7 @@ function outputWith(extension: string): Rolldown.OutputOptions {
     entryFileNames: `[name].${extension}`,
     chunkFileNames: `chunks/[name].${extension}`,
     comments: false,
+    codeSplitting: { groups: GROUPS },
     // Vite would turn all constants into variables, whose values V8 has to load again at each use.
     topLevelVar: false,
   };
@@ -64,7 +79,7 @@ function outputWith(extension: string): Rolldown.OutputOptions {
 export default defineConfig({
   logLevel: 'warn',
   publicDir: false,
-  plugins: [declarations],
+  plugins: [constantFunctions, declarations],
   ssr: { noExternal: [INCLUDED] },
   build: {
     ssr: true,
@@ -79,7 +94,7 @@ export default defineConfig({
       external: (id) => /^[^./]/.test(id) && !INCLUDED.test(id),
       optimization: { inlineConst: { mode: 'all', pass: 3 } },
       output: [
-        { ...outputWith('cjs'), format: 'cjs', dynamicImportInCjs: false },
+        { ...outputWith('cjs'), format: 'cjs', strict: true, dynamicImportInCjs: false },
         { ...outputWith('js'), format: 'es' },
       ],
     },

@@ -23,7 +23,7 @@ import {
 } from './config.js';
 import { type NodeLog, silentLog } from './log.js';
 import { defaultMaxMemory } from './memory/budgets.js';
-import { FSYNC_POLICIES, type FsyncPolicy } from './storage/journal.js';
+import { FSYNC_POLICIES, type FsyncPolicy } from './storage/fsync-policy.js';
 
 export interface NodeOptions {
   /** The region of the node. `durable` counts regions. */

@@ -4,7 +4,8 @@ import type { ExactDigest } from '../store/exact-digest.js';
 import type { PeerStatus } from '../sync/peer-status.js';
 import type { MemberStatus } from './cluster.js';
 import type { MemoryUse } from './memory/process-memory.js';
-import type { FsyncPolicy, JournalStatus } from './storage/journal.js';
+import type { FsyncPolicy } from './storage/fsync-policy.js';
+import type { JournalStatus } from './storage/journal.js';
 
 /** The memory that the node uses for clients and peers. */
 export interface ConnectionMemoryStatus {

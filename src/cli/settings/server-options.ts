@@ -30,7 +30,7 @@ import {
   peerAddress,
 } from '../../node/config.js';
 import type { NodeOptions } from '../../node/node-options.js';
-import { FSYNC_POLICIES } from '../../node/storage/journal.js';
+import { FSYNC_POLICIES } from '../../node/storage/fsync-policy.js';
 
 /** The options of the node, and two of the process that runs it. */
 export interface ServerOptions extends NodeOptions {

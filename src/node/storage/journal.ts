@@ -41,18 +41,12 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DiskPort } from '../../sync/options.js';
 import type { Timers } from '../timers.js';
+import type { FsyncPolicy } from './fsync-policy.js';
 import { numberOf } from './journal-file.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
 import { JournalPace, PAUSE_MS, RUN_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
 import { type Recovered, Recovery } from './recovery.js';
-
-/**
- * When the journal calls `fsync` by itself: after every run, once a second, or never. Checkpoints and `requestSync`
- * call it under every policy.
- */
-export const FSYNC_POLICIES = ['always', '1s', 'off'] as const;
-export type FsyncPolicy = (typeof FSYNC_POLICIES)[number];
 
 /** With the policy `1s`, the longest time from a write to its `fsync`. */
 const SYNC_MS = 1000;

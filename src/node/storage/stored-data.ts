@@ -8,7 +8,8 @@ import type { NodeLog } from '../log.js';
 import type { StorageStatus } from '../status.js';
 import { realTimers } from '../timers.js';
 import type { Folder } from './disk.js';
-import { type FsyncPolicy, Journal } from './journal.js';
+import type { FsyncPolicy } from './fsync-policy.js';
+import { Journal } from './journal.js';
 import { MemberFile, type SavedMembers } from './member-file.js';
 
 export interface StoredDataOptions {
