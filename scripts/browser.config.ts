@@ -23,7 +23,7 @@ const INTERNAL_NAMES = `
   events executedUpTo expiry failed failures field finish flush flushSoon flushWhenRoom forget found handle
   highestAnswered ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty isInternal
   isKnown isNested isObject isResumed keep keyOf kind label lastId lastProblem listener newBatch noteCall noteCalled
-  noteExecuted noteReceived numberOf operation pause ping pong position problem problems promise promised readDone
+  noteExecuted noteReceived numberOf operation partsForNewIds pause ping pong position problem problems promise promised readDone
   readFailed readOfKey readToken ready received refuse refused release removeAbortListener removeCall repeatShare
   repeatShares request rest restart result resume scheduleSearch sendBye sent sequence setDocument settle shareRecord
   silent sink snapshotRead start stateSum stop string subscriptionInterrupted subscriptionRefused subscriptionValue

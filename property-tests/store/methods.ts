@@ -419,7 +419,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       take: [
         QUERY,
         options({
-          set: optional(FIELDS),
+          set: FIELDS,
           atLeastOnce: optional({ good: true, takes: (value) => typeof value === 'boolean' }),
         }),
       ],

@@ -39,7 +39,7 @@ class World {
   /** The documents that a caller has for certain. */
   readonly taken = new Map<string, Take>();
   #crashes = 0;
-  #added = 0;
+  readonly #ids: string[] = [];
   #started = NAMES.length;
   /** When the last node started. */
   #startedAt = 0;
@@ -66,7 +66,7 @@ class World {
     for (let i = 0; i < 150; i++) {
       const node = random.pick(this.#serving());
       const what = random.below(100);
-      if (what < 30) node.store.collection('jobs').set(`j${++this.#added}`, { state: 'ready', n: random.below(9) });
+      if (what < 30) this.#add(node);
       else if (what < 80) this.#take(node);
       else if (what < 85) this.#cut();
       else if (what < 88) this.#connect();
@@ -110,11 +110,21 @@ class World {
       if (!replicator.actorReuse.shouldWait(now)) replicator.membership.announceServing(now);
   }
 
+  /** Writes a document under an id of the application, or under one that this node or another has generated. */
+  #add(node: LabNode): void {
+    const maker = this.#random.pick([undefined, node, this.#random.pick(this.#serving())]);
+    const id = maker?.store.collection('jobs').newId() ?? `j${this.#ids.length}`;
+    this.#ids.push(id);
+    node.store.collection('jobs').set(id, { state: 'ready', n: this.#random.below(9) });
+  }
+
   #take(node: LabNode): void {
     const jobs = node.store.collection('jobs');
     const isDeleted = this.#random.chance(50);
+    const waiter = { id: this.#random.below(3), timeoutMs: this.#random.pick([0, 2000]) };
     const refusal = code(() => {
-      const taken = jobs.take({ state: 'ready', order: 'n' }, isDeleted ? {} : { set: { state: 'taken' } });
+      const options = isDeleted ? {} : { set: { state: 'taken' } };
+      const taken = node.store.asWaiter(waiter, () => jobs.take({ state: 'ready', order: 'n' }, options));
       if (taken === undefined) return;
       const { actors, self } = node.store.replica;
       this.#takes.push({ node, id: taken.id, actor: actors.get(self), dot: node.store.dot, crashes: this.#crashes });
@@ -135,11 +145,11 @@ class World {
   /** Checks that no two nodes would hand out the same document now, and none a document that a caller has. */
   #checkHomes(): void {
     const nodes = this.#serving().map((node) => [node.store.collection('jobs'), this.#homes.get(node)] as const);
-    for (let n = 1; n <= this.#added; n++) {
+    for (const id of this.#ids) {
       const homes = nodes.filter(
-        ([jobs, home]) => jobs.get(`j${n}`)?.['state'] === 'ready' && home?.isHere(documentKey(PREFIX, `j${n}`)),
+        ([jobs, home]) => jobs.get(id)?.['state'] === 'ready' && home?.isHere(documentKey(PREFIX, id)),
       );
-      if (homes.length > (this.taken.has(`j${n}`) ? 0 : 1)) throw new Error(`two callers can have j${n}`);
+      if (homes.length > (this.taken.has(id) ? 0 : 1)) throw new Error(`two callers can have ${id}`);
     }
   }
 
@@ -217,7 +227,7 @@ function run(worlds: readonly number[]): { readonly failure: string | undefined;
 describe('take', () => {
   it('gives each document to one caller, whatever breaks or crashes', () => {
     // Some of these worlds show two homes if a restarted home keeps its documents.
-    const { failure, taken } = run(seeds(25, 40));
+    const { failure, taken } = run(seeds(25, 240));
     expect(failure).toBeUndefined();
     expect(taken).toBeGreaterThan(500);
   });
@@ -226,7 +236,7 @@ describe('take', () => {
     ['any node hands out any document', 1, () => vi.spyOn(Homes.prototype, 'isHere').mockReturnValue(true)],
     ['a node hands out a document that it has passed on', 1, keepAllHomes],
     // Few worlds show this one.
-    ['a crashed home is replaced before all its writes have arrived', 185, ignoreMissingWrites],
+    ['a crashed home is replaced before all its writes have arrived', 434, ignoreMissingWrites],
   ])('gives a document to two callers if %s (known bug)', (_bug, from, introduce) => {
     const spy = introduce();
     try {

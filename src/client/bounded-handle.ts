@@ -18,7 +18,7 @@ export interface RightsOptions extends KeyWriteOptions {
 }
 
 const RIGHTS_OPTIONS: Readonly<Record<keyof RightsOptions, true>> = { ...KEY_WRITE_OPTIONS, timeoutMs: true };
-const DEFAULT_RIGHTS_MS = 2_000;
+export const DEFAULT_RIGHTS_MS = 2_000;
 /** The pauses between attempts double from the first to the last. */
 const FIRST_PAUSE_MS = 10;
 const MAX_PAUSE_MS = 160;

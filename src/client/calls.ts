@@ -24,7 +24,7 @@ import { STORE_TARGET, type Target } from './target.js';
 export type Unsubscribe = () => void;
 
 /** Receives the operations: the session, a snapshot, or a transaction that collects them. */
-export type CallSink = Pick<Session, 'write' | 'read' | 'subscribe'>;
+export type CallSink = Pick<Session, 'write' | 'read' | 'subscribe' | 'partsForNewIds'>;
 
 export class Calls {
   readonly sink: CallSink;

@@ -18,16 +18,18 @@ import { checkKnown } from '../base/known-options.js';
 import { withoutInfiniteLimit } from '../base/query-options.js';
 import { isSame } from './same.js';
 import { toOperand } from '../base/value.js';
+import { NO_PARTS } from '../crdt/escrow-parts.js';
 import type { FieldValue } from '../store/handles/map.js';
 import type { AnyDocument, Change, CollectionOptions, Entry, TakeOptions } from '../store/collections/collection.js';
 import type { CollectionKeysOptions } from '../store/collections/ids.js';
+import { idInParts } from '../store/collections/key-parts.js';
 import type { CollectionPolicy, StoredPolicy } from '../store/collections/policy.js';
 import type { Query } from '../store/collections/query.js';
 import { checkSchema, type StandardSchema, validate, validateChanges } from '../store/collections/schema.js';
 import type { Explanation } from '../store/collections/search.js';
 import { Op } from '../protocol/methods.js';
 import { toSentQuery, toSentSelection } from '../protocol/query-codec.js';
-import { retryWhileRightsLack, type RightsOptions } from './bounded-handle.js';
+import { DEFAULT_RIGHTS_MS, retryWhileRightsLack, type RightsOptions } from './bounded-handle.js';
 import {
   type CallOptions,
   checkCallOptions,
@@ -38,6 +40,7 @@ import {
   type WriteOptions,
 } from './call-options.js';
 import { type Calls, throwWithNewStack, withCallerErrors, whetherExisted, type Unsubscribe } from './calls.js';
+import { randomId } from './connect-options.js';
 import { sortByName } from './handles.js';
 import { anyTypeTarget, newTarget } from './target.js';
 import { IN_PAGE } from '../base/in-page.js';
@@ -52,6 +55,8 @@ const TAKE_OPTIONS = { ...WRITE_OPTIONS, timeoutMs: true, set: true, atLeastOnce
 const RADIX = 36;
 /** Characters of the time at the start of an id, enough until the year 5188. */
 const TIME_CHARACTERS = 9;
+/** Hexadecimal digits after the time: 64 random bits. */
+const RANDOM_CHARACTERS = 16;
 
 /** The writes of a collection, which a transaction has as well. */
 export class CollectionWrites<T extends object> {
@@ -147,22 +152,23 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   }
 
   override update(id: string, changes: Partial<T>, options?: KeyWriteOptions): Promise<boolean> {
-    if (this.#schema === undefined) return super.update(id, changes, options);
+    const schema = this.#schema;
+    if (schema === undefined) return super.update(id, changes, options);
     return this.promised(async () => {
       const checked = checkWriteOptions(options, KEY_WRITE_OPTIONS);
       const given = copyOf(changes);
       // A validator needs the whole document.
       const document = await this.get(id, { timeout: checked?.timeout, signal: checked?.signal });
       if (document === undefined) return false;
-      return super.update(id, this.#validChanges(id, document, given), checked);
+      return super.update(id, validateChanges(schema, this.keyOf(id), document, given), checked);
     });
   }
 
   /** Like `set`, under a new id, with which the promise resolves. Ids ascend with time. */
   async add(doc: T, options?: KeyWriteOptions): Promise<string> {
-    const random = crypto.getRandomValues(new Uint32Array(2));
     const time = Date.now().toString(RADIX).padStart(TIME_CHARACTERS, '0');
-    const id = `${time}-${Array.from(random, (n) => n.toString(RADIX)).join('')}`;
+    let id = `${time}-${randomId().slice(0, RANDOM_CHARACTERS)}`;
+    if (!IN_PAGE) id = idInParts(documentPrefix(this.name), id, this.calls.sink.partsForNewIds ?? NO_PARTS);
     await this.set(id, doc, options);
     return id;
   }
@@ -174,25 +180,35 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
 
   /**
    * Hands out the first document that fulfils all conditions, to exactly one caller in all regions. It is deleted, or
-   * changed as `set` says. Resolves with undefined if there is none. If only other regions can hand out such documents,
-   * waits for `timeoutMs`, 2,000 by default, and then rejects with INSUFFICIENT_RIGHTS.
+   * changed as `set` says. Resolves with undefined if there is none. If another node must pass the document on,
+   * waits for at most `timeoutMs`, 2,000 by default, and then rejects with INSUFFICIENT_RIGHTS.
    */
   take(query?: Query<T>, options: TakeCallOptions<T> = {}): Promise<Entry<T> | undefined> {
     return this.promised(() => {
-      const { set, atLeastOnce, timeoutMs, ...writeOptions } = checkWriteOptions(options, TAKE_OPTIONS) ?? {};
+      const {
+        set,
+        atLeastOnce,
+        timeoutMs = DEFAULT_RIGHTS_MS,
+        ...writeOptions
+      } = checkWriteOptions(options, TAKE_OPTIONS) ?? {};
+      // With `set: undefined`, the caller hardly means to delete the document, so `setAndRemoved` refuses it.
+      const isKept = 'set' in options;
       const send = (conditions?: Query<T>, changes?: Partial<T>): Promise<Entry<T> | undefined> => {
-        const fields = changes === undefined ? {} : setAndRemoved(changes);
+        const fields = isKept ? setAndRemoved(changes as object) : {};
+        // By this, the node recognises repeated attempts. An invalid timeout is refused below.
+        const waiter = [Math.random(), timeoutMs >>> 0];
         // Encoded once, because the caller may change its objects between two attempts.
         const operand = toOperand(
-          withoutUndefined({ name: this.name, query: toSentQuery(conditions), atLeastOnce, ...fields }),
+          withoutUndefined({ name: this.name, query: toSentQuery(conditions), atLeastOnce, waiter, ...fields }),
         );
         return retryWhileRightsLack(timeoutMs, () => this.calls.send(Op.store.take, writeOptions, operand));
       };
-      if (this.#schema === undefined || set === undefined) return send(query, set);
+      const schema = this.#schema;
+      if (schema === undefined || set === undefined) return send(query, set);
       const [conditions, given] = [copyOf(query ?? {}) as Query<T>, copyOf(set)];
       // A validator needs a whole document, so the changes are checked with the first one that could be taken.
       return this.find({ ...conditions, limit: 1 }, { timeout: options.timeout, signal: options.signal }).then(
-        ([first]) => first && send(conditions, this.#validChanges(first.id, first.doc, given)),
+        ([first]) => first && send(conditions, validateChanges(schema, this.keyOf(first.id), first.doc, given)),
       );
     });
   }
@@ -284,11 +300,6 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
     checkFunction('the listener', listener);
     const received = (fields: Fields): void => listener(documentOf(fields));
     return withCallerErrors(() => this.#fieldsOf(id).subscribe(Op.map.entries, received, options));
-  }
-
-  /** The changes of a document as the schema returns them. Requires a schema. Errors: BAD_VALUE. */
-  #validChanges(id: string, document: object, changes: Partial<T>): Partial<T> {
-    return { ...changes, ...validateChanges(this.#schema as StandardSchema<T>, this.keyOf(id), document, changes) };
   }
 
   /** The calls for reading a document as a map. */

@@ -71,6 +71,7 @@ export interface SessionEvents {
 }
 
 export class Session implements NodeMessageHandler {
+  declare partsForNewIds?: number;
   /** Random, because the node identifies writes by session and number, so two processes must never share an id. */
   #id: string = randomId();
   readonly #options: SessionOptions;

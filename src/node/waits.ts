@@ -138,11 +138,12 @@ export class Waits {
     let result: { readonly value: T } | undefined;
     let refusal: unknown;
     let triedAt = Number.NEGATIVE_INFINITY;
+    const waiter = { id: Symbol('waiter'), timeoutMs: options.timeoutMs ?? RIGHTS_MS };
     const attempt = (): boolean => {
       if (performance.now() - triedAt < RIGHTS_RETRY_MS) return false;
       triedAt = performance.now();
       try {
-        result = { value: work() };
+        result = { value: this.#store.asWaiter(waiter, work) };
         return true;
       } catch (error) {
         if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS') throw error;

@@ -35,6 +35,7 @@ const SUBSCRIPTION_INTERRUPTED = 11;
 const FRAGMENT = 12;
 const LAST_FRAGMENT = 13;
 const WRITE_RESULT = 14;
+const PARTS_FOR_NEW_IDS = 15;
 
 /** Consecutive writes that were refused with the same error. */
 export interface FailedRun {
@@ -76,6 +77,8 @@ export interface NodeMessageHandler {
   pong(): void;
   /** The greeting: the node serves clients. */
   ready(): void;
+  /** Receives the parts in which `add` should choose its ids (store/collections/key-parts.ts). */
+  partsForNewIds?: number;
 }
 
 /** Collects the answers of one turn of the event loop in one message. */
@@ -178,6 +181,11 @@ export class AnswerWriter {
     this.#writer.byte(READY);
   }
 
+  partsForNewIds(parts: number): void {
+    this.#writer.byte(PARTS_FOR_NEW_IDS);
+    this.#writer.uint(parts);
+  }
+
   /** Writes an error, after the number of the write, read or subscription that it concerns. */
   #writeError(id: number, code: string, message: string): void {
     this.#writer.uint(id);
@@ -274,6 +282,9 @@ function readAnswer(reader: Reader, handler: NodeMessageHandler): void {
       return handler.pong();
     case READY:
       return handler.ready();
+    case PARTS_FOR_NEW_IDS:
+      handler.partsForNewIds = reader.uint();
+      return;
     default:
       throw new MerganserError('MALFORMED_MESSAGE', `unknown answer ${tag}`);
   }

@@ -5,7 +5,7 @@
  *   setDocument         the fields
  *   updateDocument      { set: fields, remove: names }
  *   declareCollection   { name, indexes, ttl, backing, replaces }
- *   take                { name, query, set, remove, atLeastOnce }
+ *   take                { name, query, set, remove, atLeastOnce, waiter }
  *   ids                 { name, prefix, options }
  *   backing             { name, method, id }
  *   find, count, explain, policy   { name, query }
@@ -47,6 +47,8 @@ export interface CollectionOperand {
   readonly remove?: readonly string[];
   /** Takes a document without asking the node that is responsible for it, so two regions may take the same one. */
   readonly atLeastOnce?: boolean;
+  /** From a client that repeats its `take`: a number that all attempts share, and how long it repeats them. */
+  readonly waiter?: readonly [id: number, timeoutMs: number];
 }
 
 /** More fields than any operand has. */
@@ -60,6 +62,9 @@ export function readCollectionOperand(operation: Operation): CollectionOperand {
   const operand = Object.fromEntries(fields.map(([field, value]) => [field, decodeField(field, value)]));
   if (typeof operand['name'] !== 'string')
     throw new MerganserError('MALFORMED_MESSAGE', 'an operation on a collection lacks its name');
+  const { waiter = [0, 0] } = operand;
+  if (!Array.isArray(waiter) || waiter.length !== 2 || waiter.some((n) => typeof n !== 'number'))
+    throw new MerganserError('MALFORMED_MESSAGE', 'the waiter of a take must be two numbers');
   restoreQuery(operand['query']);
   return operand as unknown as CollectionOperand;
 }

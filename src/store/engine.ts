@@ -17,6 +17,7 @@ import { Access, checkCount } from './access.js';
 import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
 import { catalogOf } from './collections/catalog.js';
+import type { Waiter } from './collections/waiters.js';
 import { dataTypeOf } from './data-type.js';
 import { DefaultExpiry, type DefaultTtls } from './expiry/default-expiry.js';
 import { digest } from './digest.js';
@@ -461,6 +462,18 @@ export class Engine extends Store {
     this.#expiry.removeDueKeys(now);
     catalogOf(this.#access).homes.run(now);
     this.updateIndexes();
+  }
+
+  /** Runs one attempt of a caller that repeats `work`, so that its calls of `take` may wait for other nodes. */
+  asWaiter<T>(waiter: Waiter, work: () => T): T {
+    const { waiters } = catalogOf(this.#access).homes;
+    const outer = waiters.current;
+    waiters.current = waiter;
+    try {
+      return work();
+    } finally {
+      waiters.current = outer;
+    }
   }
 
   /** Whether the indexes of collections have a backlog. The driver then calls `updateIndexes` between its steps too. */

@@ -4,6 +4,7 @@ import { finish } from '../../src/base/steps.js';
 import { type Change, type Collection, createClient, type Database } from '../../src/client/index.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { Op } from '../../src/protocol/methods.js';
+import { Waiters } from '../../src/store/collections/waiters.js';
 import { engineOf } from '../../src/store/engine.js';
 import { forgetExpired } from '../../src/node/clients/result-window.js';
 import { TurnShare } from '../../src/node/clients/turn-share.js';
@@ -159,6 +160,16 @@ describe('a collection of the SDK', () => {
     expect(embedded.keys()).toEqual(['a', 'c', 'd']);
   });
 
+  it('rejects a write with a refused policy after another handle has declared a valid one', async () => {
+    const node = await aNode();
+    const embedded = node.store.collection('calls', { ttl: 500_000 });
+    const db = await aClient(urlOf(node));
+    const [refused, valid] = [db.collection('calls', { ttl: 900_000 }), db.collection('calls', { ttl: 500_000 })];
+    await expect(refused.set('a', { n: 1 })).rejects.toEqual(code('CONFIG_CONFLICT'));
+    await valid.set('b', { n: 1 });
+    expect(embedded.keys()).toEqual(['b']);
+  });
+
   it('rejects the writes that are still queued when their policy is refused', async () => {
     const node = await aNode();
     const embedded = node.store.collection('calls', { ttl: 500_000 });
@@ -312,6 +323,44 @@ describe('take through the SDK', () => {
     expect(taken.sort()).toEqual(ids.sort());
   });
 
+  it('keeps the order of a queue in two regions, as HTTP and `acquire` do', async () => {
+    const [us] = (await aCluster('us', 'eu')) as [MerganserNode];
+    const calls = callsOf(await aClient(urlOf(us)));
+    // The wait for a document must not end because the machine is slow.
+    const hasTime = vi.spyOn(Waiters.prototype, 'waitedMs').mockReturnValue(0);
+    atTheEnd(() => hasTime.mockRestore());
+    await vi.waitFor(() => expect(engineOf(us.store).rights.partsForNewIds).not.toBe(0));
+    const ids = Array.from({ length: 18 }, (_, at) => `c${at}`);
+    await Promise.all(ids.map((id, at) => calls.set(id, { state: 'queued', at }, { durable: 1 })));
+    const [query, timeoutMs] = [{ order: 'at' } as const, 60_000];
+    const url = `${urlOf(us).replace('ws', 'http')}/v1/collections/calls?take&order=at`;
+    const takes = [
+      () => calls.take(query, { timeoutMs }),
+      () => us.acquire((store) => store.collection('calls').take(query), { timeoutMs }),
+      async () => (await (await fetch(url, { method: 'POST' })).json()) as { id: string },
+    ];
+    for (const [i, id] of ids.entries()) expect((await takes[i % takes.length]!())?.id).toBe(id);
+  });
+
+  it('hands out the documents of `add` at their node, without another one', async () => {
+    const [us] = (await aCluster('us', 'eu')) as [MerganserNode];
+    await vi.waitFor(() => expect(engineOf(us.store).rights.partsForNewIds).not.toBe(0));
+    const calls = callsOf(await aClient(urlOf(us)));
+    const ids = await Promise.all(Array.from({ length: 20 }, (_, at) => calls.add({ state: 'queued', at })));
+    expect(ids.map(() => us.store.collection('calls').take({ order: 'at' })?.id)).toEqual(ids);
+  });
+
+  it('refuses `set: undefined` instead of deleting the document, as in the embedded store', async () => {
+    const node = await aNode();
+    const db = await aClient(urlOf(node));
+    for (const calls of [node.store.collection('calls'), db.collection('calls')]) {
+      await calls.set('c1', { state: 'queued' });
+      const take = async (): Promise<unknown> => calls.take({}, { set: undefined as never });
+      await expect(take()).rejects.toEqual(code('BAD_ARGUMENT'));
+      expect(await calls.keys()).toEqual(['c1']);
+    }
+  });
+
   it('repeats the result to a client that continues in another region, without taking another document', async () => {
     const [us, eu] = await aCluster('us', 'eu');
     const calls = callsOf(await aClient(urlOf(us!)));
@@ -380,6 +429,38 @@ describe('a schema of the SDK', () => {
       expect(await take({ state: ' up ', note: undefined })).toEqual({ id: 'c1', doc: { state: 'up', at: 1 } });
       expect(await take({ state: 'up' })).toBeUndefined();
     }
+  });
+
+  describe.each(['the SDK', 'the embedded store'])('that strips unknown fields, in %s', (where) => {
+    const validate = (value: unknown): { value: object } | { issues: { message: string; path: string[] }[] } => {
+      const { state = 'queued', at, agent } = value as Partial<Call>;
+      const wrong = [typeof at !== 'number' && 'at', state === 'up' && typeof agent !== 'string' && 'agent'];
+      const issues = wrong.filter((field) => field !== false).map((field) => ({ message: 'wrong', path: [field] }));
+      return issues.length > 0 ? { issues } : { value: { state, at, ...(agent !== undefined && { agent }) } };
+    };
+    const schema = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+
+    async function open(first: object) {
+      const node = await aNode();
+      node.store.collection<object>('calls').set('c1', first);
+      const db = await aClient(urlOf(node));
+      return where === 'the SDK' ? db.collection('calls', { schema }) : node.store.collection('calls', { schema });
+    }
+
+    it('converts the changes of `update` and `take` as it converts a document', async () => {
+      const calls = await open({ state: 'held', at: 1 });
+      await calls.update('c1', { state: undefined, at: 2, agnet: 'ann' });
+      const taken = await calls.take({ state: 'queued' } as never, { set: { state: 'held', agnet: 'ann' } });
+      expect(taken?.doc).toEqual({ state: 'held', at: 2 });
+    });
+
+    it('lets `take` hand out an invalid document, but refuses invalid changes of it', async () => {
+      const calls = await open({ state: 'queued', at: 'noon' });
+      const take = async (set: object): Promise<unknown> => calls.take({ state: 'queued' } as never, { set });
+      await expect(take({ state: 'up' })).rejects.toThrow('is not valid: agent: wrong');
+      await expect(take({ state: 'held', at: 'night' })).rejects.toThrow('is not valid: at: wrong');
+      expect(await take({ state: 'up', agent: 'ann' })).toMatchObject({ doc: { agent: 'ann', at: 'noon' } });
+    });
   });
 
   it('checks documents before they are sent', async () => {

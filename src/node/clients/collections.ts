@@ -11,6 +11,7 @@ import type { Operation } from '../../protocol/operands.js';
 import type { AnyDocument, Collection, Entry } from '../../store/collections/collection.js';
 import { checkCountQuery, type Query } from '../../store/collections/query.js';
 import { SnapshotCollection } from '../../store/collections/snapshot-collection.js';
+import type { Waiter } from '../../store/collections/waiters.js';
 import type { Engine } from '../../store/engine.js';
 import type { Synchronous } from '../../store/store.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
@@ -82,19 +83,26 @@ export function writeDocument(store: Engine, key: string, operation: Operation):
  * Takes a document that matches a query (`Collection.take`), in steps, which wait for indexes as `find` does. Returns
  * the result of `keep`. Errors: those of the collection and of `keep`; MALFORMED_MESSAGE.
  * @param keep receives the document with its id, undefined if none matches, and the prefix of the collection's keys
+ * @param waiter for a request that this node repeats; the SDK names its waiter in the operand
  */
 export function takeDocument<R>(
   store: Engine,
   operation: Operation,
   keep: (taken: Entry<AnyDocument> | undefined, prefix: string) => Synchronous<R>,
+  waiter?: Waiter,
 ): Steps<R> {
-  const { name, query = {}, atLeastOnce = false, ...changes } = readCollectionOperand(operation);
+  const { name, query = {}, atLeastOnce = false, waiter: sent, ...changes } = readCollectionOperand(operation);
   const options = changes.set === undefined ? { atLeastOnce } : { atLeastOnce, set: changesIn(changes) };
   const collection = store.collection(name);
   // A transaction, so that the document stays if its result is too large to keep.
   const complete = (take: () => Entry<AnyDocument> | undefined): R =>
     store.transaction<R>(() => keep(take(), documentPrefix(name)));
-  return collection.takeInSteps(query, options, complete);
+  return collection.takeInSteps(
+    query,
+    options,
+    complete,
+    sent === undefined ? waiter : { id: sent[0], timeoutMs: sent[1] },
+  );
 }
 
 /** The changes in the form of `Collection.update`: a field with the value `undefined` is removed. */

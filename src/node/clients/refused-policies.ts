@@ -3,11 +3,13 @@
  * after the declaration of a policy, without waiting for the answer. They would otherwise create documents with another
  * expiry than the program has declared.
  *
- * A refusal applies until the client has received it, or the connection ends. From then on, the client declares the
+ * The node cannot tell which handle of the client has sent a write. So the valid policy of another handle does not end a
+ * refusal; only `configure` or the same policy does. Otherwise, a refusal applies until the client has received it, or the connection ends. From then on, the client declares the
  * policy again before each new write, and itself rejects the writes that it has queued or would have to repeat.
  */
 import { checkCollectionName, readDocumentKey } from '../../base/collection-name.js';
 import type { MerganserError } from '../../base/error.js';
+import { hashText } from '../../base/hash.js';
 import { readCollectionOperand } from '../../protocol/collections.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
@@ -16,15 +18,22 @@ import { isDocumentWrite } from './collections.js';
 /** Limits the memory for a client that acknowledges nothing. */
 const MAX_COLLECTIONS = 100;
 
+interface Refusal {
+  /** The number of the declaration among the writes of the client. */
+  readonly number: number;
+  readonly policyHash: number;
+  readonly error: MerganserError;
+}
+
 export class RefusedPolicies {
-  /** By the name of the collection: the number of the declaration among the writes of the client, and its error. */
-  readonly #refusals = new Map<string, { readonly number: number; readonly error: MerganserError }>();
+  /** By the name of the collection. */
+  readonly #refusals = new Map<string, Refusal>();
 
   /** Must be called before each write. Errors: that of the declaration. */
   check(key: string, operation: Operation): void {
     if (this.#refusals.size === 0) return;
     const { code } = operation;
-    if (code === Op.store.declareCollection) this.#refusals.delete(collectionOf(operation));
+    if (code === Op.store.declareCollection) this.#noteDeclaration(operation);
     if (!isDocumentWrite(code) && code !== Op.store.delete) return;
     const refusal = this.#refusals.get(readDocumentKey(key)?.[0] ?? '');
     if (refusal !== undefined) throw refusal.error;
@@ -33,21 +42,30 @@ export class RefusedPolicies {
   /** Must be called after each refused write. */
   noteRefusal(number: number, operation: Operation, error: MerganserError): void {
     if (operation.code !== Op.store.declareCollection || this.#refusals.size >= MAX_COLLECTIONS) return;
-    const name = collectionOf(operation);
-    if (name !== '') this.#refusals.set(name, { number, error });
+    const declared = declarationIn(operation);
+    if (declared !== undefined) this.#refusals.set(declared.name, { number, policyHash: declared.policyHash, error });
   }
 
   /** Forgets the refusals that the client has received: those of the writes up to this number. */
   acknowledge(last: number): void {
     for (const [name, { number }] of this.#refusals) if (number <= last) this.#refusals.delete(name);
   }
+
+  #noteDeclaration(operation: Operation): void {
+    const declared = declarationIn(operation);
+    if (declared === undefined) return;
+    const { name, policyHash, replaces } = declared;
+    if (replaces || this.#refusals.get(name)?.policyHash === policyHash) this.#refusals.delete(name);
+  }
 }
 
-/** The collection that a declaration names; empty if the declaration is invalid. */
-function collectionOf(operation: Operation): string {
+/** Undefined if the declaration is invalid. */
+function declarationIn(operation: Operation): { name: string; policyHash: number; replaces: boolean } | undefined {
   try {
-    return checkCollectionName(readCollectionOperand(operation).name);
+    const { name, indexes, ttl, backing, replaces = false } = readCollectionOperand(operation);
+    const policyHash = hashText(JSON.stringify({ indexes, ttl, backing }));
+    return { name: checkCollectionName(name), policyHash, replaces };
   } catch {
-    return '';
+    return undefined;
   }
 }

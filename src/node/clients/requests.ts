@@ -11,6 +11,7 @@
 import { MerganserError } from '../../base/error.js';
 import { isSteps, ITEMS_PER_STEP } from '../../base/steps.js';
 import type { TypeName } from '../../crdt/crdt.js';
+import { NO_PARTS } from '../../crdt/escrow-parts.js';
 import type { HandleOptions } from '../../protocol/key-target.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { ClientHello, ClientMessageHandler } from '../../protocol/request.js';
@@ -68,6 +69,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #writes: ClientWrites | undefined;
   readonly #waits: ReplicationWaits;
   #isClosed = false;
+  /** The last value that `#sendPartsIfChanged` has sent. */
+  #sentParts = NO_PARTS;
   /** Whether a failure of `repeatShare` was logged. */
   #hasLoggedLostShare = false;
   /** Cancels the callback that closes the connection when its access token expires or is revoked. */
@@ -124,12 +127,20 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       const result = session.results.get(number, this.#permissions);
       if (result !== undefined) this.#connection.answers.writeResult(number, result);
     }
+    this.#sendPartsIfChanged();
     this.#connection.answers.welcome({
       ...this.#gateway.identity,
       done: session.done,
       isKnown: isCurrent,
       failures: session.unacknowledgedFailures(),
     });
+  }
+
+  /** Tells the client in which parts `add` should choose ids, so that this node is the home of the new documents. */
+  #sendPartsIfChanged(): void {
+    const parts = this.#gateway.store.rights.partsForNewIds;
+    if (parts !== this.#sentParts) this.#connection.answers.partsForNewIds(parts);
+    this.#sentParts = parts;
   }
 
   /**
@@ -190,7 +201,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
 
   /** Ends the writes of this turn (writes.ts). */
   finishTurn(): void {
-    this.#writes?.finishTurn();
+    if (this.#writes === undefined) return;
+    this.#sendPartsIfChanged();
+    this.#writes.finishTurn();
   }
 
   read(id: number, operation: Operation): void {

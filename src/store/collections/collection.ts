@@ -43,6 +43,7 @@ import { utf8 } from '../../base/text.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { type Catalog, catalogOf } from './catalog.js';
 import { type FieldName, isPath } from './field.js';
+import { idInParts } from './key-parts.js';
 import {
   checkPolicy,
   type CollectionPolicy,
@@ -56,7 +57,8 @@ import { checkSchema, type StandardSchema, validate, validateChanges } from './s
 import type { Form } from './documents.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
 import type { Explanation, Search } from './search.js';
-import { candidatesFor, candidatesInSteps, chooseToTake } from './take.js';
+import { candidatesFor, candidatesInSteps, chooseToTake, type Taking } from './take.js';
+import type { Waiter } from './waiters.js';
 
 /** A document with its id. */
 export interface Entry<T> {
@@ -79,7 +81,7 @@ export interface CollectionOptions<T> extends CollectionPolicy {
 
 /** Options of `take`. */
 export interface TakeOptions<T> {
-  /** Fields to change in the document, which then stays in the collection. Without them, it is deleted. */
+  /** Fields to change in the document, which then stays in the collection. Without this option, it is deleted. */
   readonly set?: Partial<T>;
   /**
    * Takes a document at once, without asking the node that is responsible for it. Two regions may then take the same
@@ -231,12 +233,13 @@ export class Collection<T extends object = AnyDocument> {
     return id;
   }
 
-  /** An id that no other document has. */
+  /** An id that no other document has, and whose document this node may hand out. */
   newId(): string {
     const { clock, node, incarnation } = this.#access.replica;
     const writer = utf8(`${node}@${incarnation}`);
     const suffix = (hashBytes(writer, 0, writer.length, ID_SEED) >>> 0).toString(RADIX);
-    return `${clock.next().toString(RADIX).padStart(TIME_CHARACTERS, '0')}-${suffix}`;
+    const id = `${clock.next().toString(RADIX).padStart(TIME_CHARACTERS, '0')}-${suffix}`;
+    return idInParts(this.#prefix, id, this.#access.rights.partsForNewIds);
   }
 
   /**
@@ -254,12 +257,14 @@ export class Collection<T extends object = AnyDocument> {
       checkValues(fields);
       return false;
     }
-    if (this.#schema !== undefined) fields = validateChanges(this.#schema, key, documents.read(document), changes);
+    const schema = this.#schema;
+    const valid = schema === undefined ? changes : validateChanges(schema, key, documents.read(document), changes);
+    if (schema !== undefined) fields = withoutUndefined(valid);
     const handle = new MapHandle(this.#access, key);
     const write = (): void => {
       const sizeBefore = handle.size();
       handle.assign(fields);
-      for (const [field, value] of Object.entries(changes)) if (value === undefined) handle.delete(field);
+      for (const [field, value] of Object.entries(valid)) if (value === undefined) handle.delete(field);
       // Merges and maps can give a document more fields than the limit. It must remain possible to change or take it.
       if (handle.size() > sizeBefore) checkFieldCount(handle.size());
     };
@@ -360,12 +365,13 @@ export class Collection<T extends object = AnyDocument> {
   /**
    * Hands out the first document that fulfils all conditions, to exactly one caller in all regions. It is deleted, or
    * changed as `set` says. Returns undefined if there is none. Errors: INSUFFICIENT_RIGHTS if only other nodes can hand
-   * out such documents: this node has requested one, so try again, or use `node.acquire`; those of `find` and `update`.
+   * out such documents: this node has requested one, so try again, or use `node.acquire`, which also waits
+   * for an earlier document at another node instead of taking a later one; those of `find` and `update`.
    */
   take(query?: Query<T>, options: TakeOptions<T> = NO_OPTIONS): Entry<T> | undefined {
-    const checked = this.#checkTake(query, options);
+    const taking = this.#checkTake(query, options, this.#catalog.homes.waiters.current);
     this.#catalog.listNowIfSmall(this.name);
-    return this.#takeFirst(checked, options, candidatesFor(this.#catalog, this.name, checked), 'decoded');
+    return this.#takeFirst(taking, options, candidatesFor(this.#catalog, this.name, taking.query), 'decoded');
   }
 
   /**
@@ -376,33 +382,31 @@ export class Collection<T extends object = AnyDocument> {
     query: Query<T>,
     options: TakeOptions<T>,
     complete: (take: () => Entry<T> | undefined) => R,
+    waiter?: Waiter,
   ): Steps<R> {
-    const checked = this.#checkTake(query, options);
-    const candidates = yield* candidatesInSteps(this.#access, checked, options.atLeastOnce === true, (limit) =>
-      this.#whenComplete(() => this.#searchFor({ ...checked, limit }).findInSteps()),
+    const taking = this.#checkTake(query, options, waiter);
+    const candidates = yield* candidatesInSteps(this.#access, taking, (limit) =>
+      this.#whenComplete(() => this.#searchFor({ ...taking.query, limit }).findInSteps()),
     );
-    return complete(() => this.#takeFirst(checked, options, candidates, 'for a client'));
+    return complete(() => this.#takeFirst(taking, options, candidates, 'for a client'));
   }
 
   /** Errors: BAD_ARGUMENT, BAD_VALUE. */
-  #checkTake(query: Query<T> | undefined, options: TakeOptions<T>): CheckedQuery {
+  #checkTake(query: Query<T> | undefined, options: TakeOptions<T>, waiter: Waiter | undefined): Taking {
     const { set, atLeastOnce = false } = checkKnown(options, TAKE_OPTIONS);
     const checked = checkQuery(query ?? NO_OPTIONS);
     if (typeof atLeastOnce !== 'boolean') throw wrongArgument('atLeastOnce must be true or false', atLeastOnce);
     if (checked.limit !== Number.POSITIVE_INFINITY)
       throw new MerganserError('BAD_ARGUMENT', 'take returns one document and has no limit');
     if (set !== undefined) checkValues(changedFieldsOf(set));
-    return checked;
+    else if ('set' in options)
+      throw wrongArgument('set must have fields; to delete the document, omit the option', set);
+    return { collection: this.name, query: checked, atLeastOnce, waiter };
   }
 
-  #takeFirst(
-    checked: CheckedQuery,
-    { set, atLeastOnce = false }: TakeOptions<T>,
-    candidates: Iterable<number>,
-    form: Form,
-  ): Entry<T> | undefined {
+  #takeFirst(taking: Taking, { set }: TakeOptions<T>, candidates: Iterable<number>, form: Form): Entry<T> | undefined {
     this.#access.guard.checkWritable();
-    const document = chooseToTake(this.#access, this.name, candidates, atLeastOnce);
+    const document = chooseToTake(this.#access, taking, candidates);
     if (document === NO_CELL) return undefined;
     return this.#access.guard.atomically(() => {
       const entry = this.#entryOf(document, form);
@@ -412,7 +416,7 @@ export class Collection<T extends object = AnyDocument> {
         return entry;
       }
       this.update(entry.id, set);
-      if (this.#catalog.documents.matches(document, checked.filters))
+      if (this.#catalog.documents.matches(document, taking.query.filters))
         throw new MerganserError(
           'BAD_ARGUMENT',
           'the document still fulfils the query after the change, so another caller would get it as well; set a field that the query names',

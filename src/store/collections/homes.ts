@@ -8,7 +8,7 @@
  * register. When `us` has received that, it writes that `eu` is the next home. When `eu` has received this, the agent
  * gets the call.
  *
- *   - At first, the home follows from the key. The keys are divided into PARTS groups, each owned by one node.
+ *   - At first, the home follows from the key. The keys are divided into parts (key-parts.ts), each owned by one node.
  *     This reuses the assignment by which nodes own the PARTS parts of the rights of new bounded counters
  *     (escrow/initial-rights.ts). So a document without requests needs no record of its home.
  *   - To pass a document on, its home writes the next home to a reserved register. The next home deletes the register
@@ -32,15 +32,19 @@ import { LIVE } from '../cells.js';
 import { readOwnerships } from '../escrow/ownership-register.js';
 import { Register } from '../handles/register.js';
 import { hashBytes } from '../indexes/key-index.js';
+import { partHash } from './key-parts.js';
+import { Waiters } from './waiters.js';
 
 /** The names of the reserved registers: one for each document that was passed on, and one for each requesting node. */
 const HOME_PREFIX = '\u0000collection home/';
 const REQUEST_PREFIX = '\u0000collection request/';
-/** The name of a document's register contains two hashes of its key, in base 36. */
-const SEEDS = [0x686f, 0x6d65] as const;
+/** The name of a document's register contains two hashes of its key, in base 36: `partHash`, and one with this seed. */
+const SECOND_SEED = 0x6d65;
 const RADIX = 36;
 /** Minimum time between two requests of this node. */
 const REQUEST_MS = 50;
+/** For this time, all requests name a wanted document, because each replaces the previous one. */
+const WANTED_MS = 300;
 /** For this time, a document that this node has requested is kept for its own callers. */
 const KEPT_MS = 500;
 /** A document that was not taken for this time returns to its first home. */
@@ -61,12 +65,22 @@ interface Home {
   readonly incarnation: number;
 }
 
+/** The node that may hand out a document. The name is empty if there is no such node yet. */
+interface OtherHome {
+  readonly node: string;
+  /** Whether the node runs, and a request can reach it. */
+  readonly isReachable: boolean;
+}
+
 export class Homes {
+  readonly waiters: Waiters = new Waiters();
   readonly #access: Access;
   /** The names of the existing registers with a `Home`, with the time at which this node first noticed them. */
   readonly #homeRegisters = new Map<string, number>();
-  /** Keys of documents that callers of this node need. */
-  readonly #wanted = new Set<string>();
+  /** Keys of documents that callers of this node need, with the time of the first request. */
+  readonly #wanted = new Map<string, number>();
+  /** Whether a caller has needed a document since the last request was sent. */
+  #mustRequest = false;
   /** Nodes whose requests are not answered. */
   readonly #requesters = new Set<string>();
   #now = 0;
@@ -84,28 +98,46 @@ export class Homes {
     return home === undefined ? this.#access.rights.owns(part) : this.#isSelf(home);
   }
 
-  /** The node that may hand out a document, and whether it runs. The name is empty if there is no such node yet. */
-  homeOf(key: string): { readonly node: string; readonly isRunning: boolean } {
+  /** Returns a function that finds the homes of documents at other nodes. It is valid until this step ends. */
+  finder(): (key: string) => OtherHome {
     const { replica } = this.#access;
-    const { part, register } = partAndRegisterOf(key);
-    const home = this.#homeIn(register);
-    if (home !== undefined)
-      return { node: home.node, isRunning: replica.actors.nodes.running(home.node) === home.incarnation };
-    const { node, incarnation } = readOwnerships(replica)[part] as Actor;
-    const isOwner = (server: Actor): boolean => server.node === node && server.incarnation === incarnation;
-    return { node, isRunning: replica.cluster.servers().some(isOwner) };
+    const { actors, cluster } = replica;
+    let unreachable: readonly string[] | undefined;
+    const otherHome = (node: string, isRunning: boolean): OtherHome => ({
+      node,
+      isReachable: isRunning && !(unreachable ??= cluster.unreachable()).includes(node),
+    });
+    const owner = (part: number): OtherHome => {
+      const { node, incarnation } = readOwnerships(replica)[part] as Actor;
+      const isOwner = (server: Actor): boolean => server.node === node && server.incarnation === incarnation;
+      return otherHome(node, cluster.servers().some(isOwner));
+    };
+    const owners: OtherHome[] = [];
+    return (key) => {
+      const { part, register } = partAndRegisterOf(key);
+      const home = this.#homeIn(register);
+      if (home === undefined) return (owners[part] ??= owner(part));
+      return otherHome(home.node, actors.nodes.running(home.node) === home.incarnation);
+    };
   }
 
-  /** Requests a document from its home. Returns false if the next request names it already, or is full. */
+  /** Requests a document from its home. Returns false if it is requested already, or the request is full. */
   request(key: string): boolean {
-    if (this.#wanted.has(key) || this.#wanted.size === MAX_REQUESTED) return false;
-    this.#wanted.add(key);
+    this.#mustRequest = true;
     this.#access.replica.changes.requestStep();
+    if (this.#wanted.has(key) || this.#wanted.size === MAX_REQUESTED) return false;
+    this.#wanted.set(key, this.#now);
     return true;
+  }
+
+  /** Sends the next request without the usual pause, because a caller waits for nothing else. */
+  hurry(): void {
+    this.#requestedAt = Number.NEGATIVE_INFINITY;
   }
 
   /** Must be called when this node hands out a document, in the same transaction. */
   noteTaken(key: string): void {
+    this.#wanted.delete(key);
     const { register } = partAndRegisterOf(key);
     if (this.#homeRegisters.has(register)) this.#open(register).delete();
   }
@@ -126,6 +158,7 @@ export class Homes {
   /** Sends and answers requests. @param now milliseconds of a monotonic clock */
   run(now: number): void {
     this.#now = now;
+    this.waiters.advance(now);
     const { isFenced, replica } = this.#access;
     if (isFenced || replica.overlay !== undefined || !replica.cluster.isServing()) return;
     this.#sendRequest();
@@ -135,10 +168,13 @@ export class Homes {
   }
 
   #sendRequest(): void {
-    if (this.#wanted.size === 0 || this.#now - this.#requestedAt < REQUEST_MS) return;
-    this.#requestedAt = this.#now;
-    this.#open<string[]>(REQUEST_PREFIX + this.#access.replica.node).set([...this.#wanted]);
-    this.#wanted.clear();
+    if (this.#now - this.#requestedAt < REQUEST_MS) return;
+    if (this.#mustRequest && this.#wanted.size > 0) {
+      this.#requestedAt = this.#now;
+      this.#open<string[]>(REQUEST_PREFIX + this.#access.replica.node).set([...this.#wanted.keys()]);
+    }
+    this.#mustRequest = false;
+    for (const [key, since] of this.#wanted) if (this.#now - since >= WANTED_MS) this.#wanted.delete(key);
   }
 
   #returnUnusedDocuments(): void {
@@ -154,7 +190,7 @@ export class Homes {
     for (const key of this.#open<string[]>(REQUEST_PREFIX + node).get() ?? []) {
       const { register } = partAndRegisterOf(key);
       const isKept = this.#now - (this.#homeRegisters.get(register) ?? Number.NEGATIVE_INFINITY) < KEPT_MS;
-      if (isKept || !this.isHere(key) || !this.#exists(key)) continue;
+      if (isKept || !this.#exists(key) || !this.isHere(key)) continue;
       this.#open<Home>(register).set({ key, node, incarnation });
     }
   }
@@ -194,6 +230,6 @@ export class Homes {
 /** The part of the initial rights that decides about a document, and the name of the register for its next home. */
 function partAndRegisterOf(key: string): { readonly part: number; readonly register: string } {
   const bytes = utf8(key);
-  const [first, second] = SEEDS.map((seed) => hashBytes(bytes, 0, bytes.length, seed) >>> 0) as [number, number];
+  const [first, second] = [partHash(bytes), hashBytes(bytes, 0, bytes.length, SECOND_SEED) >>> 0];
   return { part: first % PARTS, register: `${HOME_PREFIX}${first.toString(RADIX)}-${second.toString(RADIX)}` };
 }

@@ -23,38 +23,66 @@ export interface StandardSchema<T> {
 
 /** Errors: BAD_ARGUMENT. */
 export function checkSchema<T>(schema: StandardSchema<T>): StandardSchema<T> {
-  const isSchema = (typeof schema === 'object' && schema !== null) || typeof schema === 'function';
-  if (isSchema && typeof schema['~standard']?.validate === 'function') return schema;
-  throw wrongArgument('schema must be a validator that follows Standard Schema', schema);
+  if (typeof (schema as StandardSchema<T> | null)?.['~standard']?.validate === 'function') return schema;
+  throw wrongSchema(schema);
 }
 
-/** Returns the document as the validator returns it. Errors: BAD_VALUE, which lists what is wrong. */
-export function validate<T>(schema: StandardSchema<T>, key: string, document: unknown): T {
-  const result = schema['~standard'].validate(document);
-  if ('then' in result)
-    throw new MerganserError('BAD_ARGUMENT', 'the schema returned a promise; documents need a synchronous validator');
-  if (result.issues === undefined) return result.value;
-  throw new MerganserError(
-    'BAD_VALUE',
-    `${describeValue(key)} is not valid: ${result.issues.map(describeIssue).join('; ')}`,
-  );
+function wrongSchema(schema: unknown): MerganserError {
+  return wrongArgument('schema must be a synchronous validator that follows Standard Schema', schema);
 }
 
 /**
- * Checks a document as it will be after some changes. Returns the changed fields that have a value, as the validator
- * returns them. Errors: those of `validate`.
+ * Returns the document as the validator returns it, or unchanged if none of its issues is refused. Errors: BAD_VALUE, which
+ * lists what is wrong.
+ */
+export function validate<T>(
+  schema: StandardSchema<T>,
+  key: string,
+  document: unknown,
+  isRefused: (issue: Issue) => boolean = () => true,
+): T {
+  const result = resultOf(schema, document);
+  if (result.issues === undefined) return result.value;
+  const issues = result.issues.filter(isRefused);
+  if (issues.length === 0 && result.issues.length > 0) return document as T;
+  throw new MerganserError('BAD_VALUE', `${describeValue(key)} is not valid: ${issues.map(describeIssue).join('; ')}`);
+}
+
+/**
+ * Checks a document as it will be after some changes. Returns the changes as the validator converts them, without the
+ * fields that it strips. Errors: those of `validate`.
+ *
+ * A document may be invalid before, because another program wrote it, or after a merge. Its faults in other fields must
+ * not refuse the changes: it could then not be taken, and would block its queue.
  */
 export function validateChanges<T extends object>(
   schema: StandardSchema<T>,
   key: string,
   document: object,
-  changes: object,
-): Readonly<Record<string, unknown>> {
-  const valid = withoutUndefined(validate(schema, key, withoutUndefined({ ...document, ...changes })));
-  return Object.fromEntries(Object.entries(valid).filter(([field]) => Object.hasOwn(changes, field)));
+  changes: Partial<T>,
+): Partial<T> {
+  let oldIssues: readonly string[] | undefined;
+  const isNew = (issue: Issue): boolean =>
+    Object.hasOwn(changes, stepsOf(issue)[0] as string) ||
+    !(oldIssues ??= resultOf(schema, document).issues?.map(describeIssue) ?? []).includes(describeIssue(issue));
+  const valid = validate(schema, key, withoutUndefined({ ...document, ...changes }), isNew);
+  return Object.fromEntries([
+    ...Object.entries(changes).filter(([, value]) => value === undefined),
+    ...Object.entries(valid).filter(([field]) => Object.hasOwn(changes, field)),
+  ]) as Partial<T>;
 }
 
-function describeIssue({ message, path = [] }: Issue): string {
-  const steps = path.map((step) => String(typeof step === 'object' ? step.key : step));
-  return steps.length === 0 ? message : `${steps.join('.')}: ${message}`;
+function resultOf<T>(schema: StandardSchema<T>, document: unknown): Result<T> {
+  const result = schema['~standard'].validate(document);
+  if (!('then' in result)) return result;
+  throw wrongSchema(schema);
+}
+
+function stepsOf({ path = [] }: Issue): string[] {
+  return path.map((step) => String(typeof step === 'object' ? step.key : step));
+}
+
+function describeIssue(issue: Issue): string {
+  const steps = stepsOf(issue);
+  return steps.length === 0 ? issue.message : `${steps.join('.')}: ${issue.message}`;
 }

@@ -2,9 +2,10 @@
  * Chooses the document that `Collection.take` returns. Each document has one *home*, the only node that may hand it out
  * (homes.ts), so two regions never take the same document. The *candidates* are the documents that match the query.
  *
- * Example: the calls 17 and 18 are queued, and an agent in `eu` calls `take`. If `eu` is the home of 18, the agent gets
- * 18 at once. If `us` is the home of both, `eu` requests 17 from `us`, and `take` fails with INSUFFICIENT_RIGHTS. The
- * agent's client retries until `eu` has become the home of 17.
+ * Example: the calls 17 and 18 are queued, and an agent in `eu` calls `take`. `us` is the home of 17, so `eu` requests 17
+ * from `us`, and `take` fails with INSUFFICIENT_RIGHTS. The agent's client retries until `eu` has become the home of 17.
+ * If the agent cannot wait, if it competes with others (waiters.ts), or if `us` is unreachable, it gets 18 instead,
+ * provided that `eu` is the home of 18.
  */
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
@@ -13,9 +14,24 @@ import { NO_CELL } from '../cells.js';
 import { type ClusterView, MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
 import { type Catalog, catalogOf } from './catalog.js';
 import type { CheckedQuery } from './query.js';
+import type { Waiter } from './waiters.js';
 
+/** A call of `take`. */
+export interface Taking {
+  readonly collection: string;
+  readonly query: CheckedQuery;
+  /** Whether the caller ignores homes. */
+  readonly atLeastOnce: boolean;
+  /** Undefined if the caller cannot wait. */
+  readonly waiter: Waiter | undefined;
+}
+
+/** A caller that has time to wait looks no further than this many documents that it can request. */
+const MAX_REQUESTABLE = 256;
+/** The position of the later document that a competing caller requests doubles in this time. */
+const DOUBLING_MS = 100;
 /** The result limits of successive searches. The first is small, because an early candidate is usually available. */
-const LIMITS = [4, 256, Number.POSITIVE_INFINITY];
+const LIMITS = [4, MAX_REQUESTABLE, Number.POSITIVE_INFINITY];
 
 /** Yields the candidates in the query's order. Each search starts from the beginning, so candidates can repeat. */
 export function* candidatesFor(catalog: Catalog, collection: string, query: CheckedQuery): Generator<number> {
@@ -32,8 +48,7 @@ export function* candidatesFor(catalog: Catalog, collection: string, query: Chec
  */
 export function* candidatesInSteps(
   access: Access,
-  { filters }: CheckedQuery,
-  atLeastOnce: boolean,
+  { query: { filters }, atLeastOnce, waiter }: Taking,
   search: (limit: number) => Steps<number[]>,
 ): Steps<number[]> {
   const { replica } = access;
@@ -48,6 +63,9 @@ export function* candidatesInSteps(
       const left = found.filter((document) => !dropped.cells.has(document) && documents.matches(document, filters));
       const isComplete = found.length < limit && (left.length > 0 || found.length === 0);
       if (isComplete || left.some(mayTake)) return left;
+      if (limit < MAX_REQUESTABLE || !homes.waiters.hasTime(waiter)) continue;
+      const homeOf = homes.finder();
+      if (left.some((document) => homeOf(replica.cells.name(document)).isReachable)) return left;
     } finally {
       dropped.end();
     }
@@ -55,28 +73,48 @@ export function* candidatesInSteps(
 }
 
 /**
- * Returns the first candidate whose home is this node, or NO_CELL if there are no candidates. `atLeastOnce` ignores
- * homes. Errors: INSUFFICIENT_RIGHTS if other nodes are the homes of all candidates.
+ * Returns the first candidate whose home is this node, or NO_CELL if there are no candidates. Errors:
+ * INSUFFICIENT_RIGHTS if other nodes are the homes of all candidates, or if the caller must wait for an earlier one.
  */
-export function chooseToTake(
-  access: Access,
-  collection: string,
-  candidates: Iterable<number>,
-  atLeastOnce: boolean,
-): number {
+export function chooseToTake(access: Access, taking: Taking, candidates: Iterable<number>): number {
+  const { collection, query, atLeastOnce, waiter } = taking;
   const { cells, cluster } = access.replica;
   const { homes } = catalogOf(access);
-  let hasRequested = false;
+  const { waiters } = homes;
+  const hasTime = waiters.hasTime(waiter);
+  const homeOf = homes.finder();
   const otherHomes = new Set<string>();
+  const requestable = new Set<string>();
+  let chosen = NO_CELL;
   for (const document of candidates) {
     const key = cells.name(document);
-    if (atLeastOnce || homes.isHere(key)) return document;
-    const { node, isRunning } = homes.homeOf(key);
+    if (atLeastOnce || homes.isHere(key)) {
+      chosen = document;
+      break;
+    }
+    const { node, isReachable } = homeOf(key);
     otherHomes.add(node);
-    // A caller needs one document, so each call requests at most one.
-    if (isRunning && !hasRequested) hasRequested = homes.request(key);
+    if (!isReachable || requestable.size === MAX_REQUESTABLE) continue;
+    requestable.add(key);
+    if (!hasTime) continue;
+    if (requestable.size === MAX_REQUESTABLE) break;
+    if (requestable.size > 1 || query.order === undefined || !waiters.waitFor(waiter, collection, key)) continue;
+    if (waiters.waitedMs(waiter) === 0) homes.hurry();
+    break;
   }
-  if (otherHomes.size === 0) return NO_CELL;
+  // A caller needs one document, so it requests the first one that is not requested yet.
+  const keys = [...requestable];
+  keys.some((key) => homes.request(key));
+  if (chosen !== NO_CELL || otherHomes.size === 0) {
+    if (waiter !== undefined) waiters.noteServed(waiter);
+    return chosen;
+  }
+  if (waiter !== undefined) {
+    waiters.noteRefused(waiter);
+    // Callers at the home may take the first documents faster than a request travels, but they reach later ones later.
+    const later = keys[Math.min(keys.length, 2 ** Math.floor(waiters.waitedMs(waiter) / DOUBLING_MS)) - 1];
+    if (later !== undefined) homes.request(later);
+  }
   throw refusal(cluster, collection, otherHomes);
 }
 

@@ -73,6 +73,11 @@ export class InitialRights {
     return this.#ownedAtLastCheck & this.#ownPartsIn(readOwnerships(this.#replica));
   }
 
+  /** The parts that this node owned at the last check. Unlike `ownParts`, this reads nothing, and may name too many. */
+  get recentParts(): PartSet {
+    return this.#neverHadCluster ? ALL_PARTS : this.#ownedAtLastCheck;
+  }
+
   /**
    * The reserve: how many rights in these parts this node may spend before another node knows the counter.
    * @param total the initial rights of the counter, in all parts together

@@ -30,7 +30,7 @@
 import { bounded, generationOf } from '../../crdt/bounded.js';
 import { hasFreeParts } from '../../crdt/bounded-rights.js';
 import type { Bounds, Side } from '../../crdt/escrow.js';
-import { hasPart } from '../../crdt/escrow-parts.js';
+import { ALL_PARTS, hasPart, NO_PARTS, type PartSet } from '../../crdt/escrow-parts.js';
 import type { CellWriter } from '../cell-writer.js';
 import { startOrEvict } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
@@ -218,7 +218,13 @@ export class Rights {
 
   /** Whether this node owns the part of the initial rights with this number. */
   owns(part: number): boolean {
-    return hasPart(this.#initialRights.ownParts, part);
+    return hasPart(this.#initialRights.recentParts, part) && hasPart(this.#initialRights.ownParts, part);
+  }
+
+  /** The parts in which new documents of this node belong (collections/key-parts.ts); none if any part will do. */
+  get partsForNewIds(): PartSet {
+    const parts = this.#initialRights.recentParts;
+    return parts === ALL_PARTS ? NO_PARTS : parts;
   }
 
   /** Whether this node will soon take over the rights of its earlier actors, and can then hand them over. */

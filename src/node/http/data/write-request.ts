@@ -27,6 +27,7 @@ import type { Gateway } from '../../clients/gateway.js';
 import { performTransaction, performWrite } from '../../clients/operations.js';
 import type { ClientSession } from '../../clients/session.js';
 import { VersionReader } from '../../../store/key-version.js';
+import { RIGHTS_MS } from '../../waits.js';
 import { type Address, addressIn } from './address.js';
 import { refuseTtl, ttlIn } from './cache-control.js';
 import type { Command } from './command.js';
@@ -184,12 +185,13 @@ export class WriteRequest {
 
   /** Hands out a document of a collection, and keeps it as the session's result in the same transaction. */
   #take(operation: Operation, session: ClientSession | undefined): Steps<Reply> {
-    return takeDocument(this.#gateway.store, operation, (json, prefix) => {
+    const keep = (json: object | undefined, prefix: string): Reply => {
       if (json === undefined) return DONE;
       const reply: Reply = { status: 200, json };
       session?.results.keep(ONLY_WRITE, reply, prefix);
       return reply;
-    });
+    };
+    return takeDocument(this.#gateway.store, operation, keep, { id: this.#request, timeoutMs: RIGHTS_MS });
   }
 
   /** The value of the body, or the steps that read it. Errors: those of the body; MethodRefused; NOT_ALLOWED. */
