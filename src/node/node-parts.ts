@@ -291,6 +291,11 @@ export class NodeParts {
       },
       uploadFailed: (bucket, key, { code, message }) =>
         log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
+      orderUnprotected: (bucket, key, cause) =>
+        log.warn(
+          { bucket, key, cause },
+          'changes go to a backing store without a condition, and can replace later ones',
+        ),
     });
   }
 

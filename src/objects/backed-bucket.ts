@@ -53,6 +53,7 @@ interface Storage extends CacheStorage, TombstoneStorage {
   /** Whether the node has received the records of its cluster since its start. */
   readonly isReady: () => boolean;
   uploadFailed(this: void, bucket: string, key: string, error: MerganserError): void;
+  orderUnprotected(this: void, bucket: string, key: string, cause: string): void;
 }
 
 export class BackedBucket {
@@ -77,7 +78,8 @@ export class BackedBucket {
     this.#options = options;
     this.#storage = storage;
     this.isWriteThrough = options.isWriteThrough;
-    this.#order = new WriteOrder({ backing, now: () => records.nextTimestamp(), caughtUp });
+    const warn = (key: string, cause: string): void => storage.orderUnprotected(bucket, key, cause);
+    this.#order = new WriteOrder({ backing, now: () => records.nextTimestamp(), caughtUp, warn });
     this.cache = new BackedCache(options, storage, this.#closed.signal);
     this.tombstones = new Tombstones(bucket, storage, this.#order);
     this.#queue = new UploadQueue(

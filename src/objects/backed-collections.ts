@@ -11,9 +11,14 @@
  * Example: two regions change different fields of a document while they cannot reach each other, and each saves its
  * version. When they meet again, the merged document has the checksum of neither, and is saved once more.
  *
+ * A deletion writes a saved record too, a *deletion marker*, because it can delete the object of a version that another
+ * region has saved concurrently. That version survives as a document, and the marker beside its saved record makes it
+ * unsaved. The owner removes a marker once no concurrent record can arrive any more (`forgetDeletions`).
+ *
  * Invariants: loading never replaces an unsaved change, and the expiry of a document never deletes its object.
  * Cost: some microseconds for each changed document, and for each of all documents after a node has come or gone.
  */
+import { isDeepStrictEqual } from 'node:util';
 import {
   type BackingRequest,
   checkCollectionName,
@@ -29,6 +34,7 @@ import type { Engine } from '../store/engine.js';
 import type { BackedBucket } from './backed-bucket.js';
 import type { StoredObject } from './backing/whole-object.js';
 import { type Cluster, chooseNode } from './copies.js';
+import { Deliveries, type Replication } from './deliveries.js';
 import {
   documentKeyOf,
   type DocumentObject,
@@ -39,7 +45,7 @@ import {
   valueAt,
   writeFrom,
 } from './document-objects.js';
-import type { Records } from './records.js';
+import type { Records, SavedRecord } from './records.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
 
@@ -53,9 +59,11 @@ const PAGE = 1000;
 const AT_ONCE = 16;
 /** While a bucket has more waiting uploads, documents wait before they become objects, which would take memory. */
 const MAX_UPLOADS = 1000;
+/** A checksum that no document has. */
+const NO_MD5 = '';
 
 /** The parts of the object storage that collections use. */
-interface Storage {
+interface Storage extends Replication {
   readonly store: Engine;
   readonly records: Records;
   readonly cluster: Cluster;
@@ -77,6 +85,8 @@ export class BackedCollections {
   #changes: ChangedKeys | undefined;
   /** Documents whose saved record has changed since the last `follow`. */
   readonly #withChangedRecord = new Set<string>();
+  /** The saved records of this node's documents that consist of deletion markers only. */
+  readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
   #hasNewPolicy = true;
   /** The nodes that were up at the last `follow`, sorted. The owners of documents are chosen among them. */
   #nodes: readonly string[] = [];
@@ -86,6 +96,7 @@ export class BackedCollections {
 
   constructor(storage: Storage) {
     this.#storage = storage;
+    this.#markers = new Deliveries(storage);
     storage.store.watchReservedNames(POLICIES.slice(0, WATCHED_CHARACTERS), (name) => {
       this.#hasNewPolicy ||= name.startsWith(POLICIES);
     });
@@ -154,7 +165,10 @@ export class BackedCollections {
       // The loaded version gets an old timestamp, so that a concurrent change in another region wins over it.
       store.replica.clock.backdated(() => (found === undefined ? store.delete(key) : writeFrom(store, key, found)));
       const expires = store.expiryTime(key);
-      this.#noteSaved(bucket, key, objectAt(store, key), expires);
+      const loaded = objectAt(store, key);
+      // After a recent deletion, the object may be an old write that a tombstone deletes. So it counts as unsaved.
+      const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isMarker);
+      this.#noteSaved(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires);
     });
     return valueAt(store, key);
   }
@@ -206,6 +220,19 @@ export class BackedCollections {
   async hasten(): Promise<void> {
     await this.follow();
     for (const queue of this.#queues.values()) queue.hasten();
+  }
+
+  /** Removes the deletion markers that all members have received. Call it after `follow`. */
+  async forgetDeletions(): Promise<void> {
+    const { records } = this.#storage;
+    const delivered = await this.#markers.take();
+    const turn = new Turn();
+    for (const [key, { bucket, versions }] of delivered) {
+      if (turn.isOver) await turn.next();
+      if (this.#isStopped || records.isFenced) return;
+      const register = records.saved(bucket, key);
+      if (isDeepStrictEqual(register.values(), versions)) register.delete();
+    }
   }
 
   async #follow(): Promise<void> {
@@ -267,7 +294,7 @@ export class BackedCollections {
     return this.#storage.store.collection(collection).policy().backing;
   }
 
-  /** Queues those of the documents that this node owns and that are unsaved. */
+  /** Queues those of the documents that this node owns and that are unsaved, and notes their deletion markers. */
   async #examine(keys: Iterable<string>): Promise<void> {
     const turn = new Turn();
     for (const key of keys) {
@@ -276,6 +303,8 @@ export class BackedCollections {
       if (bucket === undefined || !this.#isOwner(key) || this.#isStopped) continue;
       const isExpiryRecorded = this.#noteExpiry(bucket, key);
       if (!isExpiryRecorded || this.#isUnsaved(bucket, key)) this.#queueOf(bucket).add(key, Date.now());
+      const versions = this.#storage.records.saved(bucket, key).values();
+      if (versions.length > 0 && versions.every(isMarker)) this.#markers.add(key, { bucket, versions });
     }
   }
 
@@ -288,7 +317,7 @@ export class BackedCollections {
     // Read first, because the document can expire at any moment.
     const expires = store.expiryTime(key);
     const versions = records.saved(bucket, key).values();
-    if (versions.every((record) => record.expires === expires)) return true;
+    if (versions.every((record) => isMarker(record) || record.expires === expires)) return true;
     const object = objectAt(store, key);
     if (object === undefined) return false;
     // The new record replaces all versions. It keeps a checksum that differs, so an unsaved document stays unsaved.
@@ -321,7 +350,7 @@ export class BackedCollections {
     const now = Math.max(Date.now(), store.replica.expiryIndex.clock.now());
     const mayBeEvicted = store.replica.caches?.holds(key) === true && versions.some(({ isRegister }) => isRegister);
     const mayBeExpired = versions.some(({ expires = Number.POSITIVE_INFINITY }) => expires <= now);
-    return versions.length > 0 && !mayBeEvicted && !mayBeExpired;
+    return !versions.every(isMarker) && !mayBeEvicted && !mayBeExpired;
   }
 
   /** Passes the present version of a document to its bucket. */
@@ -340,16 +369,28 @@ export class BackedCollections {
         'VALUE_TOO_LARGE',
         `${key} has more than ${MAX_DOCUMENT_BYTES} bytes as JSON; divide it`,
       );
-    await this.#storage.change(bucket, objectKeyOf(key), object, () => this.#noteSaved(bucket, key, object, expires));
+    await this.#storage.change(bucket, objectKeyOf(key), object, () =>
+      object === undefined ? this.#noteDeleted(bucket, key) : this.#noteSaved(bucket, key, object, expires),
+    );
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
 
-  /** Writes the saved record of a document. @param object undefined if the document is gone; the record goes too */
+  /**
+   * Writes the saved record of a document.
+   * @param object undefined if the document is gone; the record goes too, unless it has a deletion marker
+   */
   #noteSaved(bucket: string, key: string, object: DocumentObject | undefined, expires: number | undefined): void {
     const register = this.#storage.records.saved(bucket, key);
-    if (object === undefined) return register.delete();
+    if (object === undefined)
+      return register.values().some(isMarker) ? this.#noteDeleted(bucket, key) : register.delete();
     const { md5, isRegister } = object;
     register.set({ md5, ...(isRegister && { isRegister }), ...(expires !== undefined && { expires }) });
+  }
+
+  /** Replaces the saved record of a document with a deletion marker. */
+  #noteDeleted(bucket: string, key: string): void {
+    const { records } = this.#storage;
+    records.saved(bucket, key).set({ md5: NO_MD5, deleted: records.nextTimestamp() });
   }
 
   /** The keys of a collection, in pages. */
@@ -376,6 +417,10 @@ export class BackedCollections {
       after = names[PAGE - 1];
     }
   }
+}
+
+function isMarker(record: SavedRecord): boolean {
+  return record.deleted !== undefined;
 }
 
 /** Errors: BAD_KEY, KEY_TOO_LONG. */

@@ -104,6 +104,8 @@ export interface ObjectsOptions {
   readonly trackDelivery: () => () => boolean;
   /** Receives the changes that could not be written to a backing store. upload-queue.ts says how often. */
   readonly uploadFailed?: (bucket: string, key: string, error: MerganserError) => void;
+  /** Receives the reasons for which changes go to a backing store without a condition. write-order.ts says how often. */
+  readonly orderUnprotected?: (bucket: string, key: string, cause: string) => void;
 }
 
 /** Limits the memory of `#followed` to about 25 MB. */
@@ -146,7 +148,7 @@ export class Objects implements ObjectStore {
     this.#records = new Records(options.store);
     this.#garbage = new Garbage(this.#slices);
     const receive = (name: string, bytes: Buffer): Promise<void> => this.#receive(name, bytes);
-    const { uploadFailed = () => undefined } = options;
+    const { uploadFailed = () => undefined, orderUnprotected = () => undefined } = options;
     this.#copies = new Copies(this.#cluster, options.copies, receive);
     this.#fetches = new Fetches(receive);
     this.buckets = {
@@ -179,15 +181,14 @@ export class Objects implements ObjectStore {
       caughtUp: options.caughtUp,
       trackDelivery: options.trackDelivery,
       uploadFailed,
+      orderUnprotected,
       maxKnown: Math.ceil(options.maxCached / (options.backed?.length ?? 1)),
     };
     this.#backed = new Map((options.backed ?? []).map((one) => [one.bucket, new BackedBucket(one, storage)]));
     this.collections = new BackedCollections({
+      ...storage,
       store: options.store,
-      records: this.#records,
-      cluster: this.#cluster,
       backed: this.#backed,
-      uploadFailed,
       change: (bucket, key, object, otherChanges) => this.#changeDocument(bucket, key, object, otherChanges),
     });
   }
@@ -279,6 +280,7 @@ export class Objects implements ObjectStore {
     this.#otherNames = names;
     if (haveNodesChanged) await this.#takeOver();
     await this.collections.follow();
+    await this.collections.forgetDeletions();
     for (const backed of this.#backed.values()) await backed.tombstones.follow();
   }
 

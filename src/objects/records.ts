@@ -84,6 +84,8 @@ export interface SavedRecord {
   readonly isRegister?: true;
   /** When the document expires, in milliseconds since 1970. */
   readonly expires?: number;
+  /** Set if the bucket has received a deletion, to a hybrid timestamp that tells deletions apart. `md5` is then empty. */
+  readonly deleted?: number;
 }
 
 /** The kinds of records that can be watched. */

@@ -7,45 +7,34 @@
  * object if it has this timestamp or an earlier one, and removes the tombstone. Later writes stay, and so do direct
  * writes and objects without a timestamp. Readers ignore tombstones.
  *
- * Each call of `follow` can move a tombstone one stage further:
- *
- *   `#new`          this node has noticed the tombstone
- *   `#delivering`   it waits until all members have it. While a member is down, tombstones collect here and in `#new`
- *   `#due`          it waits in a queue for the look into the store, only at the node that a hash chooses
- *
  * Cost: one request (HEAD) for each deletion of an object that a node has written; nothing on a node without members.
  */
 import { type Cluster, chooseNode } from './copies.js';
+import { Deliveries, type Replication } from './deliveries.js';
 import type { Records } from './records.js';
 import { Turn } from './turn.js';
 import { UploadQueue } from './upload-queue.js';
 import type { WriteOrder } from './write-order.js';
 
 /** The parts of the object storage that tombstones use. */
-export interface TombstoneStorage {
+export interface TombstoneStorage extends Replication {
   readonly records: Records;
   readonly cluster: Cluster;
   readonly hasMembers: () => boolean;
-  /** Waits for the records of all members. Returns false if a member is down or does not answer. */
-  readonly caughtUp: () => Promise<boolean>;
-  /** Returns a function that tells whether all members have received the records that this node has now. */
-  readonly trackDelivery: () => () => boolean;
   /** The most backed records of a bucket, and also the most tombstones. */
   readonly maxKnown: number;
 }
-
-/** The timestamps of tombstones, by the key of the object. */
-type Timestamps = Map<string, number>;
 
 export class Tombstones {
   readonly #bucket: string;
   readonly #storage: TombstoneStorage;
   readonly #order: WriteOrder;
-  /** The keys of all tombstones, in whichever stage. */
+  /** The keys of all tombstones. */
   readonly #keys = new Set<string>();
-  #new: Timestamps = new Map();
-  #delivering: { readonly timestamps: Timestamps; readonly isDelivered: () => boolean } | undefined;
-  readonly #due: Timestamps = new Map();
+  /** The timestamps of the tombstones that a member may still lack. */
+  readonly #deliveries: Deliveries<number>;
+  /** The timestamps of those that wait in the queue for the look into the store, at the node that a hash chooses. */
+  readonly #due = new Map<string, number>();
   /** Its failures are not reported: the store lacks no change, and the queue tries again. */
   readonly #queue = new UploadQueue(
     (key, signal) => this.#deleteAgain(key, signal),
@@ -56,6 +45,7 @@ export class Tombstones {
     this.#bucket = bucket;
     this.#storage = storage;
     this.#order = order;
+    this.#deliveries = new Deliveries(storage);
   }
 
   stop(): void {
@@ -82,28 +72,17 @@ export class Tombstones {
     const timestamp = this.timestampOf(key);
     if (timestamp === 0) {
       this.#keys.delete(key);
-      this.#new.delete(key);
+      this.#deliveries.delete(key);
     } else {
       this.#keys.add(key);
-      this.#new.set(key, timestamp);
+      this.#deliveries.add(key, timestamp);
     }
   }
 
-  /** Moves the tombstones to their next stage. Call it every second, while this node has all records. */
+  /** Queues the tombstones that all members have received. Call it every second, while this node has all records. */
   async follow(): Promise<void> {
-    const delivering = this.#delivering;
-    // The wait brings the backed record of an object that has come back, so that `#deleteAgain` can delete it too.
-    if (delivering?.isDelivered() === true && (await this.#storage.caughtUp())) {
-      this.#delivering = undefined;
-      await this.#queueOwn(delivering.timestamps);
-    }
-    if (this.#delivering !== undefined || this.#new.size === 0) return;
-    this.#delivering = { timestamps: this.#new, isDelivered: this.#storage.trackDelivery() };
-    this.#new = new Map();
-  }
-
-  /** Queues those tombstones for which the hash chooses this node. */
-  async #queueOwn(timestamps: Timestamps): Promise<void> {
+    // This also brings the backed record of an object that has come back, so that `#deleteAgain` can delete it too.
+    const timestamps = await this.#deliveries.take();
     const { cluster } = this.#storage;
     const nodes = [cluster.self, ...cluster.others().map(({ name }) => name)];
     const turn = new Turn();

@@ -12,6 +12,7 @@
  * Special cases:
  *
  *   an object without a timestamp    comes from another program, and counts as older than every change
+ *   an object that cannot be read    counts as one without a timestamp, and is replaced without a condition
  *   a timestamp in the future        may come from a wrong clock, see `#isLater`
  *   a deleted object                 leaves no timestamp in the store, see tombstones.ts
  *   a store without conditions       is protected only until the timestamp was read, see `#replace`
@@ -20,7 +21,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import type { BackedInfo, BackedPart, BackingStore } from './backing/backing-store.js';
-import { describeFailure } from './backing/failure.js';
+import { describeFailure, UnreadableObjectError } from './backing/failure.js';
 import type { Condition, StoredHeaders } from './object-store.js';
 
 const TIMESTAMP_HEADER = 'x-amz-meta-merganser-timestamp';
@@ -28,6 +29,12 @@ const TIMESTAMP_HEADER = 'x-amz-meta-merganser-timestamp';
 const DIRECT_SUFFIX = '-direct';
 /** How often a request is sent with a condition, before the attempt fails or the condition is left out. */
 const CONDITIONAL_ATTEMPTS = 3;
+/** How long a refused condition is left out, and how long the same warning is not repeated. */
+const PAUSE_MS = 600_000;
+
+type Stored = Pick<BackedInfo, 'etag' | 'headers'>;
+/** Stands for the description of an object that cannot be read. */
+const UNREADABLE: Stored = { etag: '', headers: {} };
 
 export interface WriteOrderOptions {
   readonly backing: BackingStore;
@@ -35,20 +42,25 @@ export interface WriteOrderOptions {
   readonly now: () => number;
   /** Waits for the records of all members. Returns false if a member is down or does not answer. */
   readonly caughtUp: () => Promise<boolean>;
+  /** Reports why a request has no condition: once in PAUSE_MS for each condition, and for all unreadable objects. */
+  readonly warn: (key: string, cause: string) => void;
 }
 
 /** A request that replaces or deletes an object. `stored` is the object in the store; undefined if there is none. */
 interface Replacement<T> {
   readonly kind: 'write' | 'delete';
   /** Whether the request should be sent at all. */
-  isWanted(stored: BackedInfo | undefined): boolean | Promise<boolean>;
+  isWanted(stored: Stored | undefined): boolean | Promise<boolean>;
   send(condition: Condition): Promise<T>;
 }
 
 export class WriteOrder {
   readonly #options: WriteOrderOptions;
-  /** The conditions that the store refuses although they hold, such as `delete ifMatch`. They are no longer sent. */
-  readonly #unsupported = new Set<string>();
+  /**
+   * When the pauses end, by `performance.now()`. Their names are `unreadable`, and the conditions that the store has
+   * refused although they held, such as `delete ifMatch`.
+   */
+  readonly #pauses = new Map<string, number>();
 
   constructor(options: WriteOrderOptions) {
     this.#options = options;
@@ -98,7 +110,7 @@ export class WriteOrder {
   async #deleteIf(
     key: string,
     signal: AbortSignal,
-    isWanted: (stored: BackedInfo) => boolean | Promise<boolean>,
+    isWanted: (stored: Stored) => boolean | Promise<boolean>,
   ): Promise<void> {
     try {
       await this.#replace(key, signal, {
@@ -119,7 +131,7 @@ export class WriteOrder {
    * that was wrong. A wrong clock must not cost an acknowledged change, so the node first waits for all records, which
    * advance its clock. Errors: BACKING_STORE_FAILED if a member does not answer, so that the change stays queued.
    */
-  async #isLater(stored: BackedInfo | undefined, timestamp: number): Promise<boolean> {
+  async #isLater(stored: Stored | undefined, timestamp: number): Promise<boolean> {
     const { now, caughtUp } = this.#options;
     const storedTimestamp = stored && timestampIn(stored.headers);
     if (storedTimestamp === undefined || storedTimestamp <= timestamp) return false;
@@ -135,22 +147,24 @@ export class WriteOrder {
    * again if the store refuses the condition. Returns undefined if the request is not wanted.
    *
    * Some stores refuse conditions that hold. So after several refusals during which the object has not changed, the
-   * request is sent without a condition.
+   * request is sent without a condition. The cause may pass, so the condition is tried again after PAUSE_MS.
    */
   async #replace<T>(key: string, signal: AbortSignal, request: Replacement<T>): Promise<T | undefined> {
     const versionsSeen = new Set<string>();
     for (let refusals = 0; ; refusals++) {
-      const stored = await this.#options.backing.info(key, signal);
+      const stored = await this.#describe(key, signal);
       if (!(await request.isWanted(stored))) return undefined;
       signal.throwIfAborted();
+      if (stored === UNREADABLE) return request.send({});
       versionsSeen.add(`${stored?.etag} ${stored?.headers[TIMESTAMP_HEADER]}`);
       const condition = stored === undefined ? { ifNoneMatch: ['*'] } : { ifMatch: [stored.etag] };
       const conditionName = `${request.kind} ${Object.keys(condition).join()}`;
       const isLastAttempt = refusals === CONDITIONAL_ATTEMPTS;
       if (isLastAttempt && versionsSeen.size > 1) throw describeFailure(new Error(`others keep changing ${key}`));
-      if (isLastAttempt || this.#unsupported.has(conditionName)) {
+      if (isLastAttempt || this.#isPaused(conditionName)) {
         const result = await request.send({});
-        this.#unsupported.add(conditionName);
+        if (isLastAttempt)
+          this.#pause(conditionName, key, `the store refuses a condition that holds (${conditionName})`);
         return result;
       }
       try {
@@ -159,6 +173,27 @@ export class WriteOrder {
         if (!mayConcernCondition(error)) throw error;
       }
     }
+  }
+
+  async #describe(key: string, signal: AbortSignal): Promise<Stored | undefined> {
+    try {
+      return await this.#options.backing.info(key, signal);
+    } catch (error) {
+      if (!(error instanceof UnreadableObjectError)) throw error;
+      this.#pause('unreadable', key, error.message);
+      return UNREADABLE;
+    }
+  }
+
+  #isPaused(name: string): boolean {
+    return performance.now() < (this.#pauses.get(name) ?? 0);
+  }
+
+  /** Begins a pause with a warning, unless that pause has begun already. */
+  #pause(name: string, key: string, cause: string): void {
+    if (this.#isPaused(name)) return;
+    this.#pauses.set(name, performance.now() + PAUSE_MS);
+    this.#options.warn(key, cause);
   }
 }
 

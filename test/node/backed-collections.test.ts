@@ -9,6 +9,7 @@ import {
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import type { Objects } from '../../src/objects/objects.js';
+import { Records } from '../../src/objects/records.js';
 import { run } from '../cli/run.js';
 import { testFolder } from '../objects/an-object-store.js';
 import { type S3Server, startS3InNewFolder } from '../objects/minio.js';
@@ -39,11 +40,13 @@ async function aBackedNode(options: NodeOptions = {}): Promise<MerganserNode> {
   return node;
 }
 
-async function twoRegions(): Promise<{ us: MerganserNode; eu: MerganserNode; link: DelayedLink }> {
+/** @param hasDisks whether each node accepts objects without the other */
+async function twoRegions(hasDisks = false): Promise<{ us: MerganserNode; eu: MerganserNode; link: DelayedLink }> {
   const link = new DelayedLink({ oneWayMs: 0 });
   onTestFinished(() => link.close());
-  const us = await aBackedNode({ region: 'us' });
-  const eu = await aBackedNode({ region: 'eu', advertise: [], join: [await link.urlTo(us.url)] });
+  const disk = async (): Promise<NodeOptions> => (hasDisks ? { data: await testFolder(), copies: 1 } : {});
+  const us = await aBackedNode({ region: 'us', ...(await disk()) });
+  const eu = await aBackedNode({ region: 'eu', advertise: [], join: [await link.urlTo(us.url)], ...(await disk()) });
   await eu.waitFor(us.store.token());
   return { us, eu, link };
 }
@@ -202,6 +205,48 @@ describe('a collection with a backing store', () => {
     link.heal();
     await reaches([us, eu], { 'calls/a.json': '{"eu":1,"us":1}', 'calls/b.json': '{"n":2}' });
     expect(us.store.collection('calls').get('b')).toEqual({ n: 2 });
+  });
+
+  it('saves a document again that survives its deletion in another region, and then forgets deletions', async () => {
+    const { us, eu, link } = await twoRegions(true);
+    const saved = vi.spyOn(Records.prototype, 'saved');
+    onTestFinished(() => saved.mockRestore());
+    const follow = (): Promise<unknown> => Promise.all([us, eu].map((node) => (node.objects as Objects).follow()));
+    link.cut('silence');
+    for (const node of [us, eu]) {
+      node.store.collection('calls').set('a', { by: node === us ? 'us' : 'eu' });
+      await node.backing('calls').save('a');
+    }
+    eu.store.collection('calls').delete('a');
+    // The second call finds nothing to save, and must not forget the deletion either.
+    for (let call = 0; call < 2; call++) await eu.backing('calls').save('a');
+    for (let round = 0; round < 3; round++) await follow();
+    expect(await stored()).toEqual({});
+    link.heal();
+    await meet(us, eu);
+    expect(await us.backing('calls').fresh('a')).toEqual({ by: 'us' });
+    await reaches([us, eu], { 'calls/a.json': '{"by":"us"}' });
+    await meet(us, eu);
+    us.store.collection('calls').delete('a');
+    await vi.waitFor(async () => {
+      await follow();
+      const ofNodes = [...new Set(saved.mock.contexts as Records[])];
+      expect(await Promise.all(ofNodes.map((records) => records.savedNames('', '', 1)))).toEqual([[], []]);
+    });
+    await reaches([us, eu], {});
+  });
+
+  it('saves a document that it loads while another region lacks its deletion', async () => {
+    const { eu, link, us } = await twoRegions(true);
+    link.cut('silence');
+    eu.store.collection('calls').set('a', { n: 1 });
+    await eu.backing('calls').save('a');
+    eu.store.collection('calls').delete('a');
+    await eu.backing('calls').save('a');
+    await storeElsewhere('calls/a.json', '{ "n": 2 }');
+    expect(await eu.backing('calls').fresh('a')).toEqual({ n: 2 });
+    link.heal();
+    await reaches([us, eu], { 'calls/a.json': '{"n":2}' });
   });
 
   it('counts nothing twice when it loads a counter that another region has changed or loaded', async () => {

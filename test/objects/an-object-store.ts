@@ -15,7 +15,7 @@ export const plain: PutOptions = { headers: {}, signal: never };
 
 type Replication = 'cluster' | 'isReady' | 'hasMembers' | 'caughtUp' | 'trackDelivery';
 
-export interface Storage extends Partial<Pick<ObjectsOptions, Replication>> {
+export interface Storage extends Partial<Pick<ObjectsOptions, Replication | 'orderUnprotected'>> {
   readonly store?: Engine;
   /** Undefined for a storage in memory. */
   readonly folder?: string;

@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type Serv
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { UnreadableObjectError } from '../../src/objects/backing/failure.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
 import { etagOfParts } from '../../src/objects/etag.js';
 import { inChunks, md5, never } from './an-object-store.js';
@@ -152,6 +153,22 @@ describe('a backing store in S3', () => {
     expect(await server.store.info('a', never)).toBeUndefined();
     server.answers = [unknown, OBJECT];
     expect(await server.store.info('a', never)).toMatchObject({ size: 10 });
+  });
+
+  it.each([
+    [403, 'AccessDenied', true],
+    [400, 'InvalidRequest', true],
+    [400, 'InvalidArgument', true],
+    [400, 'ExpiredToken', false],
+    [403, 'InvalidAccessKeyId', false],
+    [403, '', false],
+  ])('tells from a read whether %i (%s) for HEAD means an unreadable object', async (status, code, isUnreadable) => {
+    const server = await aServer();
+    const body = code === '' ? '<html><p>Forbidden</p></html>' : `<Error><Code>${code}</Code></Error>`;
+    server.answers = [answerWith(status, {}), answerWith(status, {}, body)];
+    const [result] = await Promise.allSettled([server.store.info('a', never)]);
+    expect(result.status === 'rejected' && result.reason instanceof UnreadableObjectError).toBe(isUnreadable);
+    expect(result.status).toBe('rejected');
   });
 
   it('does not decode the keys in a listing that the server has not encoded', async () => {

@@ -1,5 +1,7 @@
 /** The order in which changes reach a backing store that several nodes write to. */
 import { randomUUID } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { CreateBucketCommand } from '@aws-sdk/client-s3';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
@@ -9,7 +11,7 @@ import { SliceExchange } from '../../src/node/slice-exchange.js';
 import type { BackingStore } from '../../src/objects/backing/backing-store.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
-import type { Objects } from '../../src/objects/objects.js';
+import type { Objects, ObjectsOptions } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
 import { Engine } from '../../src/store/engine.js';
 import { aNode, holdMessages, urlOf } from '../node/nodes.js';
@@ -71,6 +73,7 @@ interface Circumstances {
   readonly haveAllAnswered?: boolean;
   /** Makes the node a member of a cluster, and says whether the other members have its writes. */
   readonly isDelivered?: () => boolean;
+  readonly orderUnprotected?: ObjectsOptions['orderUnprotected'];
 }
 
 /** A node that receives no records of others, and answers a change when the store has it. */
@@ -83,6 +86,7 @@ async function cutOff(backing: BackingStore, circumstances: Circumstances = {}):
     hasMembers: () => isDelivered !== undefined,
     caughtUp: () => Promise.resolve(haveAllAnswered),
     trackDelivery: () => isDelivered ?? (() => true),
+    orderUnprotected: circumstances.orderUnprotected ?? (() => undefined),
   });
   onTestFinished(() => objects.stop());
   await objects.start();
@@ -316,6 +320,30 @@ describe('a change of an object whose timestamp comes from a clock that was ahea
   });
 });
 
+describe('an object whose description cannot be read', () => {
+  it.each(['', 'a text of another program', 'x\u0001\0\0\0', 'null\u0004\0\0\0'])(
+    'is replaced and deleted in a folder (%j), with one warning',
+    async (content) => {
+      const [folder, orderUnprotected] = [await testFolder(), vi.fn<() => void>()];
+      const store = new FolderBacking(folder);
+      const objects = await cutOff(store, { orderUnprotected });
+      for (const text of ['new', undefined]) {
+        await writeFile(join(folder, 'k'), content);
+        await change(objects, text);
+        expect(await textIn(store)).toBe(text);
+      }
+      expect(orderUnprotected.mock.calls).toEqual([['box', 'k', expect.stringContaining('damaged')]]);
+    },
+  );
+
+  it('stays as it is if the store may only have failed for a moment', async () => {
+    const store = await aFolder();
+    const objects = await cutOff(viewOf(store, { info: () => Promise.reject(new Error('timeout')) }));
+    await expect(change(objects, 'new')).rejects.toThrow('timeout');
+    expect(await textIn(store)).toBeUndefined();
+  });
+});
+
 describe('the timestamp of an object', () => {
   it('is hidden from readers, who cannot choose it either', async () => {
     const store = await aFolder();
@@ -329,7 +357,7 @@ describe('the timestamp of an object', () => {
   });
 
   it.each(['VERSION_CHANGED', 'BAD_ARGUMENT'] as const)(
-    'reaches a store that refuses conditions with %s',
+    'reaches a store that refuses conditions with %s, which are logged and later sent again',
     async (code) => {
       const store = await aFolder();
       const write = vi.fn<BackingStore['write']>((key, parts, options) =>
@@ -337,12 +365,23 @@ describe('the timestamp of an object', () => {
           ? Promise.reject(new MerganserError(code, 'no'))
           : store.write(key, parts, options),
       );
-      const objects = await cutOff(viewOf(store, { write }));
+      const orderUnprotected = vi.fn<() => void>();
+      const objects = await cutOff(viewOf(store, { write }), { orderUnprotected });
       for (const text of ['first', 'second']) await change(objects, text);
       write.mockClear();
       await change(objects, 'third');
       expect(write).toHaveBeenCalledOnce();
       expect((await store.info('k', never))?.etag).toBe(md5(Buffer.from('third')));
+      expect(orderUnprotected.mock.calls).toEqual([
+        ['box', 'k', expect.stringContaining('ifNoneMatch')],
+        ['box', 'k', expect.stringContaining('ifMatch')],
+      ]);
+      const elapsed = performance.now.bind(performance);
+      const clock = vi.spyOn(performance, 'now').mockImplementation(() => elapsed() + HOUR_MS);
+      onTestFinished(() => clock.mockRestore());
+      write.mockClear().mockImplementation(store.write.bind(store));
+      await change(objects, 'fourth');
+      expect(write.mock.calls).toMatchObject([['k', expect.anything(), { ifMatch: [md5(Buffer.from('third'))] }]]);
     },
   );
 });

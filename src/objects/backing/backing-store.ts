@@ -37,7 +37,7 @@ export interface BackingStore {
   checkKey?(key: string): void;
   /** Whether the store may refuse this object at every attempt. The cluster then writes it before it answers. */
   mayRefuse?(key: string, headers: StoredHeaders, partSizes: readonly number[]): boolean;
-  /** Undefined if the object does not exist. */
+  /** Undefined if the object does not exist. After an `UnreadableObjectError`, the cluster may still replace it. */
   info(key: string, signal: AbortSignal): Promise<BackedInfo | undefined>;
   /**
    * Returns the bytes from `start` to the end, of which the caller may read only some. Undefined if the object does not

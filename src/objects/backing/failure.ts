@@ -1,6 +1,13 @@
 /** Converts the errors of backing stores into a `MerganserError` with the code BACKING_STORE_FAILED. */
 import { MerganserError } from '../../base/error.js';
 
+/** The store answers, but will never describe this object: it is damaged, or the node lacks a key or the permission. */
+export class UnreadableObjectError extends MerganserError {
+  constructor(reason: string) {
+    super('BACKING_STORE_FAILED', `an object in the backing store cannot be read: ${reason}`);
+  }
+}
+
 /** @param error of any kind; a `MerganserError` stays as it is */
 export function describeFailure(error: unknown): MerganserError {
   if (error instanceof MerganserError) return error;

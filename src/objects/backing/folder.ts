@@ -12,13 +12,14 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { type FileHandle, link, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { MerganserError } from '../../base/error.js';
+import { isPlainObject } from '../../base/argument.js';
 import { checkCondition } from '../condition.js';
 import { InOrder } from '../in-order.js';
 import type { Condition, ListOptions, ObjectPage } from '../object-store.js';
 import { ignoreMissing, PRIVATE_FILE, PRIVATE_FOLDER } from '../slices/disk-tier.js';
 import { syncFolder } from '../sync-folder.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
+import { UnreadableObjectError } from './failure.js';
 import { describeParts, joinParts, listKeys } from './kit.js';
 
 const LENGTH_BYTES = 4;
@@ -37,7 +38,10 @@ export class FolderBacking implements BackingStore {
   }
 
   async info(key: string): Promise<BackedInfo | undefined> {
-    const file = await open(this.#pathOf(key), 'r').catch(ignoreMissing);
+    const file = await open(this.#pathOf(key), 'r').catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'EACCES') throw new UnreadableObjectError(error.message);
+      return ignoreMissing(error);
+    });
     if (file === undefined) return undefined;
     try {
       return await infoIn(file);
@@ -108,7 +112,9 @@ export class FolderBacking implements BackingStore {
         // The file system may also lack hard links.
       }
     }
-    checkCondition(key, await this.info(key), condition);
+    // Without a condition, the write also replaces a file that cannot be read.
+    if ((condition.ifMatch ?? condition.ifNoneMatch) !== undefined)
+      checkCondition(key, await this.info(key), condition);
     signal.throwIfAborted();
     await rename(file, path);
   }
@@ -167,12 +173,23 @@ async function infoIn(file: FileHandle): Promise<BackedInfo> {
   const { size } = await file.stat();
   const length = (await readAt(file, size - LENGTH_BYTES, LENGTH_BYTES)).readUInt32LE();
   const descriptionStart = size - LENGTH_BYTES - length;
-  return JSON.parse((await readAt(file, descriptionStart, length)).toString()) as BackedInfo;
+  const description = await readAt(file, descriptionStart, length);
+  try {
+    const info: unknown = JSON.parse(description.toString());
+    if (isPlainObject(info)) return info as unknown as BackedInfo;
+  } catch {
+    // The description is no JSON.
+  }
+  throw damagedFile();
 }
 
 async function readAt(file: FileHandle, position: number, length: number): Promise<Buffer> {
+  if (position < 0) throw damagedFile();
   const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, position);
-  if (bytesRead < length || position < 0)
-    throw new MerganserError('BACKING_STORE_FAILED', 'a file of the folder is damaged');
+  if (bytesRead < length) throw damagedFile();
   return buffer;
+}
+
+function damagedFile(): UnreadableObjectError {
+  return new UnreadableObjectError('a file of the folder is damaged');
 }

@@ -26,6 +26,7 @@ import { compareNames, isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
 import { AS_STORED, DirectReads, type ReadConditions, type SentRequest } from './direct-reads.js';
+import { UnreadableObjectError } from './failure.js';
 import { UNSIGNED_PAYLOAD } from './signing.js';
 
 export interface S3Options {
@@ -78,6 +79,8 @@ const REFUSALS: Readonly<Partial<Record<string, ErrorCode>>> = {
   XMinioInvalidObjectName: 'BAD_KEY',
   XMinioInvalidResourceName: 'BAD_KEY',
 };
+/** The errors for the read of an object that the node may not read, or that has a key of another user (SSE-C). */
+const UNREADABLE = new Set(['AccessDenied', 'InvalidArgument', 'InvalidRequest']);
 
 /** The parameters that name an object. Here and below, names in upper case are those of the SDK. */
 interface Target {
@@ -185,10 +188,12 @@ export class S3Backing implements BackingStore {
       const { statusCode, headers } = (error as S3ServiceException).$response ?? {};
       // S3 gives each of its answers an id, and a proxy does not.
       if (statusCode === 404 && headers?.['x-amz-request-id'] !== undefined) return undefined;
-      if (statusCode !== 404 && statusCode !== 400) throw error;
+      if (statusCode !== 404 && statusCode !== 403 && statusCode !== 400) throw error;
     }
     // The answer to HEAD has no body, so only a read can tell what is missing or wrong.
-    const content = await this.read(key, 0, undefined, signal);
+    const content = await this.read(key, 0, undefined, signal).catch((error: Error) => {
+      throw UNREADABLE.has(error.name) ? new UnreadableObjectError(error.message) : error;
+    });
     (content?.body as IncomingMessage | undefined)?.destroy();
     return content?.info;
   }
