@@ -85,6 +85,8 @@ export class Catalog {
   #nextCell = NO_SCAN;
   /** The collections that the running scan completes, with their indexes at its start. */
   #scanned: (readonly [ListedCollection, readonly ValueIndex[]])[] = [];
+  /** The collections that wait for the next scan, because they or their indexes are new. */
+  readonly #toScan = new Set<ListedCollection>();
   /** Number of changed cells that the last `notify` has left unexamined. */
   #backlogAtNotify = 0;
   readonly #changedPolicies = new Set<string>();
@@ -207,7 +209,7 @@ export class Catalog {
     // The first collection can skip all earlier changes, because the scan of all cells finds their documents.
     if (this.#collections.isEmpty) this.#changedCells = new ChangesReader(changes, changes.seal());
     const collection = this.#collections.add(name);
-    this.#requestScan();
+    this.#requestScan(collection);
     this.#usePolicy(collection);
     changes.requestStep();
     return collection;
@@ -215,7 +217,7 @@ export class Catalog {
 
   /** Errors: MISSING_INDEX if the collection is large and was not used before. */
   search(name: string, query: CheckedQuery): Search {
-    return new Search(this.documents, this.#forQuery(name, query.mayScan), query);
+    return new Search(this.documents, this, this.#forQuery(name, query.mayScan), query);
   }
 
   // Live queries.
@@ -392,7 +394,7 @@ export class Catalog {
       const known = collection.allIndexes.find(
         ({ fields }) => indexId(fields.map(({ name }) => name)) === indexId(names),
       );
-      if (known === undefined) this.#requestScan();
+      if (known === undefined) this.#requestScan(collection);
       return known ?? new ValueIndex(names.map(parseField));
     });
     collection.indexes = collection.indexes.filter((index) => collection.allIndexes.includes(index));
@@ -474,15 +476,18 @@ export class Catalog {
   }
 
   /** Begins a scan. If one is running, `#endScan` begins the next. */
-  #requestScan(): void {
+  #requestScan(collection: ListedCollection): void {
+    this.#toScan.add(collection);
     if (this.#nextCell === NO_SCAN) this.#nextCell = FIRST_CELL;
   }
 
   /** Scans cells for new collections and indexes. */
   #scanCells(maxCells: number): void {
     if (this.#nextCell === NO_SCAN) return;
-    if (this.#nextCell === FIRST_CELL)
-      this.#scanned = this.#collections.where(({ needsScan }) => needsScan).map((each) => [each, each.allIndexes]);
+    if (this.#nextCell === FIRST_CELL) {
+      this.#scanned = Array.from(this.#toScan, (each) => [each, each.allIndexes]);
+      this.#toScan.clear();
+    }
     const { cells } = this.#access.replica;
     const extraReadsAtStart = this.documents.extraReads;
     let to = this.#nextCell + maxCells;
@@ -504,7 +509,7 @@ export class Catalog {
       collection.isComplete = true;
       collection.indexes = collection.allIndexes.filter((index) => indexes.includes(index));
     }
-    this.#nextCell = this.#collections.where(({ needsScan }) => needsScan).length > 0 ? FIRST_CELL : NO_SCAN;
+    this.#nextCell = this.#toScan.size > 0 ? FIRST_CELL : NO_SCAN;
   }
 
   /** Updates a key that has changed in its collection and the indexes, and informs the live queries. */

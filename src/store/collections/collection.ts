@@ -56,7 +56,8 @@ import { type CheckedQuery, checkCountQuery, checkQuery, type Query } from './qu
 import { checkSchema, type StandardSchema, validate, validateChanges } from './schema.js';
 import type { Form } from './documents.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
-import type { Explanation, Search } from './search.js';
+import { resultInSteps } from './result-in-steps.js';
+import type { Explanation, Item, Search } from './search.js';
 import { candidatesFor, candidatesInSteps, chooseToTake, type Taking } from './take.js';
 import type { Waiter } from './waiters.js';
 
@@ -314,27 +315,24 @@ export class Collection<T extends object = AnyDocument> {
   *findInSteps(query?: Query<T>): Batches<Entry<T>> {
     const checked = checkQuery(query ?? NO_OPTIONS);
     const { documents } = this.#catalog;
-    const found = yield* this.#whenComplete(() => this.#searchFor(checked).findInSteps());
-    const dropped = this.#access.replica.watchDrops();
-    try {
-      let part: Entry<T>[] = [];
-      let fields = 0;
-      for (const document of found) {
-        const { extraReads } = documents;
-        // The document may have changed during a pause.
-        if (dropped.cells.has(document) || !documents.matches(document, checked.filters)) continue;
+    const search = (rest: CheckedQuery): Steps<Item[]> =>
+      this.#whenComplete(() => this.#searchFor(rest).findItemsInSteps());
+    let part: Entry<T>[] = [];
+    let fields = 0;
+    let { extraReads } = documents;
+    for (const document of resultInSteps(documents, this.#prefix, checked, search)) {
+      if (typeof document === 'number') {
         const entry = this.#entryOf(document, 'for a client');
         part.push(entry);
-        fields += Object.keys(entry.doc).length + documents.extraReads - extraReads;
-        if (part.length < ITEMS_PER_STEP && fields < FIELDS_PER_STEP) continue;
+        fields += Object.keys(entry.doc).length;
+        if (part.length < ITEMS_PER_STEP && fields + documents.extraReads - extraReads < FIELDS_PER_STEP) continue;
         yield part;
         part = [];
         fields = 0;
-      }
-      yield part;
-    } finally {
-      dropped.end();
+      } else yield document;
+      ({ extraReads } = documents);
     }
+    yield part;
   }
 
   /** Like `count`, in steps. Waits for indexes as `findInSteps` does. */
@@ -458,10 +456,12 @@ export class Collection<T extends object = AnyDocument> {
     return this.#search({ ...checkOptions(query), scan: true }).explain();
   }
 
-  /** Like `explain`, in steps. Waits for indexes as `findInSteps` does. */
-  explainInSteps(query: Query<T>): Steps<Explanation> {
+  /** Like `explain`, in steps. Waits for new indexes, because later queries will use them. */
+  *explainInSteps(query: Query<T>): Steps<Explanation> {
     const checked = { ...checkQuery(query), mayScan: true };
-    return this.#whenComplete(() => this.#searchFor(checked).explainInSteps());
+    while (this.#catalog.isBuildingIndexOf(this.name)) yield LATER;
+    yield* this.#catalog.catchUp(this.name);
+    return yield* this.#searchFor(checked).explainInSteps();
   }
 
   /**

@@ -20,7 +20,7 @@ import { MapHandle } from '../handles/map.js';
 import { type Field, valueWithin } from './field.js';
 import { FieldNames } from './field-names.js';
 import { type Filter, isMatch } from './query.js';
-import { MAX_ORDERED_CHARACTERS } from './value-order.js';
+import { MAX_COMPARED_CHARACTERS } from './value-order.js';
 import type { IndexedValue } from './value-places.js';
 
 const REGISTER = registers.register.tag;
@@ -204,7 +204,7 @@ export class Documents {
     if (cell === undefined || !registers.readPrimitive(slots, cells.head(cell), this.#primitive))
       return this.valueOf(document, field);
     const { kind, start, end } = this.#primitive;
-    return kind === ANY_STRING && end - start <= MAX_ORDERED_CHARACTERS ? this.#primitive : this.#primitive.value;
+    return kind === ANY_STRING && end - start <= MAX_COMPARED_CHARACTERS ? this.#primitive : this.#primitive.value;
   }
 
   /**

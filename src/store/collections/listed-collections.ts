@@ -49,10 +49,6 @@ export class ListedCollection {
     return this.indexes.length < this.allIndexes.length;
   }
 
-  get needsScan(): boolean {
-    return !this.isComplete || this.hasUnbuiltIndex;
-  }
-
   get hasLiveQueries(): boolean {
     return this.live?.isEmpty === false;
   }
@@ -108,9 +104,12 @@ export class ListedCollections {
   /** At the limit, removes a collection that is unused. Returns whether there is room for another. */
   tryToMakeRoom(): boolean {
     if (!this.isFull) return true;
-    const [unused] = this.where(({ isUnused }) => isUnused);
-    if (unused !== undefined) this.#remove(unused);
-    return !this.isFull;
+    for (const collection of this.#byName.values()) {
+      if (!collection.isUnused) continue;
+      this.#remove(collection);
+      return true;
+    }
+    return false;
   }
 
   /**

@@ -1,8 +1,8 @@
 /**
  * Chooses the index for a query (search.ts runs it). An index fits if its first fields have equality conditions. The
  * following field can provide a range or the order. Of several indexes, the choice prefers, in this order: more
- * equalities, the order of a query with a limit, a range, fewer documents. An index can count its documents only if
- * each of its fields has an equality. If none of the equally good indexes can count, the first one wins.
+ * equalities, the order of a query with a limit, a range, fewer documents (by the index's estimate). Of indexes that
+ * cover the same conditions, the one with the fewest fields wins.
  *
  * An index that provides only the order is not used for a query without a limit. Such a query reads all documents in
  * any case, and sorts those that match.
@@ -39,6 +39,8 @@ const RANGE_WEIGHT = 1;
 
 /** Look-ups of one query, if more than one of its conditions allows several values. */
 const MAX_COMBINATIONS = 1000;
+/** The values of an index from which the number of documents of a plan is estimated, in a microsecond or two. */
+const SAMPLES = 64;
 /** One look-up that restricts nothing. */
 const EVERYTHING: readonly Lookup[] = [[]];
 
@@ -59,16 +61,20 @@ function fullScan({ filters, order }: CheckedQuery): Plan {
 
 function isBetter(plan: Plan, other: Plan): boolean {
   if (plan.benefit !== other.benefit) return plan.benefit > other.benefit;
-  return plan.benefit > 0 && listedDocuments(plan) < listedDocuments(other);
+  if (plan.index === undefined || other.index === undefined) return false;
+  const coverTheSame = plan.rest.length === other.rest.length && plan.rest.every((each) => other.rest.includes(each));
+  if (coverTheSame) return plan.index.fields.length < other.index.fields.length;
+  return listedDocuments(plan.index, plan) < listedDocuments(other.index, other);
 }
 
 /** How the query would use an index; undefined if it cannot. */
 function planWith(index: ValueIndex, { filters, order, limit }: CheckedQuery): Plan | undefined {
   const { equalities, lookups } = lookupsIn(index, filters);
-  // An index of a list field lacks the documents whose list is empty, so it needs an equality on that field.
-  if (index.hasList && index.fields.slice(equalities.length).some(({ isList }) => isList)) return undefined;
   const nextField = index.fields[equalities.length]?.name;
   const rangeFilter = filters.find(({ field, range }) => range !== undefined && field.name === nextField);
+  // An index of a list field lacks the documents whose list is empty, so it needs a condition on that field.
+  const fieldsWithCondition = equalities.length + (rangeFilter === undefined ? 0 : 1);
+  if (index.hasList && index.fields.slice(fieldsWithCondition).some(({ isList }) => isList)) return undefined;
   // Within one look-up, a field with an equality has a single value, so it is in order too.
   const providesOrder =
     order !== undefined &&
@@ -105,8 +111,8 @@ function lookupsIn(index: ValueIndex, filters: readonly Filter[]): { equalities:
   return { equalities, lookups };
 }
 
-/** Number of documents that the look-ups list; infinite unless they have a value for every field of the index. */
-function listedDocuments({ index, lookups }: Plan): number {
-  if (index === undefined || lookups[0]?.length !== index.fields.length) return Number.POSITIVE_INFINITY;
-  return lookups.reduce((sum, values) => sum + index.countEqual(values), 0);
+/** The estimated number of documents that the look-ups and the range of a plan list. */
+function listedDocuments(index: ValueIndex, { lookups, range }: Plan): number {
+  const samples = Math.ceil(SAMPLES / lookups.length);
+  return lookups.reduce((sum, values) => sum + index.estimate(values, range, samples), 0);
 }

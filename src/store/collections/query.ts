@@ -20,15 +20,7 @@ import { checkDefined, QUERY_OPTIONS } from '../../base/query-options.js';
 import type { Value } from '../../base/value.js';
 import { type Field, parseField, valueWithin } from './field.js';
 import type { Range } from './value-index.js';
-import {
-  compareStrings,
-  compareValues,
-  kindOf,
-  MAX_ORDERED_CHARACTERS,
-  NUMBER,
-  STRING,
-  UNORDERED,
-} from './value-order.js';
+import { compareStrings, compareValues, kindOf, MAX_COMPARED_CHARACTERS, NUMBER, STRING } from './value-order.js';
 
 /** A value that a condition can name. */
 export type Scalar = string | number | boolean | null;
@@ -263,10 +255,10 @@ function checkScalar(name: string, value: unknown): Value {
       'BAD_ARGUMENT',
       `the condition on ${name} contains a lone surrogate: ${describeValue(value)}`,
     );
-  if (kindOf(value) === UNORDERED)
+  if (typeof value === 'string' && value.length > MAX_COMPARED_CHARACTERS)
     throw new MerganserError(
       'BAD_ARGUMENT',
-      `a condition on ${name} takes at most ${MAX_ORDERED_CHARACTERS} characters`,
+      `a condition on ${name} takes at most ${MAX_COMPARED_CHARACTERS} characters`,
     );
   return value;
 }

@@ -10,22 +10,27 @@
  * then looked up in the second one.
  *
  * A query is refused once it has read `MAX_SKIPPED` documents that it does not return. So every query is fast without
- * indexes while a collection is small, and a missing index is an error instead of a slow node.
+ * indexes while a collection is small, and a missing index is an error instead of a slow node. The exception is *ties*:
+ * a page reads all documents that have the value of its first or last one, because no index orders them by id.
  */
 import { documentKey, documentPrefix } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
-import { ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
+import { forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
 import type { CellSet } from '../indexes/cell-set.js';
 import type { Documents } from './documents.js';
 import { type CheckedQuery, comparePlaces, type Filter, isMatch, type Order, type Place } from './query.js';
 import { choosePlan, type Lookup, type Plan } from './query-plan.js';
-import type { ValueIndex } from './value-index.js';
+import type { ValueIndex, Visit } from './value-index.js';
 import { compareValues } from './value-order.js';
 
 /** Reading this many documents takes a few milliseconds. */
 export const MAX_SKIPPED = 10_000;
 /** A query of a client that reads more documents pauses in between. */
 const READS_AT_ONCE = 512;
+/** A query with pauses first lists this many candidates in addition to twice its limit. */
+const SPARE_CANDIDATES = 2048;
+/** If that does not suffice, it multiplies their number by this. */
+const LISTING_GROWTH = 4;
 
 /** The remedy for a query that comes before the indexes are complete. */
 export const WAIT_OR_BUILD =
@@ -39,6 +44,12 @@ export interface Searched {
   readonly indexes: readonly ValueIndex[];
   /** Also those that are still being built. */
   readonly allIndexes: readonly ValueIndex[];
+}
+
+/** Maintains the indexes (catalog.ts). */
+interface Indexer {
+  /** In the last step, the indexes of the collection have the present values. */
+  catchUp(name: string): Steps<void>;
 }
 
 /** How a query uses the indexes. */
@@ -55,34 +66,51 @@ export interface Explanation {
 }
 
 /** A document with its place in the order. */
-interface Item extends Place {
+export interface Item extends Place {
   readonly document: number;
   /** The result of its second test; undefined before that. */
   stillMatches?: boolean | undefined;
 }
 
-/** Whether the items contain a whole page, so that the candidates from a position on need not be read. */
-type PageEndTest = (position: number, items: readonly Item[]) => boolean;
+/** Documents that a query with pauses has listed in one step, and reads in the following ones. */
+interface Listing {
+  readonly candidates: ArrayLike<number>;
+  /** Whether the index has further candidates. */
+  readonly isPartial: boolean;
+  /**
+   * The places of some candidates, by position. A page is complete if `limit` items precede such a place. Each has the
+   * empty id, so it precedes all documents with its value.
+   */
+  readonly pageEnds: ReadonlyMap<number, Place>;
+  /** The position of the first candidate that is not read yet. */
+  next: number;
+  /** The candidates before it that fulfil all conditions. */
+  items: Item[];
+}
 
 export class Search {
   readonly #documents: Documents;
+  readonly #indexer: Indexer;
   readonly #collection: Searched;
   readonly #query: CheckedQuery;
   readonly #plan: Plan;
   /** One test for each condition that the look-ups do not cover. */
   readonly #tests: ((document: number) => boolean)[];
-  /** Documents of earlier look-ups. An index of a list field, such as `skills[]`, has a document once per element. */
+  /** Documents that were visited. An index of a list field, such as `skills[]`, has a document once per element. */
   readonly #seen = new Set<number>();
   /** Number of documents that were read and are not returned. */
   #skipped = 0;
+  /** Those of them that no index could have saved. */
+  #ties = 0;
   /** Documents that `find` may still read. */
   #readsLeft: number = Number.POSITIVE_INFINITY;
   #extraReadsAtPause = 0;
   /** Whether `findInSteps` has reached the limit, so that it may have left out documents that match. */
   hasReachedLimit = false;
 
-  constructor(documents: Documents, collection: Searched, query: CheckedQuery) {
+  constructor(documents: Documents, indexer: Indexer, collection: Searched, query: CheckedQuery) {
     this.#documents = documents;
+    this.#indexer = indexer;
     this.#collection = collection;
     this.#query = query;
     this.#plan = choosePlan(collection.indexes, query);
@@ -129,38 +157,63 @@ export class Search {
 
   /**
    * Like `find`. A query that reads many documents pauses between them, and they can change meanwhile. So it tests all
-   * conditions in the documents, and again before it returns them. Listing the candidates takes only nanoseconds for
-   * each of them.
+   * conditions in the documents, and again before it returns them.
    */
   *findInSteps(): Steps<number[]> {
-    const found = this.findWithin(READS_AT_ONCE);
-    if (found === undefined) return yield* this.#findWithPauses();
-    this.hasReachedLimit = found.length >= this.#query.limit;
-    return found;
+    return (yield* this.findItemsInSteps()).map(({ document }) => document);
   }
 
-  *#findWithPauses(): Steps<number[]> {
-    this.#skipped = 0;
-    const dropped = this.#documents.watchDrops();
-    try {
-      const { limit } = this.#query;
-      const candidates = this.#candidates();
-      const isPageComplete = this.#pageEndTest(candidates);
-      let items: Item[] = [];
-      for (let next = 0; ;) {
-        next = yield* this.#readInSteps(candidates, next, items, isPageComplete, dropped.cells);
-        this.hasReachedLimit = items.length >= limit;
-        yield* this.#sortInSteps(items);
-        const { length } = items;
-        items = yield* this.#confirm(items, dropped.cells);
-        // Further candidates replace the documents that have left the result during a pause.
-        if (items.length === length || next === candidates.length) break;
-        // Confirming many documents takes pauses itself, so the search might never end if it confirmed them again.
-        if (limit < ITEMS_PER_STEP) for (const item of items) item.stillMatches = undefined;
+  /** Like `findInSteps`. In a query with pages, each item has the place by which its document was sorted. */
+  *findItemsInSteps(): Steps<Item[]> {
+    const found = this.findWithin(READS_AT_ONCE);
+    if (found === undefined) return yield* this.#findWithPauses();
+    const { limit, order, after } = this.#query;
+    this.hasReachedLimit = found.length >= limit;
+    return found.map((document) => this.#itemOf(document, after === undefined ? undefined : order));
+  }
+
+  /**
+   * Lists candidates, and then reads them in steps. The listing has no pause, so that it misses no document that moves
+   * within the index. It is much faster than reading, but must not cover a whole large index for a query with a limit.
+   * So the search lists a part, and begins again with a larger one if that does not suffice.
+   */
+  *#findWithPauses(): Steps<Item[]> {
+    const { isOrdered, lookups } = this.#plan;
+    const firstMax = 2 * this.#query.limit + Math.ceil(SPARE_CANDIDATES / lookups.length);
+    for (let max = isOrdered ? firstMax : Number.POSITIVE_INFINITY; ; max *= LISTING_GROWTH) {
+      this.#skipped = 0;
+      this.#ties = 0;
+      const dropped = this.#documents.watchDrops();
+      try {
+        const items = yield* this.#findAmong(this.#list(max), dropped.cells);
+        if (items !== undefined) return items;
+      } finally {
+        dropped.end();
       }
-      return items.slice(0, limit).map(({ document }) => document);
-    } finally {
-      dropped.end();
+      yield* this.#indexer.catchUp(this.#collection.name);
+    }
+  }
+
+  /** The result; undefined if it needs more candidates than were listed. */
+  *#findAmong(listings: readonly Listing[], dropped: ReadonlySet<number>): Steps<Item[] | undefined> {
+    const { limit } = this.#query;
+    for (;;) {
+      let items: Item[] = [];
+      for (const listing of listings) {
+        yield* this.#readInSteps(listing, items.length, dropped);
+        if (listing.isPartial && listing.next === listing.candidates.length) return undefined;
+        yield* forEachInSteps(listing.items, (item) => items.push(item));
+      }
+      this.hasReachedLimit = items.length >= limit;
+      yield* this.#sortInSteps(items);
+      const { length } = items;
+      items = yield* this.#confirm(items, dropped);
+      if (items.length === length || listings.every(({ next, candidates }) => next === candidates.length))
+        return items.slice(0, limit);
+      // Further candidates replace the documents that have left the result during a pause.
+      for (const listing of listings) listing.items = withoutLost(listing.items, dropped);
+      // Confirming many documents takes pauses itself, so the search might never end if it confirmed them again.
+      if (limit < ITEMS_PER_STEP) for (const item of items) item.stillMatches = undefined;
     }
   }
 
@@ -172,79 +225,90 @@ export class Search {
     else yield* sortInSteps(items, (a, b) => comparePlaces(order, a, b));
   }
 
-  /** The documents that the plan selects, each one once. Skips earlier pages if the index can. */
-  #candidates(): ArrayLike<number> {
-    const { index, lookups } = this.#plan;
-    if (index === undefined) return this.#collection.documents.toArray();
-    const candidates: number[] = [];
-    const add = (document: number): boolean => {
-      candidates.push(document);
-      return true;
-    };
-    for (const lookup of lookups) this.#visitIndex(index, lookup, add, this.#query.after ?? undefined);
-    return index.hasList ? [...new Set(candidates)] : candidates;
+  /**
+   * Lists the documents that the plan selects, each one once. Skips earlier pages if the index can. If the index has the
+   * order of the query, each look-up has a listing of its own, because any of them can contain the first documents.
+   * @param max candidates per listing
+   */
+  #list(max: number): Listing[] {
+    const { index, lookups, isOrdered } = this.#plan;
+    if (index === undefined) return [this.#listingOf(this.#collection.documents.toArray(), false)];
+    const { order, after } = this.#query;
+    const seen = index.hasList ? new Set<number>() : undefined;
+    const groups = isOrdered && order !== undefined ? lookups.map((lookup) => [lookup]) : [lookups];
+    return groups.map((group) => {
+      const candidates: number[] = [];
+      const add = (document: number): boolean => {
+        if (seen?.has(document) === true) return true;
+        if (candidates.length === max) return false;
+        seen?.add(document);
+        candidates.push(document);
+        return true;
+      };
+      const isWhole = group.every((lookup) => this.#visitIndex(index, lookup, add, after ?? undefined));
+      return this.#listingOf(candidates, !isWhole);
+    });
   }
 
   /**
-   * Adds the candidates that fulfil all conditions to `items`, until these suffice for the result. Begins at the
-   * position `from`, and returns the position of the first candidate that it has not read.
+   * A document that changes during a pause no longer shows the value under which it was listed. So the possible ends of
+   * a page are read now, at a few positions with doubling distances: for a limit of 600, at 600, 601, 603, 607 and so on.
    */
-  *#readInSteps(
-    candidates: ArrayLike<number>,
-    from: number,
-    items: Item[],
-    isPageComplete: PageEndTest | undefined,
-    dropped: ReadonlySet<number>,
-  ): Steps<number> {
+  #listingOf(candidates: ArrayLike<number>, isPartial: boolean): Listing {
+    const { order, limit, after } = this.#query;
+    const pageEnds = new Map<number, Place>();
+    if (order !== undefined && after !== undefined && this.#plan.isOrdered)
+      for (let position = limit, gap = 1; position < candidates.length; position += gap, gap *= 2) {
+        const document = candidates[position] as number;
+        if (this.#documents.isShown(document))
+          pageEnds.set(position, { value: this.#documents.valueOf(document, order.field), id: '' });
+      }
+    return { candidates, isPartial, pageEnds, next: 0, items: [] };
+  }
+
+  /**
+   * Adds the candidates that fulfil all conditions to the items of a listing, until these suffice for the result.
+   * @param otherItems the number of items in earlier listings
+   */
+  *#readInSteps(listing: Listing, otherItems: number, dropped: ReadonlySet<number>): Steps<void> {
     const { order, limit, after, filters } = this.#query;
+    const { candidates, items } = listing;
+    const { isOrdered } = this.#plan;
     const hasPages = after !== undefined;
     // Pages are also ordered by id, which no index provides.
-    const areInOrder = order === undefined || (!hasPages && this.#plan.isOrdered && this.#plan.lookups.length === 1);
-    const maxItems = areInOrder ? limit : Number.POSITIVE_INFINITY;
+    const maxItems = isOrdered && !hasPages ? limit : Number.POSITIVE_INFINITY;
     // Items have whole keys instead of ids, so the end of the previous page needs its key too.
-    const previous =
-      order === undefined || !hasPages || after === null ? undefined : { ...after, id: this.#keyOf(after.id) };
-    let i = from;
-    for (; i < candidates.length && items.length < maxItems; i++) {
-      if (i % ITEMS_PER_STEP === 0 || this.#hasReadMuch()) yield;
-      if (isPageComplete?.(i, items) === true) break;
-      const document = candidates[i] as number;
+    const previous = !hasPages || after === null ? undefined : { ...after, id: this.#keyOf(after.id) };
+    for (; listing.next < candidates.length && items.length < maxItems; listing.next++) {
+      if (listing.next % ITEMS_PER_STEP === 0 || this.#hasReadMuch()) yield;
+      const end = listing.pageEnds.get(listing.next);
+      if (end !== undefined && (yield* this.#countBefore(end, items)) >= limit) return;
+      const document = candidates[listing.next] as number;
       if (dropped.has(document) || !this.#documents.matches(document, filters)) {
         this.#countSkipped();
         continue;
       }
-      const value = order === undefined ? undefined : this.#documents.valueOf(document, order.field);
-      const item = { document, value, id: hasPages ? this.#documents.keyOf(document) : '', stillMatches: undefined };
+      const item = this.#itemOf(document, order);
       const isOnEarlierPage =
         previous !== undefined && order !== undefined && comparePlaces(order, item, previous) <= 0;
       if (!isOnEarlierPage) items.push(item);
-      if (items.length > limit) this.#countSkipped();
+      if (otherItems + items.length > limit) this.#countSurplus();
     }
-    return i;
   }
 
-  /**
-   * Returns a test only for a page whose candidates are in the order of the query. The page is complete if `limit` items
-   * precede the value at the position.
-   *
-   * A document that changes during a pause no longer shows the value under which it was listed. So the test uses values
-   * that are read now, at a few positions with doubling distances: for a limit of 600, at 600, 601, 603, 607 and so on.
-   */
-  #pageEndTest(candidates: ArrayLike<number>): PageEndTest | undefined {
-    const { order, limit, after } = this.#query;
-    const { isOrdered, lookups } = this.#plan;
-    if (order === undefined || after === undefined || !isOrdered || lookups.length !== 1) return undefined;
-    /** Each place has the empty id, so it precedes all documents with its value. */
-    const places = new Map<number, Place>();
-    for (let position = limit, gap = 1; position < candidates.length; position += gap, gap *= 2) {
-      const document = candidates[position] as number;
-      if (this.#documents.isShown(document))
-        places.set(position, { value: this.#documents.valueOf(document, order.field), id: '' });
-    }
-    return (position, items) => {
-      const place = places.get(position);
-      return place !== undefined && items.filter((item) => comparePlaces(order, item, place) < 0).length >= limit;
-    };
+  /** Number of items that precede a place. */
+  *#countBefore(place: Place, items: readonly Item[]): Steps<number> {
+    const order = this.#query.order as Order;
+    let count = 0;
+    yield* forEachInSteps(items, (item) => (count += comparePlaces(order, item, place) < 0 ? 1 : 0));
+    return count;
+  }
+
+  /** @param order undefined if the item needs no value */
+  #itemOf(document: number, order: Order | undefined): Item {
+    const value = order === undefined ? undefined : this.#documents.valueOf(document, order.field);
+    const id = this.#query.after === undefined ? '' : this.#documents.keyOf(document);
+    return { document, value, id, stillMatches: undefined };
   }
 
   /** Tests items again until `limit` of them still fulfil all conditions. Returns all except those that do not. */
@@ -258,8 +322,7 @@ export class Search {
       }
       if (item.stillMatches) confirmed++;
     }
-    // The caller would take a key that got the number of a dropped document for that document.
-    return items.filter(({ document, stillMatches }) => stillMatches !== false && !dropped.has(document));
+    return withoutLost(items, dropped);
   }
 
   /** Whether large values have taken the time of a step since the last call that returned true. */
@@ -288,14 +351,13 @@ export class Search {
     for (const lookup of lookups) {
       const page: Item[] = [];
       const accept = (document: number): boolean => {
-        const value = this.#documents.valueOf(document, order.field);
-        const item = { document, value, id: this.#documents.keyOf(document) };
+        const item = this.#itemOf(document, order);
         const isEarlier = start !== null && compare(item, start) <= 0;
         const isFull = isOrdered && page.length >= limit;
-        if (isFull && compareValues(value, page.at(-1)?.value) !== 0) return false;
+        if (isFull && compareValues(item.value, page.at(-1)?.value) !== 0) return false;
         // Without the order of an index, all matches are read and sorted, and only `limit` of them are returned.
         const isBeyondLimit = isOrdered ? isFull : found.length + page.length >= limit;
-        if (isEarlier || isBeyondLimit) this.#countSkipped();
+        if (isEarlier || isBeyondLimit) this.#countSurplus();
         if (!isEarlier) page.push(item);
         return true;
       };
@@ -357,8 +419,8 @@ export class Search {
    * @param start the end of the previous page
    */
   #visit(lookup: Lookup, accept: (document: number) => boolean, start?: Place): void {
-    const { index, lookups } = this.#plan;
-    const seen = index?.hasList === true && lookups.length > 1 ? this.#seen : undefined;
+    const { index, lookups, range } = this.#plan;
+    const seen = index?.hasList === true && (lookups.length > 1 || range !== undefined) ? this.#seen : undefined;
     const visit = (document: number): boolean => {
       if (--this.#readsLeft < 0) return false;
       if (seen?.has(document) === true) return true;
@@ -374,12 +436,15 @@ export class Search {
     else this.#visitIndex(index, lookup, visit, start);
   }
 
-  /** Visits the documents that the index lists for one look-up. @param start the end of the previous page */
-  #visitIndex(index: ValueIndex, lookup: Lookup, visit: (document: number) => boolean, start: Place | undefined): void {
+  /**
+   * Visits the documents that the index lists for one look-up. Returns whether `visit` never returned false.
+   * @param start the end of the previous page
+   */
+  #visitIndex(index: ValueIndex, lookup: Lookup, visit: Visit, start: Place | undefined): boolean {
     const { order } = this.#query;
     // The index can jump to `start` only if the field after the equalities is the field of the order.
     const isOrderedByNextField = index.fields[lookup.length]?.name === order?.field.name;
-    index.visit(
+    return index.visit(
       lookup,
       this.#plan.range,
       order?.isDescending === true,
@@ -399,9 +464,15 @@ export class Search {
     return index.testOf(values);
   }
 
+  /** Counts a document that fulfils all conditions, and is beyond the limit or on an earlier page. */
+  #countSurplus(): void {
+    if (this.#plan.isOrdered && this.#query.after !== undefined) this.#ties++;
+    this.#countSkipped();
+  }
+
   /** Counts a document that was read in vain. Errors: MISSING_INDEX after too many, with an index that would help. */
   #countSkipped(): void {
-    if (++this.#skipped <= MAX_SKIPPED || this.#query.mayScan) return;
+    if (++this.#skipped - this.#ties <= MAX_SKIPPED || this.#query.mayScan) return;
     const { name: collection, indexes, allIndexes } = this.#collection;
     const { index, benefit } = choosePlan(allIndexes, this.#query);
     if (index !== undefined && benefit > 0 && !indexes.includes(index)) {
@@ -415,9 +486,11 @@ export class Search {
     const equal = filters.filter(({ values }) => values !== undefined).map(({ field }) => field.name);
     const next = order?.field.name ?? filters.find(({ range }) => range !== undefined)?.field.name;
     const wanted = asDeclared([...new Set(next === undefined ? equal : [...equal, next])]);
+    const exists = indexes.some(({ fields }) => asDeclared(fields.map(({ name }) => name)) === wanted);
+    const remedy = exists ? `, despite the index ${wanted}; narrow its conditions` : `; declare the index ${wanted}`;
     throw new MerganserError(
       'MISSING_INDEX',
-      `the query read ${MAX_SKIPPED} documents of ${collection} that it does not return; declare the index ${wanted}, or allow the query with scan: true`,
+      `the query read ${MAX_SKIPPED} documents of ${collection} that it does not return${remedy}, or allow the query with scan: true`,
     );
   }
 
@@ -436,6 +509,11 @@ export class Search {
     items.sort((a, b) => sign * compareValues(a.value, b.value));
     items.forEach(({ document }, i) => (found[i] = document));
   }
+}
+
+/** The items that have not failed their second test, and whose cell cannot belong to another key by now. */
+function withoutLost(items: readonly Item[], dropped: ReadonlySet<number>): Item[] {
+  return items.filter(({ document, stillMatches }) => stillMatches !== false && !dropped.has(document));
 }
 
 /** An index as a program declares it. */

@@ -28,7 +28,16 @@ import { type OrderTree, OrderTrees } from '../indexes/order-tree.js';
 import { CellTable } from '../indexes/cell-table.js';
 import { DocumentsByPlace } from './documents-by-place.js';
 import type { Field } from './field.js';
-import { CONSTANT, type Kind, kindOf, NUMBER, rankOfConstant, type STRING, UNORDERED } from './value-order.js';
+import {
+  CONSTANT,
+  type Kind,
+  kindOf,
+  NUMBER,
+  orderedPart,
+  rankOfConstant,
+  type STRING,
+  UNORDERED,
+} from './value-order.js';
 import { ASCENDING, type IndexedValue, NO_PLACE, ValuePlaces } from './value-places.js';
 
 export const NO_FIELD = -1;
@@ -184,6 +193,41 @@ export class ValueIndex {
   }
 
   /**
+   * Estimates how many documents `visit` would list. The result is exact unless the remaining fields have more than
+   * `samples` values. Those of the last field do not count if they are numbers.
+   */
+  estimate(equal: readonly (Value | undefined)[], range: Range | undefined, samples: number): number {
+    if (equal.length === this.fields.length) return this.countEqual(equal);
+    const place = this.#tree.find(equal);
+    return place === NO_PLACE ? 0 : this.#estimateBelow(place, equal.length, range, samples);
+  }
+
+  /** Counts the documents below the first values of each kind, and assumes that the other values have as many. */
+  #estimateBelow(place: number, depth: number, range: Range | undefined, samples: number): number {
+    if (depth === this.fields.length) return this.#documents.count(place);
+    let sum = 0;
+    for (const kind of range === undefined ? ASCENDING : [range.kind]) {
+      const hasDocuments = this.#areMembersDocuments(depth, kind);
+      const tree = hasDocuments ? this.#numbers.treeOf(place) : this.#tree.placesBelow(place, kind);
+      if (tree === undefined) continue;
+      const [from, to] = range === undefined ? [0, tree.size] : rankRange(tree, range);
+      const members = Math.max(0, to - from);
+      const sampled = Math.min(members, samples);
+      if (hasDocuments) sum += members;
+      else
+        tree.range(from, from + sampled, (below) => {
+          sum += (this.#estimateBelow(below, depth + 1, undefined, Math.floor(samples / sampled)) * members) / sampled;
+        });
+    }
+    return sum;
+  }
+
+  /** Whether the sorted index of a kind at this depth has documents as its members, and not places. */
+  #areMembersDocuments(depth: number, kind: Kind): boolean {
+    return kind === NUMBER && depth === this.fields.length - 1 && !this.hasList;
+  }
+
+  /**
    * Visits the documents whose first fields have these values, in the order of the following fields.
    * @param range restricts the field after them
    * @param first the value of that field with which to begin
@@ -329,8 +373,7 @@ export class ValueIndex {
     if (depth === this.fields.length) return this.#documents.every(place, visit);
     const kinds = isDescending ? DESCENDING : ASCENDING;
     for (const kind of first === undefined ? kinds : kinds.slice(kinds.indexOf(kindOf(first.value)))) {
-      // Whether the members of the tree are documents, and not places.
-      const hasDocuments = kind === NUMBER && depth === this.fields.length - 1 && !this.hasList;
+      const hasDocuments = this.#areMembersDocuments(depth, kind);
       const tree = hasDocuments ? this.#numbers.treeOf(place) : this.#tree.placesBelow(place, kind);
       if (tree === undefined || (range !== undefined && range.kind !== kind)) continue;
       let [from, to] = range === undefined ? [0, tree.size] : rankRange(tree, range);
@@ -379,7 +422,8 @@ function visitBackwards(tree: OrderTree, from: number, to: number, visit: (membe
 
 /** Number of values before this one. `orEqual` also counts the value itself. */
 function countBefore(tree: OrderTree, value: number | string, orEqual: boolean): number {
-  return typeof value === 'number' ? tree.countBelow(value, orEqual) : tree.countNamesBefore(utf8(value), orEqual);
+  if (typeof value === 'number') return tree.countBelow(value, orEqual);
+  return tree.countNamesBefore(utf8(orderedPart(value)), orEqual);
 }
 
 /** The ranks of the first value in a range and of the first one after it. */

@@ -8,20 +8,30 @@ import type { Value } from '../../base/value.js';
 export const CONSTANT = 0;
 export const NUMBER = 1;
 export const STRING = 2;
-/** Objects, arrays, bytes and long strings. All of them are equal in the order. */
+/** Objects, arrays and bytes. All of them are equal in the order. */
 export const UNORDERED = 3;
 
 export type Kind = typeof CONSTANT | typeof NUMBER | typeof STRING | typeof UNORDERED;
 
-/** Longer strings have no order, because an index would have to keep them as a whole. */
-export const MAX_ORDERED_CHARACTERS = 1024;
+/** The longest string in a condition. */
+export const MAX_COMPARED_CHARACTERS = 1024;
+
+/**
+ * The part of a string that decides its order, and that an index keeps. It has one character more than a condition can
+ * have, so it fulfils the same conditions as the whole string.
+ */
+export function orderedPart(text: string): string {
+  if (text.length <= MAX_COMPARED_CHARACTERS) return text;
+  const endsWithPair = (text.codePointAt(MAX_COMPARED_CHARACTERS) as number) > 0xffff;
+  return text.slice(0, MAX_COMPARED_CHARACTERS + (endsWithPair ? 2 : 1));
+}
 
 export function kindOf(value: Value | undefined): Kind {
   switch (typeof value) {
     case 'number':
       return NUMBER;
     case 'string':
-      return value.length <= MAX_ORDERED_CHARACTERS ? STRING : UNORDERED;
+      return STRING;
     case 'object':
       return value === null ? CONSTANT : UNORDERED;
     default:
@@ -42,7 +52,7 @@ export function compareValues(a: Value | undefined, b: Value | undefined): numbe
   const difference = kind - kindOf(b);
   if (difference !== 0) return difference;
   if (kind === NUMBER) return (a as number) - (b as number);
-  if (kind === STRING) return compareStrings(a as string, b as string);
+  if (kind === STRING) return compareStrings(orderedPart(a as string), orderedPart(b as string));
   return kind === CONSTANT ? rankOfConstant(a) - rankOfConstant(b) : 0;
 }
 

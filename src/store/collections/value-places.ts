@@ -12,7 +12,7 @@ import type { Value } from '../../base/value.js';
 import { Cells, NO_CELL, NO_PARENT } from '../cells.js';
 import { type OrderTree, OrderTrees } from '../indexes/order-tree.js';
 import { PARENT_BYTES } from '../name-buffer.js';
-import { CONSTANT, type Kind, kindOf, NUMBER, rankOfConstant, STRING, UNORDERED } from './value-order.js';
+import { CONSTANT, type Kind, kindOf, NUMBER, orderedPart, rankOfConstant, STRING, UNORDERED } from './value-order.js';
 
 export const NO_PLACE: number = NO_CELL;
 /** The kinds of values, in their order. */
@@ -90,7 +90,7 @@ export class ValuePlaces {
 
   /** Encodes a value as the name of a cell, for `Cells.find`. Returns its length. */
   #encode(kind: Kind, value: Value | undefined, above: number): number {
-    if (kind === STRING) return this.#cells.encode(value as string, above);
+    if (kind === STRING) return this.#cells.encode(orderedPart(value as string), above);
     // Adding 0 turns −0 into 0. All unordered values share one place.
     if (kind === NUMBER) scratch[0] = (value as number) + 0;
     else scratch[0] = kind === CONSTANT ? rankOfConstant(value) : 0;

@@ -14,7 +14,7 @@ import type { Batches } from '../../../base/steps.js';
 import type { Value } from '../../../base/value.js';
 import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
 import { parseField, valueWithin } from '../../../store/collections/field.js';
-import { kindOf, UNORDERED } from '../../../store/collections/value-order.js';
+import { kindOf, orderedPart, UNORDERED } from '../../../store/collections/value-order.js';
 import type { HeaderList } from '../whole-answer.js';
 
 export interface PageOptions {
@@ -52,8 +52,9 @@ function placeOf({ id, doc }: Entry<AnyDocument>, order: string): string {
   // A minus sign before the field means a descending order.
   const field = parseField(order.replace(/^-/, ''));
   const value = valueWithin(field, doc[field.path[0]]);
-  // The place contains no lists and objects: they can be large, and have no order among each other.
-  const orderedValue = kindOf(value) === UNORDERED ? {} : value;
+  // Values can be large, so the place contains only what decides the order. Lists and objects have none.
+  const unlessObject = kindOf(value) === UNORDERED ? {} : value;
+  const orderedValue = typeof value === 'string' ? orderedPart(value) : unlessObject;
   // A document with only this field: for `order=user.age` it is { user: { age: 30 } }.
   const fields = field.path.reduceRight<Value | undefined>((inner, name) => ({ [name]: inner }) as Value, orderedValue);
   return toBase64url(utf8(JSON.stringify({ id, doc: fields })));

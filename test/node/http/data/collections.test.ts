@@ -160,6 +160,14 @@ describe('collections over HTTP', () => {
     expect((await http('GET /v1/collections/calls?order=at&after=c1')).status).toBe(400);
   });
 
+  it('links to the next page with only the beginning of a long string', async () => {
+    const { node, http } = await aServer();
+    for (const id of ['a', 'b']) node.store.collection('pages').set(id, { url: id.repeat(50_000) });
+    const { headers } = await http('GET /v1/collections/pages?order=url&limit=1&after');
+    const { json } = await http(`GET ${/^<(.*)>/.exec(String(headers['link']))?.[1]}`);
+    expect((json as readonly Entry[]).map(({ id }) => id)).toEqual(['b']);
+  });
+
   it('waits with a take until its index is built', async () => {
     const { node, http } = await aServer();
     const calls = node.store.collection('calls');
