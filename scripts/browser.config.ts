@@ -19,7 +19,7 @@ import { packedSchema } from './packed-schema.js';
 const INTERNAL_NAMES = `
   abandon acked addWrite answeredUpTo any areWaiting attach beginSession buffered byte calledAt calls cancel
   cancelTimeout catchUp check closed closeSnapshot closingError conditions confirm connectionProblem declaration
-  declareCollection define deliver detach document done drop dropIfUnwanted effect emit encoded end endMove endTurn
+  declareCollection define deliver dependentCalls detach document done drop dropIfUnwanted effect emit encoded end endMove endTurn
   events executedUpTo expiry failed failures field finish flush flushSoon flushWhenRoom forget found handle
   highestAnswered ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty isInternal
   isKnown isNested isObject isResumed keep keyOf kind label lastId lastProblem listener newBatch noteCall noteCalled
@@ -56,6 +56,7 @@ const forPages: Plugin = {
   transform: (code, id) =>
     (id.startsWith(resolve('src/client')) ? withShortStrings(code) : code)
       .replace('IN_PAGE: boolean = false', 'IN_PAGE = true')
+      .replace(/^const STORE = \{.*?^\} as const;/ms, "import { STORE } from '../crdt/schema.js';")
       // The numbers themselves, so that their tables can be dropped.
       .replaceAll(/\bOp\.(\w+)\.(\w+)/g, (_, type: 'store', name: 'find') => String(Op[type][name]))
       .replaceAll(/\bItemCode\.(\w+)/g, (_, name: 'ping') => String(ItemCode[name]))

@@ -48,7 +48,10 @@ export interface Methods {
   readonly writesShares?: boolean;
 }
 
-/** Methods of the store. collections.ts describes the operands of those for collections and documents. */
+/**
+ * Methods of the store. collections.ts describes the operands of those for collections and documents. Web pages get this
+ * table from scripts/packed-schema.ts.
+ */
 const STORE = {
   writes: {
     /** Removes the target's key, whatever its type. */
@@ -159,7 +162,7 @@ function addToTables(type: TypeName | undefined, { writes = {}, reads = {}, writ
 
 addToTables(undefined, STORE);
 // `stateSum` counts as a share, because a client repeats it at each new node, as it does with its shares.
-KINDS[STORE.writes.stateSum.code] = SHARE;
+KINDS[Op.store.stateSum] = SHARE;
 for (const type of TYPE_NAMES) {
   BY_TYPE.set(type, SCHEMA[type]);
   addToTables(type, SCHEMA[type]);

@@ -8,6 +8,7 @@ import { WebSocket } from 'ws';
 import { Collection } from '../../src/client/collection.js';
 import * as forNode from '../../src/client/index.js';
 import { SCHEMA } from '../../src/crdt/schema.js';
+import { entryOf, Op } from '../../src/protocol/methods.js';
 import { packedSchema } from '../../scripts/packed-schema.js';
 import { root } from '../example-code.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
@@ -171,4 +172,12 @@ it('receives the error for wrong settings of a key from the node', async () => {
     Promise.all(mistakes.map((call) => call(db).catch((error: forNode.MerganserError) => [error.code, error.message]))),
   );
   expect(inPage).toEqual(inNode);
+});
+
+it('has the same codes and operands for the methods of the store', async () => {
+  const { STORE: packed } = (await import(`data:text/javascript,${encodeURIComponent(packedSchema())}`)) as {
+    STORE: { writes: object[]; reads: object[] };
+  };
+  const methods = Object.values(Op.store).map((code) => ({ ...entryOf(code).method, effect: undefined }));
+  expect([...packed.writes, ...packed.reads]).toEqual(methods);
 });
