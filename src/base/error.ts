@@ -17,7 +17,7 @@ export const ERRORS = {
     'A document update inserts text where too many other insertions were made concurrently; merging it would take too long. Copy the new text into the current document, or into a new one.',
   COUNTER_OVERFLOW: 'The operation would leave the safe integers (±2^53−1) and was refused. Nothing changed.',
   INSUFFICIENT_RIGHTS:
-    'This region cannot change the bounded counter that far: the counter is at its bound, or other regions hold the rights. The node has requested more rights; try again, or change the counter by less. Or only other nodes can hand out the documents that `take` wants. In a new cluster, an operator must first confirm that the cluster is new; the message says so.',
+    'This region cannot change the bounded counter that far: the counter is at its bound, or other regions hold the rights. The node has requested more rights; try again, or change the counter by less. Or another node must first pass on the document that `take` wants. In a new cluster, an operator must first confirm that the cluster is new; the message says so.',
   TYPE_CONFLICT: 'The name is in use as another type. Use that type, delete the key first, or choose another name.',
   TYPE_TAKEN:
     'A data type cannot be registered, because its name, its tag or the code of a method is in use or reserved. Choose others.',

@@ -86,8 +86,13 @@ export class HybridClock {
 
   /** The wall clock as a timestamp, clamped to the years 2020 to 2088. */
   #now(): number {
-    return Math.min(LATEST, Math.max(FIRST_TIMESTAMP, Math.floor((this.#wall() - EPOCH_MS) * TICKS_PER_MS)));
+    return Math.min(LATEST, Math.max(FIRST_TIMESTAMP, Math.floor(toTimestamp(this.#wall()))));
   }
+}
+
+/** Converts milliseconds since 1970 to a timestamp. */
+export function toTimestamp(ms: number): number {
+  return (ms - EPOCH_MS) * TICKS_PER_MS;
 }
 
 /** Converts a timestamp to milliseconds since 1970, with the counter as a fraction, so that the order is kept. */

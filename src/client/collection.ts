@@ -13,7 +13,9 @@ import {
 import { isBytes } from '../base/byte-array.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../base/collection-name.js';
 import { checkElement } from '../base/element.js';
+import type { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
+import { toTimestamp } from '../base/hlc.js';
 import { checkKnown } from '../base/known-options.js';
 import { withoutInfiniteLimit } from '../base/query-options.js';
 import { isSame } from './same.js';
@@ -22,7 +24,7 @@ import { NO_PARTS } from '../crdt/escrow-parts.js';
 import type { FieldValue } from '../store/handles/map.js';
 import type { AnyDocument, Change, CollectionOptions, Entry, TakeOptions } from '../store/collections/collection.js';
 import type { CollectionKeysOptions } from '../store/collections/ids.js';
-import { idInParts } from '../store/collections/key-parts.js';
+import { idInParts, newIdOf } from '../store/collections/key-parts.js';
 import type { CollectionPolicy, StoredPolicy } from '../store/collections/policy.js';
 import type { Query } from '../store/collections/query.js';
 import { checkSchema, type StandardSchema, validate, validateChanges } from '../store/collections/schema.js';
@@ -51,12 +53,11 @@ export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<R
 
 const POLICY_OPTIONS = { indexes: true, ttl: true, backing: true };
 const TAKE_OPTIONS = { ...WRITE_OPTIONS, timeoutMs: true, set: true, atLeastOnce: true } as const;
-/** Generated ids consist of digits and lower-case letters. */
-const RADIX = 36;
-/** Characters of the time at the start of an id, enough until the year 5188. */
-const TIME_CHARACTERS = 9;
 /** Hexadecimal digits after the time: 64 random bits. */
 const RANDOM_CHARACTERS = 16;
+
+/** The timestamp in the last id of `add`. */
+let lastTimestamp = 0;
 
 /** The writes of a collection, which a transaction has as well. */
 export class CollectionWrites<T extends object> {
@@ -113,7 +114,12 @@ export class CollectionWrites<T extends object> {
 
   /** The calls for writing to a document. Errors: BAD_KEY. */
   protected document(id: string): Calls {
-    const target = anyTypeTarget(this.keyOf(id));
+    return this.dependentCalls(this.keyOf(id));
+  }
+
+  /** The calls for writes that fail if the node refuses the declared policy. */
+  protected dependentCalls(key: string): Calls {
+    const target = anyTypeTarget(key);
     target.declaration = this.declaration;
     return this.calls.on(target);
   }
@@ -164,10 +170,10 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
     });
   }
 
-  /** Like `set`, under a new id, with which the promise resolves. Ids ascend with time. */
+  /** Like `set`, under a new id, with which the promise resolves. Ids ascend with the time of their writers' clocks. */
   async add(doc: T, options?: KeyWriteOptions): Promise<string> {
-    const time = Date.now().toString(RADIX).padStart(TIME_CHARACTERS, '0');
-    let id = `${time}-${randomId().slice(0, RANDOM_CHARACTERS)}`;
+    lastTimestamp = Math.max(lastTimestamp + 1, toTimestamp(Date.now()));
+    let id = newIdOf(lastTimestamp, randomId().slice(0, RANDOM_CHARACTERS));
     if (!IN_PAGE) id = idInParts(documentPrefix(this.name), id, this.calls.sink.partsForNewIds ?? NO_PARTS);
     await this.set(id, doc, options);
     return id;
@@ -201,14 +207,24 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
         const operand = toOperand(
           withoutUndefined({ name: this.name, query: toSentQuery(conditions), atLeastOnce, waiter, ...fields }),
         );
-        return retryWhileRightsLack(timeoutMs, () => this.calls.send(Op.store.take, writeOptions, operand));
+        const calls = this.dependentCalls(this.name);
+        const taken = retryWhileRightsLack(timeoutMs, () =>
+          calls.send<Entry<T> | undefined>(Op.store.take, writeOptions, operand),
+        );
+        if (IN_PAGE || timeoutMs === 0) return taken;
+        // The node may still be waiting for the first document, so a last attempt asks for any.
+        return taken.catch((error: unknown) => {
+          if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS') throw error;
+          const last = { ...((operand as EncodedValue).decode() as object), waiter: [waiter[0], 0] };
+          return calls.send(Op.store.take, writeOptions, toOperand(last));
+        });
       };
       const schema = this.#schema;
       if (schema === undefined || set === undefined) return send(query, set);
       const [conditions, given] = [copyOf(query ?? {}) as Query<T>, copyOf(set)];
       // A validator needs a whole document, so the changes are checked with the first one that could be taken.
       return this.find({ ...conditions, limit: 1 }, { timeout: options.timeout, signal: options.signal }).then(
-        ([first]) => first && send(conditions, validateChanges(schema, this.keyOf(first.id), first.doc, given)),
+        ([first]) => first && send(conditions, validateChanges(schema, this.keyOf(first.id), first.doc, given, true)),
       );
     });
   }

@@ -33,6 +33,7 @@ import { PendingWrites } from './pending-writes.js';
 import { SessionReads } from './session-reads.js';
 import { type Subscription, SubscriptionTable } from './subscriptions.js';
 import { STORE_TARGET, type Target } from './target.js';
+import { IN_PAGE } from '../base/in-page.js';
 
 /**
  * After this time without a message from its node, a client with `exactlyOnce` begins a new session, because the nodes
@@ -71,7 +72,7 @@ export interface SessionEvents {
 }
 
 export class Session implements NodeMessageHandler {
-  declare partsForNewIds?: number;
+  declare partsForNewIds?: number | undefined;
   /** Random, because the node identifies writes by session and number, so two processes must never share an id. */
   #id: string = randomId();
   readonly #options: SessionOptions;
@@ -162,6 +163,8 @@ export class Session implements NodeMessageHandler {
 
   /** Called when the connection has ended. Unanswered calls stay, and are queued again after the next welcome. */
   detach(): void {
+    // The node may have crashed, and then could not hand out new documents.
+    if (!IN_PAGE) this.partsForNewIds = undefined;
     this.#channel = undefined;
     this.#state = 'waiting';
     this.#outbox.restart([]);

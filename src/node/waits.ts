@@ -133,29 +133,24 @@ export class Waits {
     }
   }
 
-  /** Repeats `work` while a bounded counter lacks the rights for it. Errors: those of `work`, SHUTTING_DOWN. */
+  /** Repeats `work` while it lacks rights or a document of another node. Errors: those of `work`, SHUTTING_DOWN. */
   async retryWithRights<T>(work: () => T, options: WaitOptions): Promise<T> {
-    let result: { readonly value: T } | undefined;
-    let refusal: unknown;
-    let triedAt = Number.NEGATIVE_INFINITY;
-    const waiter = { id: Symbol('waiter'), timeoutMs: options.timeoutMs ?? RIGHTS_MS };
+    let result: T | undefined;
+    const { timeoutMs = RIGHTS_MS } = options;
+    const id = Symbol('waiter');
     const attempt = (): boolean => {
-      if (performance.now() - triedAt < RIGHTS_RETRY_MS) return false;
-      triedAt = performance.now();
       try {
-        result = { value: this.#store.asWaiter(waiter, work) };
+        result = this.#store.asWaiter({ id, timeoutMs }, work);
         return true;
       } catch (error) {
         if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS') throw error;
-        refusal = error;
         return false;
       }
     };
-    const onTimeout = (): never => {
-      throw refusal;
-    };
-    await this.#wait(attempt, onTimeout, { timeoutMs: RIGHTS_MS, ...options });
-    return (result as { readonly value: T }).value;
+    // In the last attempt, `take` no longer waits for the first document of its query.
+    const onTimeout = (): void => void (result = this.#store.asWaiter({ id, timeoutMs: 0 }, work));
+    await this.#wait(attempt, onTimeout, { ...options, timeoutMs }, RIGHTS_RETRY_MS);
+    return result as T;
   }
 
   /**
@@ -230,8 +225,16 @@ export class Waits {
     this.stop();
   }
 
-  /** Resolves once `attempt` returns true. After the timeout, rejects if `onTimeout` throws, and resolves otherwise. */
-  async #wait(attempt: () => boolean, onTimeout: (ms: number) => void, options: WaitOptions): Promise<void> {
+  /**
+   * Resolves once `attempt` returns true. After the timeout, rejects if `onTimeout` throws, and resolves otherwise.
+   * @param intervalMs repeats `attempt` at this interval, instead of after each step
+   */
+  async #wait(
+    attempt: () => boolean,
+    onTimeout: (ms: number) => void,
+    options: WaitOptions,
+    intervalMs?: number,
+  ): Promise<void> {
     const { timeoutMs = DEFAULT_WAIT_MS, signal } = options;
     checkDuration('timeoutMs', timeoutMs);
     signal?.throwIfAborted();
@@ -243,13 +246,16 @@ export class Waits {
         return true;
       };
       const timer = setTimeout(() => runAttempt(giveUp, waiting), timeoutMs);
+      const interval =
+        intervalMs === undefined ? undefined : setInterval(() => runAttempt(attempt, waiting), intervalMs);
       const cleanUp = (): void => {
         this.#waiting.delete(waiting);
         clearTimeout(timer);
+        clearInterval(interval);
         unfollowSignal?.();
       };
       const waiting: Waiting = {
-        attempt,
+        attempt: interval === undefined ? attempt : () => false,
         succeed: () => {
           cleanUp();
           resolve();

@@ -78,7 +78,7 @@ export interface NodeMessageHandler {
   /** The greeting: the node serves clients. */
   ready(): void;
   /** Receives the parts in which `add` should choose its ids (store/collections/key-parts.ts). */
-  partsForNewIds?: number;
+  partsForNewIds?: number | undefined;
 }
 
 /** Collects the answers of one turn of the event loop in one message. */

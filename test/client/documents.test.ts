@@ -2,10 +2,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
 import { finish } from '../../src/base/steps.js';
 import { type Change, type Collection, createClient, type Database } from '../../src/client/index.js';
+import { NO_PARTS, PARTS } from '../../src/crdt/escrow-parts.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { Op } from '../../src/protocol/methods.js';
+import { Homes } from '../../src/store/collections/homes.js';
+import { partHash } from '../../src/store/collections/key-parts.js';
 import { Waiters } from '../../src/store/collections/waiters.js';
 import { engineOf } from '../../src/store/engine.js';
+import { Rights } from '../../src/store/escrow/rights.js';
 import { forgetExpired } from '../../src/node/clients/result-window.js';
 import { TurnShare } from '../../src/node/clients/turn-share.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
@@ -152,6 +156,7 @@ describe('a collection of the SDK', () => {
     // The client has not received the refusal in the first round, and has in the second.
     for (let round = 0; round < 2; round++) {
       const writes = [calls.set('b', { n: 1 }), calls.add({ n: 1 }), calls.update('a', { n: 1 }), calls.delete('a')];
+      writes.push(calls.take() as never);
       await Promise.all(writes.map((write) => expect(write).rejects.toEqual(code('CONFIG_CONFLICT'))));
       expect(embedded.find()).toEqual([{ id: 'a', doc: { state: 'queued' } }]);
     }
@@ -182,7 +187,7 @@ describe('a collection of the SDK', () => {
     await vi.waitFor(() => expect(node.store.counter('arrived').value()).toBe(1));
     wire.cut();
     wire.deaf = false;
-    const refused = [calls.set('a', { n: 1 }), calls.update('a', { n: 1 }), calls.delete('a')];
+    const refused = [calls.set('a', { n: 1 }), calls.update('a', { n: 1 }), calls.delete('a'), calls.take()];
     const accepted = [
       db.collection('calls').set('b', { n: 1 }),
       calls.configure({ ttl: 900_000 }),
@@ -202,12 +207,19 @@ describe('a collection of the SDK', () => {
     await expect(calls.set('a', { n: 1 })).rejects.toEqual(code('CONFIG_CONFLICT'));
   });
 
-  it('receives the document that it takes, also if its policy is refused', async () => {
+  it('makes ids that ascend, within a millisecond and among those of the node', async () => {
     const node = await aNode();
-    node.store.collection('calls', { ttl: 500_000 }).set('a', { state: 'queued' });
-    const calls = (await aClient(urlOf(node))).collection('calls', { ttl: 900_000 });
-    expect(await calls.take({}, { atLeastOnce: true })).toMatchObject({ id: 'a' });
-    await expect(calls.count()).rejects.toEqual(code('CONFIG_CONFLICT'));
+    const [calls, embedded] = [(await aClient(urlOf(node))).collection('calls'), node.store.collection('calls')];
+    const nextMillisecond = async (): Promise<void> => {
+      const now = Date.now();
+      await vi.waitFor(() => expect(Date.now()).toBeGreaterThan(now), { interval: 1 });
+    };
+    const ids = [embedded.add({ n: 1 })];
+    await nextMillisecond();
+    ids.push(...(await Promise.all(Array.from({ length: 50 }, () => calls.add({ n: 1 })))));
+    await nextMillisecond();
+    ids.push(embedded.add({ n: 1 }));
+    expect(embedded.keys()).toEqual(ids);
   });
 
   it('gives each document to one caller if the queries read all documents in steps', async () => {
@@ -350,6 +362,41 @@ describe('take through the SDK', () => {
     expect(ids.map(() => us.store.collection('calls').take({ order: 'at' })?.id)).toEqual(ids);
   });
 
+  it('hands out a later document at the end of its timeout, as `acquire` does', async () => {
+    const [us, eu] = (await aCluster('us', 'eu')) as [MerganserNode, MerganserNode];
+    await vi.waitFor(() => [us, eu].forEach(({ store }) => expect(engineOf(store).rights.partsForNewIds).not.toBe(0)));
+    us.store.collection('calls').add({ at: 0 });
+    await us.durable(1);
+    // The home does not answer, and the node always believes that the caller has time.
+    const spies = [
+      vi.spyOn(Homes.prototype, 'request').mockReturnValue(true),
+      vi.spyOn(Waiters.prototype, 'waitedMs').mockReturnValue(0),
+      vi.spyOn(Waiters.prototype, 'waitFor').mockReturnValue(true),
+    ];
+    atTheEnd(() => spies.forEach((spy) => spy.mockRestore()));
+    const ids = [1, 2].map((at) => eu.store.collection('calls').add({ at }));
+    const [query, options] = [{ order: 'at' }, { timeoutMs: 2 }];
+    const calls = (await aClient(urlOf(eu))).collection('calls');
+    await expect.soft(calls.take(query, options)).resolves.toMatchObject({ id: ids[0] });
+    expect(await eu.acquire((store) => store.collection('calls').take(query), options)).toMatchObject({ id: ids[1] });
+  });
+
+  it('learns from a node without parts that `add` may choose any part', async () => {
+    const spy = vi.spyOn(Rights.prototype, 'partsForNewIds', 'get').mockReturnValue(1);
+    atTheEnd(() => spy.mockRestore());
+    const wire = await Wire.to(urlOf(await aNode()));
+    const calls = (await aClient(wire.url)).collection('calls');
+    const countParts = async (): Promise<number> => {
+      const ids = await Promise.all(Array.from({ length: 20 }, () => calls.add({ n: 1 })));
+      return new Set(ids.map((id) => partHash(Buffer.from(`calls:${id}`)) % PARTS)).size;
+    };
+    expect(await countParts()).toBe(1);
+    spy.mockReturnValue(NO_PARTS);
+    wire.cut();
+    await calls.count();
+    expect(await countParts()).toBeGreaterThan(1);
+  });
+
   it('refuses `set: undefined` instead of deleting the document, as in the embedded store', async () => {
     const node = await aNode();
     const db = await aClient(urlOf(node));
@@ -452,6 +499,14 @@ describe('a schema of the SDK', () => {
       await calls.update('c1', { state: undefined, at: 2, agnet: 'ann' });
       const taken = await calls.take({ state: 'queued' } as never, { set: { state: 'held', agnet: 'ann' } });
       expect(taken?.doc).toEqual({ state: 'held', at: 2 });
+    });
+
+    it('refuses an `update` that leaves a document invalid, instead of storing its changes unconverted', async () => {
+      const calls = await open({ state: 'queued', at: 'noon' });
+      const update = async (changes: object): Promise<boolean> => calls.update('c1', changes);
+      await expect(update({ agnet: 'ann' })).rejects.toThrow('is not valid: at: wrong');
+      await update({ at: 12, agnet: 'ann' });
+      await expect.poll(() => calls.get('c1')).toEqual({ state: 'queued', at: 12 });
     });
 
     it('lets `take` hand out an invalid document, but refuses invalid changes of it', async () => {

@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { createNode, MerganserError } from '../../src/node/index.js';
-import { aCluster, aNode, urlOf, withoutOwnWrites } from './nodes.js';
+import { Waits } from '../../src/node/waits.js';
+import { aCluster, aNode, atTheEnd, urlOf, withoutOwnWrites } from './nodes.js';
 
 /** Returns the code with which the wait fails. */
 async function codeOf(waiting: Promise<unknown>): Promise<string> {
@@ -115,4 +116,16 @@ describe('durable', () => {
     await us?.close();
     expect(await waiting).toBe('SHUTTING_DOWN');
   });
+});
+
+it('`acquire` repeats its work without waiting for a step of the node', async () => {
+  const node = await aNode();
+  const check = vi.spyOn(Waits.prototype, 'check').mockReturnValue();
+  atTheEnd(() => check.mockRestore());
+  let attempts = 0;
+  const work = (): number => {
+    if (++attempts < 3) throw new MerganserError('INSUFFICIENT_RIGHTS', 'not yet');
+    return attempts;
+  };
+  expect(await node.acquire(work, { timeoutMs: 10_000 })).toBe(3);
 });

@@ -32,10 +32,8 @@ export class RefusedPolicies {
   /** Must be called before each write. Errors: that of the declaration. */
   check(key: string, operation: Operation): void {
     if (this.#refusals.size === 0) return;
-    const { code } = operation;
-    if (code === Op.store.declareCollection) this.#noteDeclaration(operation);
-    if (!isDocumentWrite(code) && code !== Op.store.delete) return;
-    const refusal = this.#refusals.get(readDocumentKey(key)?.[0] ?? '');
+    if (operation.code === Op.store.declareCollection) this.#noteDeclaration(operation);
+    const refusal = this.#refusals.get(collectionWrittenBy(key, operation) ?? '');
     if (refusal !== undefined) throw refusal.error;
   }
 
@@ -57,6 +55,13 @@ export class RefusedPolicies {
     const { name, policyHash, replaces } = declared;
     if (replaces || this.#refusals.get(name)?.policyHash === policyHash) this.#refusals.delete(name);
   }
+}
+
+/** Undefined if the operation is no write of a collection. */
+function collectionWrittenBy(key: string, operation: Operation): string | undefined {
+  const { code } = operation;
+  if (code === Op.store.take) return readCollectionOperand(operation).name;
+  return isDocumentWrite(code) || code === Op.store.delete ? readDocumentKey(key)?.[0] : undefined;
 }
 
 /** Undefined if the declaration is invalid. */

@@ -11,7 +11,7 @@
 import { MerganserError } from '../../base/error.js';
 import { isSteps, ITEMS_PER_STEP } from '../../base/steps.js';
 import type { TypeName } from '../../crdt/crdt.js';
-import { NO_PARTS } from '../../crdt/escrow-parts.js';
+import type { PartSet } from '../../crdt/escrow-parts.js';
 import type { HandleOptions } from '../../protocol/key-target.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { ClientHello, ClientMessageHandler } from '../../protocol/request.js';
@@ -69,8 +69,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #writes: ClientWrites | undefined;
   readonly #waits: ReplicationWaits;
   #isClosed = false;
-  /** The last value that `#sendPartsIfChanged` has sent. */
-  #sentParts = NO_PARTS;
+  /** The last value that `#sendPartsIfChanged` has sent. Before the first, the client may have that of another node. */
+  #sentParts: PartSet | undefined;
   /** Whether a failure of `repeatShare` was logged. */
   #hasLoggedLostShare = false;
   /** Cancels the callback that closes the connection when its access token expires or is revoked. */

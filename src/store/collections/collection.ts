@@ -43,7 +43,7 @@ import { utf8 } from '../../base/text.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { type Catalog, catalogOf } from './catalog.js';
 import { type FieldName, isPath } from './field.js';
-import { idInParts } from './key-parts.js';
+import { idInParts, newIdOf } from './key-parts.js';
 import {
   checkPolicy,
   type CollectionPolicy,
@@ -58,7 +58,7 @@ import type { Form } from './documents.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
 import { resultInSteps } from './result-in-steps.js';
 import type { Explanation, Item, Search } from './search.js';
-import { candidatesFor, candidatesInSteps, chooseToTake, type Taking } from './take.js';
+import { candidatesInSteps, chooseToTake, type Taking } from './take.js';
 import type { Waiter } from './waiters.js';
 
 /** A document with its id. */
@@ -98,11 +98,9 @@ const OPTIONS = { indexes: true, ttl: true, backing: true, schema: true };
 const TAKE_OPTIONS = { set: true, atLeastOnce: true };
 /** A query pauses after reading this many fields of its result. */
 const FIELDS_PER_STEP = 512;
-/** A new id is a hybrid timestamp and a hash of the writer, both in base 36. */
+/** A new id ends with a hash of the writer, in base 36. */
 const ID_SEED = 0x1d;
 const RADIX = 36;
-/** Characters of a hybrid timestamp, which has 53 bits. */
-const TIME_CHARACTERS = 11;
 
 /** Use `store.collection(name)`. */
 export class Collection<T extends object = AnyDocument> {
@@ -227,7 +225,7 @@ export class Collection<T extends object = AnyDocument> {
     else expireIfLive(this.#access, key, map.tag, time);
   }
 
-  /** Like `set`, under a new id, which it returns. The ids of a region ascend with time. */
+  /** Like `set`, under a new id, which it returns. Ids ascend with the time of their writers' clocks. */
   add(doc: T, options: ExpiryOptions = NO_OPTIONS): string {
     const id = this.newId();
     this.set(id, doc, options);
@@ -239,7 +237,7 @@ export class Collection<T extends object = AnyDocument> {
     const { clock, node, incarnation } = this.#access.replica;
     const writer = utf8(`${node}@${incarnation}`);
     const suffix = (hashBytes(writer, 0, writer.length, ID_SEED) >>> 0).toString(RADIX);
-    const id = `${clock.next().toString(RADIX).padStart(TIME_CHARACTERS, '0')}-${suffix}`;
+    const id = newIdOf(clock.next(), suffix);
     return idInParts(this.#prefix, id, this.#access.rights.partsForNewIds);
   }
 
@@ -248,6 +246,11 @@ export class Collection<T extends object = AnyDocument> {
    * otherwise nothing is written. Errors: those of `set`.
    */
   update(id: string, changes: Partial<T>, options: ExpiryOptions = NO_OPTIONS): boolean {
+    return this.#update(id, changes, options);
+  }
+
+  /** @param mayStayInvalid see `validateChanges` */
+  #update(id: string, changes: Partial<T>, options: ExpiryOptions, mayStayInvalid?: true): boolean {
     const key = documentKey(this.#prefix, id);
     const { documents } = this.#catalog;
     const document = documents.find(key);
@@ -259,7 +262,8 @@ export class Collection<T extends object = AnyDocument> {
       return false;
     }
     const schema = this.#schema;
-    const valid = schema === undefined ? changes : validateChanges(schema, key, documents.read(document), changes);
+    const valid =
+      schema === undefined ? changes : validateChanges(schema, key, documents.read(document), changes, mayStayInvalid);
     if (schema !== undefined) fields = withoutUndefined(valid);
     const handle = new MapHandle(this.#access, key);
     const write = (): void => {
@@ -362,14 +366,17 @@ export class Collection<T extends object = AnyDocument> {
 
   /**
    * Hands out the first document that fulfils all conditions, to exactly one caller in all regions. It is deleted, or
-   * changed as `set` says. Returns undefined if there is none. Errors: INSUFFICIENT_RIGHTS if only other nodes can hand
-   * out such documents: this node has requested one, so try again, or use `node.acquire`, which also waits
-   * for an earlier document at another node instead of taking a later one; those of `find` and `update`.
+   * changed as `set` says. Returns undefined if there is none. Errors: INSUFFICIENT_RIGHTS if another node must first
+   * pass a document on: this node has requested it, so try again, or use `node.acquire`, which also waits for an earlier
+   * document at another node instead of taking a later one; those of `find` and `update`.
    */
   take(query?: Query<T>, options: TakeOptions<T> = NO_OPTIONS): Entry<T> | undefined {
     const taking = this.#checkTake(query, options, this.#catalog.homes.waiters.current);
     this.#catalog.listNowIfSmall(this.name);
-    return this.#takeFirst(taking, options, candidatesFor(this.#catalog, this.name, taking.query), 'decoded');
+    const candidates = candidatesInSteps(this.#access, taking, (limit) =>
+      this.#catalog.search(this.name, { ...taking.query, limit }).find(),
+    );
+    return this.#takeFirst(taking, options, finish(candidates), 'decoded');
   }
 
   /**
@@ -402,7 +409,7 @@ export class Collection<T extends object = AnyDocument> {
     return { collection: this.name, query: checked, atLeastOnce, waiter };
   }
 
-  #takeFirst(taking: Taking, { set }: TakeOptions<T>, candidates: Iterable<number>, form: Form): Entry<T> | undefined {
+  #takeFirst(taking: Taking, { set }: TakeOptions<T>, candidates: number[], form: Form): Entry<T> | undefined {
     this.#access.guard.checkWritable();
     const document = chooseToTake(this.#access, taking, candidates);
     if (document === NO_CELL) return undefined;
@@ -413,7 +420,7 @@ export class Collection<T extends object = AnyDocument> {
         this.delete(entry.id);
         return entry;
       }
-      this.update(entry.id, set);
+      this.#update(entry.id, set, NO_OPTIONS, true);
       if (this.#catalog.documents.matches(document, taking.query.filters))
         throw new MerganserError(
           'BAD_ARGUMENT',

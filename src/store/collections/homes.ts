@@ -33,6 +33,7 @@ import { readOwnerships } from '../escrow/ownership-register.js';
 import { Register } from '../handles/register.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { partHash } from './key-parts.js';
+import { VainSearches } from './vain-searches.js';
 import { Waiters } from './waiters.js';
 
 /** The names of the reserved registers: one for each document that was passed on, and one for each requesting node. */
@@ -74,6 +75,7 @@ interface OtherHome {
 
 export class Homes {
   readonly waiters: Waiters = new Waiters();
+  readonly vainSearches: VainSearches = new VainSearches();
   readonly #access: Access;
   /** The names of the existing registers with a `Home`, with the time at which this node first noticed them. */
   readonly #homeRegisters = new Map<string, number>();
@@ -159,6 +161,7 @@ export class Homes {
   run(now: number): void {
     this.#now = now;
     this.waiters.advance(now);
+    this.vainSearches.advance(now);
     const { isFenced, replica } = this.#access;
     if (isFenced || replica.overlay !== undefined || !replica.cluster.isServing()) return;
     this.#sendRequest();

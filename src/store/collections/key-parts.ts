@@ -13,6 +13,13 @@ const PART_SEED = 0x686f;
 const RADIX = 36;
 /** Two digits. Even a single part is missed by all of these endings with a probability below 10^-19. */
 const ENDINGS = RADIX ** 2;
+/** Characters of a hybrid timestamp, which has 53 bits. */
+const TIME_CHARACTERS = 11;
+
+/** A new id. Nodes and clients use the same form, so that all ids ascend with time. @param timestamp see base/hlc.ts */
+export function newIdOf(timestamp: number, suffix: string): string {
+  return `${timestamp.toString(RADIX).padStart(TIME_CHARACTERS, '0')}-${suffix}`;
+}
 
 /** The hash of a key, in UTF-8, whose remainder modulo PARTS is its part. */
 export function partHash(key: Uint8Array): number {

@@ -51,21 +51,21 @@ export function validate<T>(
 /**
  * Checks a document as it will be after some changes. Returns the changes as the validator converts them, without the
  * fields that it strips. Errors: those of `validate`.
- *
- * A document may be invalid before, because another program wrote it, or after a merge. Its faults in other fields must
- * not refuse the changes: it could then not be taken, and would block its queue.
+ * @param mayStayInvalid for `take`. A document may be invalid before, because another program wrote it, or after a merge.
+ *   If its faults in other fields refused the changes, it would block its queue. The changes then stay unconverted
  */
 export function validateChanges<T extends object>(
   schema: StandardSchema<T>,
   key: string,
   document: object,
   changes: Partial<T>,
+  mayStayInvalid?: true,
 ): Partial<T> {
   let oldIssues: readonly string[] | undefined;
   const isNew = (issue: Issue): boolean =>
     Object.hasOwn(changes, stepsOf(issue)[0] as string) ||
     !(oldIssues ??= resultOf(schema, document).issues?.map(describeIssue) ?? []).includes(describeIssue(issue));
-  const valid = validate(schema, key, withoutUndefined({ ...document, ...changes }), isNew);
+  const valid = validate(schema, key, withoutUndefined({ ...document, ...changes }), mayStayInvalid && isNew);
   return Object.fromEntries([
     ...Object.entries(changes).filter(([, value]) => value === undefined),
     ...Object.entries(valid).filter(([field]) => Object.hasOwn(changes, field)),

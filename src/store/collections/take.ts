@@ -8,11 +8,11 @@
  * provided that `eu` is the home of 18.
  */
 import { MerganserError } from '../../base/error.js';
-import type { Steps } from '../../base/steps.js';
+import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
 import { type ClusterView, MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
-import { type Catalog, catalogOf } from './catalog.js';
+import { catalogOf } from './catalog.js';
 import type { CheckedQuery } from './query.js';
 import type { Waiter } from './waiters.js';
 
@@ -26,6 +26,12 @@ export interface Taking {
   readonly waiter: Waiter | undefined;
 }
 
+interface Shortlist {
+  readonly candidates: number[];
+  /** Where the home of the most available candidate is. */
+  readonly best: 'here' | 'reachable' | 'unreachable';
+}
+
 /** A caller that has time to wait looks no further than this many documents that it can request. */
 const MAX_REQUESTABLE = 256;
 /** The position of the later document that a competing caller requests doubles in this time. */
@@ -33,39 +39,34 @@ const DOUBLING_MS = 100;
 /** The result limits of successive searches. The first is small, because an early candidate is usually available. */
 const LIMITS = [4, MAX_REQUESTABLE, Number.POSITIVE_INFINITY];
 
-/** Yields the candidates in the query's order. Each search starts from the beginning, so candidates can repeat. */
-export function* candidatesFor(catalog: Catalog, collection: string, query: CheckedQuery): Generator<number> {
-  for (const limit of LIMITS) {
-    const found = catalog.search(collection, { ...query, limit }).find();
-    yield* found;
-    if (found.length < limit) return;
-  }
-}
-
 /**
- * Like `candidatesFor`, but pauses for other work. The returned candidates match the query during the last step.
+ * Returns the candidates that `chooseToTake` needs, in the query's order, and pauses for other work. They match the query
+ * during the last step, in which no large frame is partly merged.
  * @param search returns `limit` documents, or fewer if no others match. They may have changed during its last pauses
  */
 export function* candidatesInSteps(
   access: Access,
-  { query: { filters }, atLeastOnce, waiter }: Taking,
-  search: (limit: number) => Steps<number[]>,
+  taking: Taking,
+  search: (limit: number) => Steps<number[]> | number[],
 ): Steps<number[]> {
-  const { replica } = access;
-  const { documents, homes } = catalogOf(access);
-  const mayTake = (document: number): boolean => atLeastOnce || homes.isHere(replica.cells.name(document));
+  const { collection, query, waiter } = taking;
+  const { waiters, vainSearches } = catalogOf(access).homes;
   for (let round = 0; ; round++) {
     const limit = LIMITS[round] ?? Number.POSITIVE_INFINITY;
-    const dropped = replica.watchDrops();
+    const dropped = access.replica.watchDrops();
     try {
-      const found = yield* search(limit);
-      // Other callers can take candidates during a pause. If no candidate is left, the loop searches again.
-      const left = found.filter((document) => !dropped.cells.has(document) && documents.matches(document, filters));
-      const isComplete = found.length < limit && (left.length > 0 || found.length === 0);
-      if (isComplete || left.some(mayTake)) return left;
-      if (limit < MAX_REQUESTABLE || !homes.waiters.hasTime(waiter)) continue;
-      const homeOf = homes.finder();
-      if (left.some((document) => homeOf(replica.cells.name(document)).isReachable)) return left;
+      const result = search(limit);
+      const found = Array.isArray(result) ? result : yield* result;
+      const { candidates, best } = yield* shortlistOf(access, taking, found, dropped.cells);
+      if (best === 'here' || found.length === 0) return candidates;
+      // Other callers can take all candidates during a pause.
+      if (candidates.length === 0) continue;
+      if (limit >= MAX_REQUESTABLE && best === 'reachable' && waiters.hasTime(waiter)) return candidates;
+      if (found.length < limit) {
+        vainSearches.note(collection, query, found.length);
+        return candidates;
+      }
+      if (limit === MAX_REQUESTABLE && vainSearches.isRecent(collection, query)) return candidates;
     } finally {
       dropped.end();
     }
@@ -73,10 +74,51 @@ export function* candidatesInSteps(
 }
 
 /**
+ * Selects so few of the found documents that one step can choose among them: the first that the caller may take here,
+ * and before it MAX_REQUESTABLE of reachable homes and one of each further home.
+ */
+function* shortlistOf(
+  access: Access,
+  { query: { filters }, atLeastOnce }: Taking,
+  found: readonly number[],
+  dropped: ReadonlySet<number>,
+): Steps<Shortlist> {
+  const { replica } = access;
+  const { documents, homes } = catalogOf(access);
+  const isLeft = (document: number): boolean => !dropped.has(document) && documents.matches(document, filters);
+  const candidates: number[] = [];
+  const otherHomes = new Set<string>();
+  let requestable = 0;
+  let best: Shortlist['best'] = 'unreachable';
+  // The first step is longer, so that other callers cannot take the candidates of a limited search meanwhile.
+  for (let next = 0, end = MAX_REQUESTABLE; ; end += ITEMS_PER_STEP) {
+    // The unmerged part of a large frame may pass a document on to another home.
+    while (replica.overlay !== undefined) yield LATER;
+    const homeOf = homes.finder();
+    for (; next < Math.min(end, found.length) && best !== 'here'; next++) {
+      const document = found[next] as number;
+      if (dropped.has(document)) continue;
+      const key = replica.cells.name(document);
+      const home = atLeastOnce || homes.isHere(key) ? undefined : homeOf(key);
+      const isNeeded =
+        home === undefined || !otherHomes.has(home.node) || (home.isReachable && requestable < MAX_REQUESTABLE);
+      if (!isNeeded || !isLeft(document)) continue;
+      candidates.push(document);
+      if (home === undefined) best = 'here';
+      else otherHomes.add(home.node);
+      if (home?.isReachable === true && ++requestable === 1) best = 'reachable';
+    }
+    if (best === 'here' || next === found.length)
+      return { candidates: end === MAX_REQUESTABLE ? candidates : candidates.filter(isLeft), best };
+    yield;
+  }
+}
+
+/**
  * Returns the first candidate whose home is this node, or NO_CELL if there are no candidates. Errors:
  * INSUFFICIENT_RIGHTS if other nodes are the homes of all candidates, or if the caller must wait for an earlier one.
  */
-export function chooseToTake(access: Access, taking: Taking, candidates: Iterable<number>): number {
+export function chooseToTake(access: Access, taking: Taking, candidates: readonly number[]): number {
   const { collection, query, atLeastOnce, waiter } = taking;
   const { cells, cluster } = access.replica;
   const { homes } = catalogOf(access);

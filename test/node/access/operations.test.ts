@@ -76,7 +76,7 @@ it('each method of a collection needs a permission for its documents', async () 
   const { db, errors } = await aLimitedClient(['read,write,delete:own:*', 'read,write,delete:other']);
   const methods = [Collection.prototype, Object.getPrototypeOf(Collection.prototype) as object]
     .flatMap((prototype) => Object.getOwnPropertyNames(prototype))
-    .filter((name) => !['constructor', 'promised', 'keyOf', 'document', 'write'].includes(name));
+    .filter((name) => !['constructor', 'promised', 'keyOf', 'document', 'dependentCalls', 'write'].includes(name));
   expect(methods).toEqual(expect.arrayContaining(Object.keys(COLLECTION)));
   for (const name of methods) {
     const args = COLLECTION[name] ?? [{}];

@@ -1,12 +1,15 @@
 import { describe, expect, it, vi } from 'vitest';
-import { finish } from '../../../src/base/steps.js';
+import { EncodedFrame } from '../../../property-tests/store/exchange.js';
+import { finish, LATER } from '../../../src/base/steps.js';
 import type { AnyDocument } from '../../../src/store/collections/collection.js';
 import { Homes } from '../../../src/store/collections/homes.js';
 import type { Query } from '../../../src/store/collections/query.js';
 import { type Waiter, Waiters } from '../../../src/store/collections/waiters.js';
+import { Random } from '../../../src/testing/random.js';
 import { code } from '../../error-code.js';
 import type { Lab, LabNode } from '../../sync/lab.js';
 import { mesh } from '../../sync/trunk.js';
+import { store as aStore } from '../a-store.js';
 
 const QUERY = { order: 'at' };
 const upTo = (n: number): number[] => Array.from({ length: n }, (_, i) => i);
@@ -132,6 +135,49 @@ describe('a caller of take that can wait', () => {
     isHere.mockRestore();
     expect(examined).toBeLessThan(1000);
   });
+});
+
+describe('behind a long queue of a dead region', () => {
+  /** The largest number of documents whose homes one step examines. */
+  function mostExamined(steps: Iterator<unknown>): number {
+    const isHere = vi.spyOn(Homes.prototype, 'isHere');
+    let most = 0;
+    for (let isOver = false; !isOver; isHere.mockClear()) {
+      isOver = code(() => (isOver = steps.next().done === true)) !== undefined || isOver;
+      most = Math.max(most, isHere.mock.calls.length);
+    }
+    isHere.mockRestore();
+    return most;
+  }
+
+  it('take pauses, and repeats its search for a document of its own node only after a while', () => {
+    const { lab, us, eu } = queue(1500, 'add');
+    lab.kill(us);
+    const jobs = eu.store.collection('jobs');
+    expect(mostExamined(jobs.takeInSteps(QUERY, {}, (take) => take()))).toBeLessThan(600);
+    for (const at of [2000, 2001]) jobs.add({ at });
+    expect(() => jobs.take(QUERY)).toThrow('only us can hand them out now');
+    expect(attempt(eu, aWaiter())).toBeUndefined();
+    expect(jobs.take({ order: '-at' })?.doc['at']).toBe(2001);
+    lab.run(50);
+    expect(attempt(eu, aWaiter())).toBe(2000);
+  });
+});
+
+it('take does not choose a document while a large frame, which may name a new home, is partly merged', () => {
+  const [db, other] = [aStore('us'), aStore('eu')];
+  const jobs = db.collection('jobs');
+  for (const at of upTo(600)) jobs.set(`${at}`, { at });
+  jobs.buildIndexes();
+  const steps = jobs.takeInSteps(QUERY, {}, (take) => take()?.id);
+  expect(steps.next().done).toBe(false);
+  for (const i of upTo(100)) other.increment(`k${i}`);
+  db.replica.apply([finish(new EncodedFrame(other, undefined, false).decodeInSteps(db, Random.seeded(1)))]);
+  let step = steps.next();
+  while (step.value === undefined) step = steps.next();
+  expect(step.value).toBe(LATER);
+  db.replica.finishMerging();
+  expect(finish(steps)).toBe('0');
 });
 
 it('a node hands out the documents that it has added while the other region is dead', () => {
