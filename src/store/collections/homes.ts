@@ -95,9 +95,8 @@ export class Homes {
 
   /** Whether this node may hand out a document. The replica must have merged everything that it received. */
   isHere(key: string): boolean {
-    const { part, register } = partAndRegisterOf(key);
-    const home = this.#homeIn(register);
-    return home === undefined ? this.#access.rights.owns(part) : this.#isSelf(home);
+    const home = this.#nextHomeOf(key);
+    return home === undefined ? this.#access.rights.owns(partOf(key)) : this.#isSelf(home);
   }
 
   /** Returns a function that finds the homes of documents at other nodes. It is valid until this step ends. */
@@ -116,10 +115,10 @@ export class Homes {
     };
     const owners: OtherHome[] = [];
     return (key) => {
-      const { part, register } = partAndRegisterOf(key);
-      const home = this.#homeIn(register);
-      if (home === undefined) return (owners[part] ??= owner(part));
-      return otherHome(home.node, actors.nodes.running(home.node) === home.incarnation);
+      const home = this.#nextHomeOf(key);
+      if (home !== undefined) return otherHome(home.node, actors.nodes.running(home.node) === home.incarnation);
+      const part = partOf(key);
+      return (owners[part] ??= owner(part));
     };
   }
 
@@ -140,7 +139,8 @@ export class Homes {
   /** Must be called when this node hands out a document, in the same transaction. */
   noteTaken(key: string): void {
     this.#wanted.delete(key);
-    const { register } = partAndRegisterOf(key);
+    if (this.#homeRegisters.size === 0) return;
+    const register = registerOf(key);
     if (this.#homeRegisters.has(register)) this.#open(register).delete();
   }
 
@@ -191,7 +191,7 @@ export class Homes {
     const incarnation = this.#access.replica.actors.nodes.running(node);
     if (incarnation === undefined) return;
     for (const key of this.#open<string[]>(REQUEST_PREFIX + node).get() ?? []) {
-      const { register } = partAndRegisterOf(key);
+      const register = registerOf(key);
       const isKept = this.#now - (this.#homeRegisters.get(register) ?? Number.NEGATIVE_INFINITY) < KEPT_MS;
       if (isKept || !this.#exists(key) || !this.isHere(key)) continue;
       this.#open<Home>(register).set({ key, node, incarnation });
@@ -205,8 +205,10 @@ export class Homes {
     if (isUnused && this.isHere(home.key)) this.#open(register).delete();
   }
 
-  /** The home in a register; undefined if there is none, or if that node has ended and all its writes are here. */
-  #homeIn(register: string): Home | undefined {
+  /** The home in a document's register; undefined if there is none, or if that node has ended and its writes are here. */
+  #nextHomeOf(key: string): Home | undefined {
+    if (this.#homeRegisters.size === 0) return undefined;
+    const register = registerOf(key);
     if (!this.#homeRegisters.has(register)) return undefined;
     const home = this.#open<Home>(register).get();
     const { actors, cluster } = this.#access.replica;
@@ -230,9 +232,14 @@ export class Homes {
   }
 }
 
-/** The part of the initial rights that decides about a document, and the name of the register for its next home. */
-function partAndRegisterOf(key: string): { readonly part: number; readonly register: string } {
+/** The part of the initial rights that decides about a document. */
+function partOf(key: string): number {
+  return partHash(utf8(key)) % PARTS;
+}
+
+/** The name of the register for a document's next home. */
+function registerOf(key: string): string {
   const bytes = utf8(key);
   const [first, second] = [partHash(bytes), hashBytes(bytes, 0, bytes.length, SECOND_SEED) >>> 0];
-  return { part: first % PARTS, register: `${HOME_PREFIX}${first.toString(RADIX)}-${second.toString(RADIX)}` };
+  return `${HOME_PREFIX}${first.toString(RADIX)}-${second.toString(RADIX)}`;
 }
