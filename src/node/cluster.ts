@@ -9,9 +9,9 @@ import type { NodeLog } from './log.js';
 import { compareText } from '../base/text-order.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 import type { Engine } from '../store/engine.js';
-import { isDownFor } from '../sync/membership/member.js';
+import { isDownFor, type Member } from '../sync/membership/member.js';
 import type { Membership } from '../sync/membership/membership.js';
-import type { NodeState } from '../sync/membership/member-table.js';
+import { type NodeState, withMark } from '../sync/membership/member-table.js';
 import type { Driver } from './driver.js';
 
 export interface MemberStatus {
@@ -61,14 +61,17 @@ export class ClusterAdmin {
     this.dropAfterMs = dropAfterMs;
   }
 
-  /** All nodes in the member table, including those that left or were evicted. */
+  /** All nodes in the member table, including those that left or were evicted, and the members known only from disk. */
   members(): MemberStatus[] {
-    const { members, table } = this.#membership;
+    const { members, savedMembers, table } = this.#membership;
     const now = this.#driver.now();
-    const missingWrites = new Map(members.membersLacking(this.#store.replica.vv).map(({ node, dots }) => [node, dots]));
-    const all = [...table.all()].map(({ node, region, incarnation, state, protocol, addresses }) => {
+    const others = new Map(this.#others(now).map((member) => [member.node, member]));
+    const lacking = members.membersLacking(this.#store.replica.vv, others.values());
+    const missingWrites = new Map(lacking.map(({ node, dots }) => [node, dots]));
+    const rows = [...table.all(), ...savedMembers.unmet.map((row) => withMark(row, 'suspect'))];
+    const all = rows.map(({ node, region, incarnation, state, protocol, addresses }) => {
       // Undefined for this node, and for nodes that have left or were evicted.
-      const member = members.get(node);
+      const member = others.get(node);
       const linked = member?.linkId !== undefined;
       return {
         node,
@@ -83,6 +86,12 @@ export class ClusterAdmin {
       };
     });
     return all.sort((a, b) => compareText(a.region, b.region) || compareText(a.node, b.node));
+  }
+
+  /** The other members, including those that this node knows only from its disk. */
+  #others(now: number): Member[] {
+    const { members, savedMembers } = this.#membership;
+    return [...members.others(), ...savedMembers.unmetMembers(now)];
   }
 
   /** Problems of the membership, as `status` shows them to the operator. */
@@ -124,7 +133,7 @@ export class ClusterAdmin {
   /** Recommends the eviction of members that have been down for `dropAfterMs`. */
   #downMemberProblems(): string[] {
     const now = this.#driver.now();
-    const down = [...this.#membership.members.others()].filter((member) => isDownFor(member, this.dropAfterMs, now));
+    const down = this.#others(now).filter((member) => isDownFor(member, this.dropAfterMs, now));
     if (down.length === 0) return [];
     const longest = formatDuration(Math.max(...down.map(({ downAt }) => now - downAt)));
     const names = down

@@ -194,21 +194,23 @@ export class NodeParts {
     return peers.map((peer) => ({ ...peer, dialFailure: this.#dialFailure(peer) }));
   }
 
+  /** Like `peers`, for the members that this node knows only from its data folder. */
+  unmetPeers(): DialledPeer[] {
+    const { savedMembers } = this.replicator.membership;
+    const now = this.driver.now();
+    const members = savedMembers.unmetMembers(now).filter((one) => !isDownFor(one, this.#options.dropAfterMs, now));
+    const addresses = new Map(savedMembers.unmet.map((row) => [row.node, row.addresses]));
+    return this.replicator
+      .statusOf(members, now)
+      .map((peer) => ({ ...peer, dialFailure: this.endpoints.dialFailure(addresses.get(peer.node) ?? []) }));
+  }
+
   /** Mistakes in the configuration of the network. */
   reachabilityProblems(): string[] {
     const { advertise, join } = this.#options;
     const { table, savedMembers } = this.replicator.membership;
     const hasMembers = table.size > 1 || savedMembers.unmet.length > 0;
     return reachabilityProblems({ listening: this.#listening, advertise, join, hasMembers });
-  }
-
-  /** Describes the members that this node knows only from its data folder, and has failed to reach since its start. */
-  savedMemberProblems(): string[] {
-    return this.replicator.membership.savedMembers.unmet.flatMap(({ node, region, addresses }) => {
-      const failure = this.endpoints.dialFailure(addresses);
-      if (failure === undefined) return [];
-      return [`peer ${node} in ${region} has no link to this node: ${failure.trouble} (${failure.url})`];
-    });
   }
 
   /** Members that this node knows only from its data folder, and has not yet failed to reach. */
@@ -233,7 +235,8 @@ export class NodeParts {
       addresses: advertisedAddresses(this.#options, listening, credentials.certificates?.isRequired),
       joining: true,
       temporary: isTemporary,
-      isFirst: () => this.isAlone || this.isBootstrapped,
+      isFirst: () => this.isBootstrapped,
+      isAlone: () => this.isAlone,
       wall: Date.now,
       compression: new Deflation(compress),
       memory: this.memory.limit,

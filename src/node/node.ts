@@ -300,7 +300,7 @@ export class MerganserNode {
       connectionMemoryParts: connectionMemory.parts,
       clients: endpoints.clients,
       objects: this.#parts.objects.status,
-      peers: this.#parts.peers(),
+      peers: [...this.#parts.peers(), ...this.#parts.unmetPeers()],
       seeds: endpoints.seeds(),
       members: admin.members(),
       problems: partProblems(this.#parts),

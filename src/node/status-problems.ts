@@ -181,7 +181,6 @@ export function partProblems(parts: NodeParts): string[] {
     ...parts.transferMemory.problems(driver.now()),
     ...admin.problems(),
     ...parts.reachabilityProblems(),
-    ...parts.savedMemberProblems(),
     ...engine.problems(),
     ...internalErrors.problems(),
     ...access.credentials.problems(),

@@ -75,7 +75,6 @@ export class Engine extends Store {
   readonly keyWatches: KeyWatches;
   readonly #access: Access;
   readonly #maxCells: number;
-  /** Keys that imports are writing in several steps. */
   readonly #presences: PresenceCleanup;
   readonly #expiry: ExpiryCleanup;
 

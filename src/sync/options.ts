@@ -45,10 +45,12 @@ export interface ReplicatorOptions {
   /** The tags of the data types that the application has registered. */
   readonly types?: readonly number[];
   /**
-   * Whether this node is the first of its cluster, or can never be connected to another node. It then knows all members
-   * without meeting any (membership/completeness.ts).
+   * Whether this node is the first of its cluster. It then knows all members without meeting any
+   * (membership/completeness.ts).
    */
   readonly isFirst?: () => boolean;
+  /** Whether no other node can connect to this one. It then needs to meet no member either. */
+  readonly isAlone?: () => boolean;
   readonly memory?: MemoryPort;
   readonly disk?: DiskPort;
   /** Without it, messages are neither sent nor accepted in compressed form. */
@@ -122,6 +124,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
     return registeredTags();
   },
   isFirst: () => true,
+  isAlone: () => false,
   memory: UNLIMITED_MEMORY,
   disk: NO_DISK,
   compression: undefined,

@@ -32,6 +32,7 @@ import { readResume } from './bulk/bulk-message.js';
 import { Links } from './links.js';
 import { Admission, checkSameProcess } from './membership/admission.js';
 import { Completeness } from './membership/completeness.js';
+import type { Member } from './membership/member.js';
 import { type Handover, planHandover } from './membership/handover.js';
 import { Heartbeats } from './membership/heartbeats.js';
 import { Membership } from './membership/membership.js';
@@ -92,7 +93,7 @@ export class Replicator {
     const membership = new Membership(store, settings, links);
     this.membership = membership;
     this.#admission = new Admission(replica, settings, links, membership);
-    this.#completeness = new Completeness(membership, links, settings.isFirst);
+    this.#completeness = new Completeness(membership, links, settings);
     this.#progress = new Progress(replica, this.#checkpoints, settings.wall);
     this.#heartbeats = new Heartbeats(links, this.#progress, settings);
     this.barriers = new Barriers(replica, membership, links);
@@ -256,8 +257,12 @@ export class Replicator {
     return planHandover(vv, this.membership, this.#links);
   }
 
-  /** The status of every other member. */
+  /** The status of every other member in the member table. */
   peers(now: number): PeerStatus[] {
+    return this.statusOf(this.membership.members.others(), now);
+  }
+
+  statusOf(members: Iterable<Member>, now: number): PeerStatus[] {
     const parts = {
       links: this.#links,
       heartbeats: this.#heartbeats,
@@ -268,7 +273,7 @@ export class Replicator {
       scrub: this.scrub,
       sender: this.#sender,
     };
-    return [...this.membership.members.others()].map((member) => peerStatus(member, parts, now));
+    return [...members].map((member) => peerStatus(member, parts, now));
   }
 
   /** The number of other regions that are known to have this node's writes up to `dot`. */

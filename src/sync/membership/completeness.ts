@@ -12,8 +12,8 @@
  * Links to all configured addresses are not enough. Example: A, B and C are members. A and B restart together and find
  * each other, but not C, which has writes that they lack. Both stay incomplete until they have the member table of C.
  *
- * The members on the disk enter the table even if they may not be all, as in a cluster that was never declared new.
- * The node then stays incomplete, but counts them in fresh reads and in its status.
+ * The members on the disk may not be all, as in a cluster that was never declared new. They then enter the table only
+ * when an operator declares it new. A node to which no other one can connect ignores them.
  *
  * An incomplete node gets no initial rights of bounded counters. While any member is incomplete, no write counts as
  * known to all (replication/cluster-view.ts).
@@ -23,16 +23,21 @@ import type { Links } from '../links.js';
 import { hasLeftOrWasEvicted } from './member-table.js';
 import type { Membership } from './membership.js';
 
+/** The two cases of way 3. Each function tells whether its case applies at the moment. */
+interface CompletenessOptions {
+  readonly isFirst: () => boolean;
+  readonly isAlone: () => boolean;
+}
+
 export class Completeness {
   readonly #membership: Membership;
   readonly #links: Links;
-  /** Whether way 3 applies at the moment. */
-  readonly #isFirst: () => boolean;
+  readonly #options: CompletenessOptions;
 
-  constructor(membership: Membership, links: Links, isFirst: () => boolean) {
+  constructor(membership: Membership, links: Links, options: CompletenessOptions) {
     this.#membership = membership;
     this.#links = links;
-    this.#isFirst = isFirst;
+    this.#options = options;
   }
 
   /** Announces that this node has become complete, or is complete no longer. */
@@ -44,13 +49,14 @@ export class Completeness {
     } else if (this.#tryToComplete(now)) this.#membership.announceComplete(true, now);
   }
 
-  /** Tries the three ways in order. Way 2 adds the saved members to the table. Returns whether one succeeded. */
+  /** Tries the three ways in order. Can add the saved members to the table. Returns whether one succeeded. */
   #tryToComplete(now: number): boolean {
     if ([...this.#links.all()].some((link) => this.#confirmsTable(link))) return true;
     const { savedMembers } = this.#membership;
-    savedMembers.resume(now);
-    // The members on the disk count even if the cluster was declared new, so way 3 waits for them.
-    return savedMembers.hasResumedAll || (!savedMembers.isPending && this.#isFirst());
+    if (savedMembers.areAll) return savedMembers.resume(now);
+    if (this.#options.isAlone()) return true;
+    // The members on the disk count even if the cluster was declared new.
+    return this.#options.isFirst() && (savedMembers.isEmpty || savedMembers.resume(now));
   }
 
   /** Whether the peer is complete and has the same member table. */
@@ -59,9 +65,10 @@ export class Completeness {
     return link.member !== undefined && table.get(link.member.node)?.complete === true && gossip.hasSameTable(link);
   }
 
-  /** Whether this node became complete by way 3, which no longer applies, and has met no other node since. */
+  /** Whether this node became complete by way 3, which no longer applies, and its table names no other node. */
   #hasLostItsReason(): boolean {
     const { table, savedMembers } = this.#membership;
-    return table.size === 1 && !this.#isFirst() && !savedMembers.hasResumedAll;
+    const { isFirst, isAlone } = this.#options;
+    return table.size === 1 && !isFirst() && !isAlone() && !savedMembers.hasResumed;
   }
 }

@@ -247,10 +247,13 @@ export class Members {
   }
 
   /** Members that lack writes up to `vv`, with the number of these writes. */
-  membersLacking(vv: VersionVector): { readonly node: string; readonly dots: number; readonly linked: boolean }[] {
+  membersLacking(
+    vv: VersionVector,
+    among: Iterable<Member> = this.others(),
+  ): { readonly node: string; readonly dots: number; readonly linked: boolean }[] {
     const missing = (acknowledged: VersionVector): number =>
       vv.dots.reduce((sum, n, actor) => sum + Math.max(0, n - acknowledged.get(actor)), 0);
-    return [...this.others()]
+    return [...among]
       .map(({ node, acknowledged, linkId }) => ({ node, dots: missing(acknowledged), linked: linkId !== undefined }))
       .filter(({ dots }) => dots > 0);
   }

@@ -100,7 +100,7 @@ export class Membership {
     this.evictions = evictions;
     this.nameOwnership = new NameOwnership(options, links, { table, members, gossip, ownRow, evictions });
     this.ownIncarnation = new OwnIncarnation(store, options, links, { table, members, ownRow });
-    this.savedMembers = new SavedMembers(table, members, ownRow);
+    this.savedMembers = new SavedMembers(table, members, ownRow, options);
     this.#ownRow = ownRow;
     this.#forgetting = new Forgetting(table, members, ownRow, options);
     this.#rejection = new Rejection(store, members, links, options.downAfterMs);
@@ -208,6 +208,7 @@ export class Membership {
    * @param force evicts the node even if it seems to run
    */
   evict(node: string, force: boolean, now: number): MemberRow {
+    this.savedMembers.prepareEviction(node, force, now);
     return this.evictions.order(node, force, now);
   }
 
@@ -305,7 +306,7 @@ export class Membership {
     for (const { node } of this.members.checkSilence(now, downAfterMs))
       this.#links.report('down', node, `${node} counts as down`);
     this.evictions.evictTemporary(now);
-    this.savedMembers.dropForgotten();
+    this.savedMembers.tick(now);
     const isTableShared = [...this.#links.all()].some((link) => this.gossip.hasSameTable(link));
     this.#forgetting.tick(isTableShared, now);
     for (const link of this.#links.all()) this.gossip.send(link, now, heartbeatMs);
@@ -329,6 +330,7 @@ export class Membership {
    * @param forgottenByPeer as in `Forgetting.excludes`
    */
   #acceptRow(received: MemberRow, from: Link, now: number, forgottenByPeer = 0): void {
+    this.savedMembers.restoreEnd(received, now);
     const known = this.table.get(received.node);
     this.#verifySignature(received, known);
     // The state `evicted` is a mark that other nodes add to a row, without a signature. Only a trusted peer may do so.

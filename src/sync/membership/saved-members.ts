@@ -8,13 +8,24 @@
  * Example: `a` and `b` have stopped, and `a` is started first. It reads from its disk that `b` is a member, so it does
  * not take over the rights of `b`.
  *
- * The saved members have a second use (`isAwaited`). A member that has just appeared is a *newcomer*, and its full
+ * In a cluster that was never declared new, the saved members may not be all, and stay out of the member table until
+ * this node hears of them. They are `unmet`: fresh reads and `status` report them, and an operator can evict them.
+ *
+ * The saved members have another use (`isAwaited`). A member that has just appeared is a *newcomer*, and its full
  * frames cannot remove keys here (replication/frame-claims.ts). After a restart, all members have just appeared, so the
  * saved ones are exempt. Example: `a` crashes before the deletion of a key reaches its disk, and `b` has dropped the
  * tombstone since. Only a full frame of `b` that lacks the key can delete it at `a` again.
  */
-import { hasLeftOrWasEvicted, type MemberRow, type MemberTable, withoutMark } from './member-table.js';
-import { isLinked } from './member.js';
+import { MerganserError } from '../../base/error.js';
+import {
+  hasLeftOrWasEvicted,
+  type IncarnationId,
+  type MemberRow,
+  type MemberTable,
+  withMark,
+  withoutMark,
+} from './member-table.js';
+import { isLinked, type Member, newMember } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
 
@@ -27,20 +38,30 @@ export interface SavedTable {
   readonly rows: readonly MemberRow[];
 }
 
+/** As in options.ts. */
+interface Times {
+  readonly downAfterMs: number;
+  readonly temporaryMs: number;
+}
+
 export class SavedMembers {
   readonly #table: MemberTable;
   readonly #members: Members;
   readonly #own: OwnRow;
+  readonly #times: Times;
+  /** The time of the first `tick` with saved members. */
+  #waitingSince: number | undefined;
   /** The member table on the disk, until it is clear whether it is needed. */
   #saved: SavedTable | undefined;
   /** Nodes in the member table that are known from the disk only. */
   readonly #fromDisk = new Set<string>();
   /** Saved members whose data has not arrived since this process started. */
   readonly #awaited = new Set<string>();
-  /** Whether this node has continued with the members of its disk, and the disk had all of them. */
-  hasResumedAll = false;
+  /** Whether this node has continued with the members of its disk. */
+  hasResumed = false;
 
-  constructor(table: MemberTable, members: Members, own: OwnRow) {
+  constructor(table: MemberTable, members: Members, own: OwnRow, times: Times) {
+    this.#times = times;
     this.#table = table;
     this.#members = members;
     this.#own = own;
@@ -74,7 +95,7 @@ export class SavedMembers {
   get tableToSave(): SavedTable {
     const { node, complete, forgotten } = this.#own.current;
     return {
-      complete: complete || this.#saved?.complete === true,
+      complete: complete || this.areAll,
       forgotten: Math.max(forgotten, this.#saved?.forgotten ?? 0),
       rows: [...this.#table.all(), ...this.#onlyOnDisk].filter((row) => row.node !== node),
     };
@@ -83,6 +104,13 @@ export class SavedMembers {
   /** Members on the disk that are not in the member table yet. */
   get unmet(): readonly MemberRow[] {
     return this.#onlyOnDisk.filter((row) => !hasLeftOrWasEvicted(row));
+  }
+
+  /** The `unmet` members, for reports only. They count as silent since the start of this process. */
+  unmetMembers(now: number): Member[] {
+    const since = this.#waitingSince ?? now;
+    const downAt = since + this.#times.downAfterMs;
+    return this.unmet.map((row) => ({ ...newMember(withMark(row, 'suspect'), since), down: now >= downAt, downAt }));
   }
 
   get #onlyOnDisk(): readonly MemberRow[] {
@@ -110,22 +138,27 @@ export class SavedMembers {
     return (this.#saved?.rows ?? []).filter((row) => !hasLeftOrWasEvicted(row)).map(({ region }) => region);
   }
 
-  /** Whether the disk knows something of the members that `resume` has yet to add. */
-  get isPending(): boolean {
-    return this.#saved !== undefined && (this.#saved.complete || this.#saved.rows.length > 0);
+  /** Whether the disk has no rows for `resume` to add. */
+  get isEmpty(): boolean {
+    return this.#validRows.length === 0;
+  }
+
+  /** Whether the disk has all members. */
+  get areAll(): boolean {
+    return this.#saved?.complete === true;
   }
 
   /**
    * Adds the saved members to the member table. Called if this node has joined without meeting a member that knows all
-   * nodes. Does nothing if this node has not joined yet.
+   * nodes. Returns false, and does nothing, if this node has not joined yet.
    */
-  resume(now: number): void {
+  resume(now: number): boolean {
     const own = this.#own.current;
     const saved = this.#saved;
-    if (saved === undefined || own.state !== 'alive') return;
+    if (saved === undefined || own.state !== 'alive') return false;
     const rows = this.#validRows;
     this.#saved = undefined;
-    this.hasResumedAll = saved.complete;
+    this.hasResumed = true;
     if (saved.forgotten > own.forgotten) {
       this.#own.announce({ forgotten: saved.forgotten }, now);
       this.#members.setForgotten(saved.forgotten);
@@ -133,16 +166,50 @@ export class SavedMembers {
     for (const row of rows) {
       if (row.node === own.node) continue;
       // An eviction remains valid, but a suspicion from before the restart is outdated.
-      const isNew = this.#table.put(hasLeftOrWasEvicted(row) ? row : withoutMark(row), now);
-      if (isNew) this.#fromDisk.add(row.node);
+      this.#add(hasLeftOrWasEvicted(row) ? row : withoutMark(row), now);
     }
+    return true;
+  }
+
+  /**
+   * Adds the saved row of a node to the member table if it shows that this process has left or was evicted. Must be
+   * called before the process enters the table, because a peer that has missed the end still reports it as a member.
+   */
+  restoreEnd({ node, incarnation }: IncarnationId, now: number): void {
+    if (this.#table.get(node) !== undefined) return;
+    const row = this.#validRows.find((saved) => saved.node === node);
+    if (row !== undefined && hasLeftOrWasEvicted(row) && row.incarnation >= incarnation) this.#add(row, now);
+  }
+
+  /** Adds a node to the member table if it is `unmet`, so that it can be evicted. Errors: MEMBER_ALIVE. */
+  prepareEviction(node: string, force: boolean, now: number): void {
+    const row = this.unmet.find((saved) => saved.node === node);
+    if (row === undefined) return;
+    if (!force && this.unmetMembers(now).some(({ down }) => !down))
+      throw new MerganserError('MEMBER_ALIVE', `this node has just started, and ${node} may still answer`);
+    this.#add(withMark(row, 'suspect'), now);
+  }
+
+  /** Drops the saved members that will not return. */
+  tick(now: number): void {
+    this.#dropForgotten();
+    const saved = this.#saved;
+    if (saved === undefined) return;
+    this.#waitingSince ??= now;
+    // Temporary members are evicted after this time (evictions.ts), but only those in the member table.
+    if (saved.complete || now - this.#waitingSince < this.#times.temporaryMs) return;
+    this.#saved = { ...saved, rows: saved.rows.filter((row) => !row.temporary || hasLeftOrWasEvicted(row)) };
+  }
+
+  #add(row: MemberRow, now: number): void {
+    if (this.#table.put(row, now)) this.#fromDisk.add(row.node);
   }
 
   /**
    * Drops members that are known from the disk only, if other members have forgotten them meanwhile. Those that still
    * run return with the next table of a peer.
    */
-  dropForgotten(): void {
+  #dropForgotten(): void {
     if (this.#fromDisk.size === 0) return;
     const linked = [...this.#members.others()].filter(isLinked);
     const forgottenByPeers = Math.max(0, ...linked.map(({ node }) => this.#table.get(node)?.forgotten ?? 0));

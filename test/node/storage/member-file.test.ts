@@ -5,7 +5,7 @@ import { MemberFile } from '../../../src/node/storage/member-file.js';
 import type { Membership } from '../../../src/sync/membership/membership.js';
 import type { SavedTable } from '../../../src/sync/membership/saved-members.js';
 import { Random } from '../../../src/testing/random.js';
-import { Lab, pair } from '../../sync/lab.js';
+import { Lab, type LabNode, pair } from '../../sync/lab.js';
 import { FailingDisk } from './failing-disk.js';
 
 const { membership } = pair().a.replicator;
@@ -64,6 +64,66 @@ it('lets a restarted node miss its saved members in a barrier, also if it was de
   expect(replicator.barriers.begin().missing(store.replica.vv)).toEqual(regions);
   lab.run(100);
   expect(replicator.barriers.begin().missing(store.replica.vv)).toEqual(regions);
+});
+
+/** Restarts the node `a` alone, in a cluster without bootstrap that had the member `b`. */
+function restartWithoutBootstrap(temporary: boolean): { lab: Lab; a: LabNode } {
+  const lab = new Lab();
+  const a = lab.start('a', { incarnation: 900, isFirst: () => false, downAfterMs: 500, temporaryMs: 1000 });
+  const rows = membership.savedMembers.tableToSave.rows.map((row) => ({ ...row, temporary }));
+  a.replicator.membership.savedMembers.load({ complete: false, forgotten: 0, rows });
+  lab.run(100);
+  return { lab, a };
+}
+
+it('reports a saved member with a generated name for a limited time, and removes expired keys meanwhile', () => {
+  const { lab, a } = restartWithoutBootstrap(true);
+  const missing = (): readonly string[] => a.replicator.barriers.begin().missing(a.store.replica.vv);
+  expect(a.store.replica.cluster.horizon('linked')).toBeDefined();
+  expect(missing()).toEqual(['region of b']);
+  lab.run(1000);
+  expect(missing()).toEqual([]);
+});
+
+it('lets an operator evict a saved member without force once it is down, and saves the eviction', () => {
+  const { lab, a } = restartWithoutBootstrap(false);
+  const restarted = a.replicator.membership;
+  const evict = (): unknown => restarted.evict('b', false, lab.now);
+  expect(evict).toThrow(expect.objectContaining({ code: 'MEMBER_ALIVE' }));
+  lab.run(1000);
+  expect(restarted.savedMembers.unmetMembers(lab.now)).toMatchObject([{ node: 'b', down: true }]);
+  evict();
+  expect(restarted.savedMembers.tableToSave).toMatchObject({ complete: false, rows: [{ state: 'evicted' }] });
+});
+
+/** `b` has evicted `c` while `a` was cut off, and has restarted with its saved members. It has no link yet. */
+function restartAfterEviction(): Record<'a' | 'b' | 'c', LabNode> & { lab: Lab } {
+  const { lab, a, b } = pair();
+  const c = lab.start('c');
+  lab.link(c, a);
+  lab.run(100);
+  lab.cut(a, b);
+  lab.cut(a, c);
+  b.replicator.membership.evict('c', true, lab.now);
+  lab.kill(b);
+  const again = lab.start('b', { incarnation: 900, joining: true, isFirst: () => false });
+  again.replicator.membership.savedMembers.load(b.replicator.membership.savedMembers.tableToSave);
+  return { lab, a, b: again, c };
+}
+
+it('passes a saved eviction on to a member that has missed it', () => {
+  const { lab, a, b } = restartAfterEviction();
+  lab.link(b, a);
+  lab.run(3000);
+  expect([a, b].map(({ replicator }) => replicator.membership.table.get('c')?.state)).toEqual(['evicted', 'evicted']);
+  expect(b.replicator.membership.own.complete).toBe(true);
+});
+
+it('refuses a running process whose eviction is saved', () => {
+  const { lab, b, c } = restartAfterEviction();
+  lab.link(c, b);
+  lab.run(100);
+  expect(b.closed).toMatchObject([{ code: 'EVICTED' }]);
 });
 
 it('lets a restarted node wait for a member that is older than the forgotten ones', () => {

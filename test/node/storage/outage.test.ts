@@ -186,6 +186,19 @@ describe('a node with a data folder', () => {
     expect(await again.fresh()).toEqual({ unreachable: [] });
   });
 
+  it('ignores the saved members of a cluster without bootstrap while it is alone, and does not make that cluster complete', async () => {
+    const eu = await createNode({ region: 'eu', node: 'eu', listen: '127.0.0.1:0', settleMs: 0, stopMs: 0 });
+    atTheEnd(() => eu.close());
+    const options = { region: 'us', node: 'us', data: await aFolder(), settleMs: 0, stopMs: 0 };
+    await (await aNode({ ...options, join: [urlOf(eu)] })).close();
+    const alone = await createNode(options);
+    atTheEnd(() => alone.close());
+    await vi.waitFor(() => expect(alone.status().complete).toBe(true));
+    expect(alone.members()).toMatchObject([{ node: 'us' }]);
+    await alone.join(urlOf(eu));
+    await vi.waitFor(() => expect([alone.status().complete, eu.status().complete]).toEqual([false, false]));
+  });
+
   it('refuses a folder that another node uses, or that belongs to another cluster', async () => {
     const data = await aFolder();
     const node = await aNode({ data });
