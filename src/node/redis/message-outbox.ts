@@ -6,7 +6,8 @@
  * wait. Scripts, transactions and keyspace notifications cannot wait, so the log can grow further. At the size limit of
  * a key, the oldest messages are lost.
  *
- * A node that keeps the outbox full for `MAX_STALL_MS` without a new receipt is ignored until it sends one.
+ * A node that keeps the outbox full for `MAX_STALL_MS` without a new receipt is ignored until it sends one, or the log
+ * is cleared.
  *
  * Cost: an append to a log.
  */
@@ -98,6 +99,7 @@ export class MessageOutbox {
   /** Must be called after the log was cleared, by any node. */
   #forgetBatches(): void {
     this.#batches.length = 0;
+    this.#stalls.clear();
     this.#bytes = 0;
   }
 
@@ -117,6 +119,7 @@ export class MessageOutbox {
   #stalledMs(node: string, receipt: number): number {
     const stall = this.#stalls.get(node);
     if (stall?.receipt === receipt) return performance.now() - stall.since;
+    this.#stalls.delete(node);
     const keepsFull = this.#bytes > WINDOW_BYTES && receipt < (this.#batches[0] as Batch).endsAt;
     if (keepsFull) this.#stalls.set(node, { receipt, since: performance.now() });
     return 0;

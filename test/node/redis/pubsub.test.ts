@@ -206,7 +206,8 @@ it.each(['delivers again', 'has no subscribers'])('a publisher waits until a slo
   expect(logAt(eu, us).last(count)).toEqual(logAt(us).last(count));
 });
 
-it('publishers ignore a node that sends no receipt for a minute, until it sends one', async () => {
+/** An outbox that a node without receipts has kept full for a minute. `send` returns whether it is full afterwards. */
+async function aStalledOutbox(): Promise<{ logs: MessageLogs; send: (count: number) => boolean }> {
   const logs = new MessageLogs(engineOf((await aNode()).store), realTimers);
   const outbox = new MessageOutbox(logs);
   const send = (count: number): boolean => {
@@ -217,6 +218,17 @@ it('publishers ignore a node that sends no receipt for a minute, until it sends 
   expect(send(80)).toBe(true);
   const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 61_000);
   onTestFinished(() => clock.mockRestore());
+  return { logs, send };
+}
+
+it('publishers wait for a stalled node again after the log was cleared', async () => {
+  const { logs, send } = await aStalledOutbox();
+  logs.logOf(logs.store.replica.node).clear();
+  expect(send(80)).toBe(true);
+});
+
+it('publishers ignore a node that sends no receipt for a minute, until it sends one', async () => {
+  const { logs, send } = await aStalledOutbox();
   expect([send(1), send(80)]).toEqual([false, false]);
   logs.receiptsOf(logs.store.replica.node).join('silent', 1);
   expect(send(80)).toBe(true);
