@@ -24,7 +24,7 @@ export const ERRORS = {
   CONFIG_CONFLICT:
     'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl. Use the same settings in every region. After a deletion, a bounded counter can get new bounds; the other settings of a key never change.',
   KEY_IN_IMPORT:
-    'This node is writing the stream in parts, for an import or a copy, so the entry was not added. Add it again when the stream is complete.',
+    'This node is writing the key in parts, for an import or a copy, so the command changed nothing. Repeat it when the key is complete.',
   MISSING_INDEX:
     'The query would read too many documents that it does not return, because no index fits. Declare the index that the message names, or allow the query with `scan: true`. A new index can be used once it is complete, after some seconds at most; embedded, `buildIndexes()` completes it at once.',
   TOO_MANY_ACTORS:

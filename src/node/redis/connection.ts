@@ -107,7 +107,7 @@ export class RedisConnection implements ClientConnection {
   #unblock: (() => void) | undefined;
   /** Ends a blocked command early: with this error, or else with the reply for a timeout. */
   #interrupt: ((error?: string) => void) | undefined;
-  /** Whether the connection waits for a later turn, so that other clients are served first, or for `#pauseFor`. */
+  /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseFor`. */
   #isPaused = false;
   /** Whether the request in `#reader` has not begun yet. */
   #isPostponed = false;

@@ -1,10 +1,12 @@
 /**
  * Copies a key of any type to another key, for COPY, RENAME and similar commands. It exports the key as plain data and
- * imports that under the new name. The copy is a new write: concurrent writes to the original do not reach it.
+ * imports that under the new name. The copy is a new write, which does not merge with writes to the original.
  *
  * Other Redis clients wait with their writes until the copy is complete (held-keys.ts). SDK clients and other regions
  * cannot wait. A move passes their later writes on to the copy, or leaves them under the old name (store/moved-key.ts).
  */
+import { describeValue } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
 import { finish, LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../../store/access.js';
 import type { Engine } from '../../store/engine.js';
@@ -42,6 +44,15 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
     return true;
   }
   return server.heldKeys.hold(client, (key) => key === from || key === to, copyAndDelete());
+}
+
+/**
+ * Must be called before a command writes content to a key. The command would wait for an import of that key, however
+ * slow its upload is, and other clients would wait for the held keys. Errors: KEY_IN_IMPORT.
+ */
+export function refuseKeyInImport(store: Engine, key: string): void {
+  if (store.replica.keysInImport.has(key))
+    throw new MerganserError('KEY_IN_IMPORT', `${describeValue(key)} is being imported; try again`);
 }
 
 /** The error for a key whose type cannot be imported, such as a gauge or a bounded counter. */

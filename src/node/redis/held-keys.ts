@@ -4,8 +4,8 @@
  * command of another Redis client that may write a held key neither begins nor continues until the hold ends
  * (`mayWriteHeldKey`). Reads do not wait.
  *
- * Invariants: at most one client holds keys, because each command that copies has `mayWriteAnyKey`. The holder never
- * waits for a client that waits for it, so there is no deadlock.
+ * Invariants: at most one client holds keys, because each command that copies has `mayWriteAnyKey`, or no `keys` like
+ * SWAPDB, and so waits for every hold. The holder never waits for a client that waits for it, so there is no deadlock.
  */
 import { assert } from '../../base/assert.js';
 import { LATER, type Steps } from '../../base/steps.js';

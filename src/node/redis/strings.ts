@@ -141,7 +141,7 @@ export class Strings {
 
   /**
    * Like `delete`, in steps, for a key that can have many elements. Also removes the elements of an expired key.
-   * @param move if given, no write that its copy lacks is lost
+   * @param move as in `Engine.deleteInSteps`; it does not protect a counter that a register hides
    */
   *deleteInSteps(key: string, move?: Move): Steps<void> {
     const store = this.#store;

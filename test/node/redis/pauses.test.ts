@@ -1,8 +1,10 @@
 /** Commands in steps, while another client changes their keys between two steps. */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { markOf } from '../../../src/base/databases.js';
+import { finish } from '../../../src/base/steps.js';
 import { TURN_MS, TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import { engineOf } from '../../../src/store/engine.js';
 import type { Store } from '../../../src/store/store.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
@@ -157,6 +159,16 @@ it('copies refuse a bounded counter and a gauge before they change anything', as
   for (const command of ['RENAME bounded a', 'RENAME gauge b', 'MOVE bounded 1', 'COPY bounded b', 'SWAPDB 0 1'])
     expect.soft(String(await call(command)), command).toMatch('cannot be copied');
   expect(store.keys()).toEqual(before);
+});
+
+it('copies refuse a key that an import is writing, because other clients would wait for the upload', async () => {
+  await call('SET a 1');
+  const keyImport = engineOf(store).importKeys(false, false);
+  finish(keyImport.add({ key: 'k', type: 'set', value: ['first'], more: true }));
+  for (const command of ['RENAME a k', 'COPY a k REPLACE', 'RESTORE k 0 payload REPLACE', 'SWAPDB 0 1'])
+    expect.soft(String(await call(command)), command).toMatch('KEY_IN_IMPORT');
+  finish(keyImport.add({ key: 'k', type: 'set', value: ['last'] }));
+  expect([await call('SCARD k'), await call('RENAME a k')]).toEqual([2, 'OK']);
 });
 
 /** Begins a command, and pauses it when `isTime`. Returns a function that continues it, and returns its reply. */

@@ -9,7 +9,7 @@ import type { Engine } from '../../../store/engine.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
 import { isImportable } from '../../../store/export/plain-key.js';
 import { type Commands, type Context, ONE_KEY } from '../command.js';
-import { contentOf, moveKey, notCopyable, writeContent } from '../copy-key.js';
+import { contentOf, moveKey, notCopyable, refuseKeyInImport, writeContent } from '../copy-key.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -94,7 +94,7 @@ export function* forEachKey(
 
 /**
  * Exchanges the keys of the databases with these two marks, name by name. Gauges and presences stay. Errors: ERR, before
- * the first write, if a key cannot be copied, or would replace a gauge or presence.
+ * the first write, if a key cannot be copied, is being imported, or would replace a gauge or presence.
  */
 function* exchange(context: Context, [first, second]: readonly [string, string]): Steps<void> {
   const { store } = context;
@@ -102,6 +102,7 @@ function* exchange(context: Context, [first, second]: readonly [string, string])
   for (const mark of [first, second])
     yield* forEachKey(store, databaseOf(mark), mark, function* (key) {
       if (!hasOwnContent(store, key)) return;
+      refuseKeyInImport(store, key);
       const name = key.slice(mark.length);
       for (const type of [store.type(first + name), store.type(second + name)])
         if (type !== undefined && !isImportable(type)) throw notCopyable(type);

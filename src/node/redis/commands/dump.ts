@@ -1,6 +1,6 @@
 /** DUMP and RESTORE, with which tools copy keys between servers. */
 import { atLeast, type Commands, ONE_KEY } from '../command.js';
-import { writeContent } from '../copy-key.js';
+import { refuseKeyInImport, writeContent } from '../copy-key.js';
 import { contentIn, payloadOf } from '../dump/payload.js';
 import { plainPartsOf, readContent } from '../dump/stored-content.js';
 import { RedisError, syntaxError } from '../redis-error.js';
@@ -31,6 +31,7 @@ export const DUMP: Commands = {
       const { replaces, expireAt } = optionsIn(request);
       const checkFree = (): void => {
         if (!replaces && store.type(key) !== undefined) throw new RedisError(BUSY_KEY);
+        refuseKeyInImport(store, key);
       };
       checkFree();
       const payload = Buffer.from(request.bytesAt(3));

@@ -4,7 +4,7 @@ import type { Steps } from '../../../base/steps.js';
 import type { Engine } from '../../../store/engine.js';
 import type { Client } from '../client.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, type Splitting, ONE_KEY, TWO_KEYS } from '../command.js';
-import { copyKey, moveKey } from '../copy-key.js';
+import { copyKey, moveKey, refuseKeyInImport } from '../copy-key.js';
 import { databaseIn, forEachKey, hasOwnContent, SAME_KEY } from './databases.js';
 import { Glob } from '../glob.js';
 import { withLimitedMemory } from '../large-reads.js';
@@ -109,6 +109,7 @@ export const KEYS: Commands = {
       if (from === to) throw new RedisError(SAME_KEY);
       client.permissions.check('write', to);
       if (replaces) client.permissions.check('delete', to);
+      refuseKeyInImport(store, to);
       const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
       reply.oneOrZero(isPossible && (yield* copyKey(context, from, to, replaces)));
     },
@@ -161,9 +162,10 @@ function countExisting({ store, reply }: Context, request: Request): void {
   reply.integer(count);
 }
 
-/** Returns false if the target exists and must not be replaced. Errors: ERR if the source does not exist. */
+/** Returns false if the target exists and must not be replaced. Errors: ERR without a source, KEY_IN_IMPORT. */
 function* move(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   if (context.store.type(from) === undefined) throw new RedisError(NO_KEY);
+  refuseKeyInImport(context.store, to);
   return from === to || (yield* moveKey(context, from, to, replaces));
 }
 
