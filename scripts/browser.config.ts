@@ -24,14 +24,16 @@ const INTERNAL_NAMES = `
   highestAnswered ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty isInternal
   isKnown isNested isObject isResumed keep keyOf kind label lastId lastProblem listener newBatch noteCall noteCalled
   noteExecuted noteReceived numberOf operation partsForNewIds pause ping pong position problem problems promise promised readDone
-  readFailed readOfKey readToken ready received refuse refused release removeAbortListener removeCall repeatShare
+  readFailed readOfKey readToken ready received refusalOf refuse refused release removeAbortListener removeCall repeatShare
   repeatShares request rest restart result resume scheduleSearch sendBye sent sequence setDocument settle shareRecord
   silent sink snapshotRead start stateSum stop string subscriptionInterrupted subscriptionRefused subscriptionValue
   sumRecord target targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom welcome welcomed
   whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone`;
 
 /** States and kinds that the client only compares, and that become numbers. None may be part of the API or of a message. */
-const INTERNAL_STRINGS = 'accepted dialling greeted paused pausing stopped subscription waiting'.split(' ');
+const INTERNAL_STRINGS = 'accepted dialling greeted new paused pausing read stopped subscription waiting write'.split(
+  ' ',
+);
 
 function withShortStrings(code: string): string {
   return code.replaceAll(/'(\w+)'/g, (quoted, text: string) =>
@@ -57,11 +59,13 @@ const forPages: Plugin = {
     (id.startsWith(resolve('src/client')) ? withShortStrings(code) : code)
       .replace('IN_PAGE: boolean = false', 'IN_PAGE = true')
       .replace(/^const STORE = \{.*?^\} as const;/ms, "import { STORE } from '../crdt/schema.js';")
+      // Shorter than its digits in the table of types.
+      .replace(String(Number.MAX_SAFE_INTEGER), 'Number.MAX_SAFE_INTEGER')
       // The numbers themselves, so that their tables can be dropped.
       .replaceAll(/\bOp\.(\w+)\.(\w+)/g, (_, type: 'store', name: 'find') => String(Op[type][name]))
       .replaceAll(/\bItemCode\.(\w+)/g, (_, name: 'ping') => String(ItemCode[name]))
       // Only exported constants are replaced by their values.
-      .replaceAll(/^const [A-Z_\d]+ = [\d_.e-]+;$/gm, 'export $&'),
+      .replaceAll(/^const [A-Z_\d]+ = /gm, 'export $&'),
 };
 
 export default defineConfig({

@@ -5,6 +5,7 @@
  */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { listAll } from '../../src/base/steps.js';
 import type { AnyDocument, Collection } from '../../src/store/collections/collection.js';
 import type { Query } from '../../src/store/collections/query.js';
 import type { SnapshotCollection } from '../../src/store/collections/snapshot-collection.js';
@@ -105,9 +106,9 @@ class World {
     if (this.#random.chance(50)) {
       const read = (): void => {
         result.clear();
-        for (const { id, doc } of collection.find(query)) result.set(id, doc);
+        for (const { id, doc } of listAll(collection.findInSteps(query, follower))) result.set(id, doc);
       };
-      collection.follow(query, read);
+      const follower = collection.follow(query, read);
       return read();
     }
     collection.watch(query, (changes) => {

@@ -3,7 +3,7 @@
  * the path to the fault and a remedy: `order.due is a Date, which cannot be stored: store its getTime() or
  * toISOString()`.
  */
-import { describeValue } from './argument.js';
+import { describeValue, isPlainObject } from './argument.js';
 import { isBytes } from './byte-array.js';
 import { MerganserError } from './error.js';
 import { MAX_VALUE_DEPTH } from './limits.js';
@@ -49,13 +49,7 @@ function faultIn(value: unknown, depth: number): Fault | undefined {
     return { why: `is nested deeper than ${MAX_VALUE_DEPTH} levels, or refers to itself`, path: [] };
   if (Array.isArray(value)) return faultInItems(value, depth);
   if (isBytes(value)) return undefined;
-  return isClassInstance(value) ? faultOfKind(value) : faultInFields(value, depth);
-}
-
-/** False for object literals of any realm, such as a browser frame: their prototype has no prototype itself. */
-function isClassInstance(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype !== Object.prototype && prototype !== null && Object.getPrototypeOf(prototype) !== null;
+  return isPlainObject(value) ? faultInFields(value, depth) : faultOfKind(value);
 }
 
 function faultInItems(items: readonly unknown[], depth: number): Fault | undefined {

@@ -44,7 +44,7 @@ import {
 import { type Calls, throwWithNewStack, withCallerErrors, whetherExisted, type Unsubscribe } from './calls.js';
 import { randomId } from './connect-options.js';
 import { sortByName } from './handles.js';
-import { anyTypeTarget, newTarget } from './target.js';
+import { anyTypeTarget, newTarget, STORE_TARGET, type Target } from './target.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { refuseSecondOptions } from './second-options.js';
 
@@ -63,7 +63,7 @@ let lastTimestamp = 0;
 export class CollectionWrites<T extends object> {
   readonly name: string;
   protected readonly calls: Calls;
-  /** The declaration of a policy on which the next writes depend (`Target.declaration`). */
+  /** The declaration of a policy on which the next writes and subscriptions depend (`Target.declaration`). */
   protected declaration: Promise<void> | undefined;
 
   /** Errors: BAD_KEY. @param calls their target is the store as a whole */
@@ -114,12 +114,11 @@ export class CollectionWrites<T extends object> {
 
   /** The calls for writing to a document. Errors: BAD_KEY. */
   protected document(id: string): Calls {
-    return this.dependentCalls(this.keyOf(id));
+    return this.dependentCalls(anyTypeTarget(this.keyOf(id)));
   }
 
-  /** The calls for writes that fail if the node refuses the declared policy. */
-  protected dependentCalls(key: string): Calls {
-    const target = anyTypeTarget(key);
+  /** The calls for a new target, whose writes and subscriptions fail if the node refuses the policy. */
+  protected dependentCalls(target: Target): Calls {
     target.declaration = this.declaration;
     return this.calls.on(target);
   }
@@ -207,7 +206,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
         const operand = toOperand(
           withoutUndefined({ name: this.name, query: toSentQuery(conditions), atLeastOnce, waiter, ...fields }),
         );
-        const calls = this.dependentCalls(this.name);
+        const calls = this.dependentCalls(anyTypeTarget(this.name));
         const taken = retryWhileRightsLack(timeoutMs, () =>
           calls.send<Entry<T> | undefined>(Op.store.take, writeOptions, operand),
         );
@@ -307,7 +306,8 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
           'the listener comes first: call subscribe(listener, query), or watch(query, listener) for the changes',
         );
       const operand = { name: this.name, query: toSentQuery(query) };
-      return this.calls.subscribe(Op.store.find, listener, options, operand);
+      void this.#declare();
+      return this.dependentCalls(anyTypeTarget(STORE_TARGET.key)).subscribe(Op.store.find, listener, options, operand);
     });
   }
 
@@ -315,12 +315,13 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   subscribeDocument(listener: (doc: Readonly<T> | undefined) => void, id: string, options?: CallOptions): Unsubscribe {
     checkFunction('the listener', listener);
     const received = (fields: Fields): void => listener(documentOf(fields));
+    void this.#declare();
     return withCallerErrors(() => this.#fieldsOf(id).subscribe(Op.map.entries, received, options));
   }
 
   /** The calls for reading a document as a map. */
   #fieldsOf(id: string): Calls {
-    return this.calls.on(newTarget('map', this.keyOf(id)));
+    return this.dependentCalls(newTarget('map', this.keyOf(id)));
   }
 
   /**
@@ -340,11 +341,12 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
 
   /**
    * Declares the policy, unless that was done or is under way. The declaration has no timeout, because no node may be
-   * reachable when a program opens its collections. The calls of the collection have their own timeouts.
+   * reachable when a program opens its collections. It waits for no other region, because reads wait for it: so it
+   * is answered before them, within their own timeouts.
    */
   #declare(): Promise<void> | undefined {
     if (this.#policy !== undefined && this.#declared === undefined) {
-      this.#declared = this.calls.write(Op.store.declareCollection, { timeout: Infinity }, this.#policy);
+      this.#declared = this.calls.write(Op.store.declareCollection, { timeout: Infinity, durable: 0 }, this.#policy);
       this.declaration = this.#declared;
       this.#declared.catch(() => (this.#declared = undefined));
     }

@@ -96,10 +96,14 @@ export class PendingWrites extends PendingCalls {
     for (const write of this.all()) if (write.operation.code === Op.counter.increment) this.sumRecord.noteCalled(write);
   }
 
+  /** The error with which the node has refused the policy of a target's collection, if it has. */
+  refusalOf({ declaration }: Target): MerganserError | undefined {
+    return declaration && this.#refusedPolicies.get(declaration);
+  }
+
   /** Removes a queued write that is cancelled, or whose policy the node has refused. Returns whether it did so. */
   dropIfUnwanted(write: Call): boolean {
-    const { declaration } = write.target;
-    const refusal = declaration && this.#refusedPolicies.get(declaration);
+    const refusal = this.refusalOf(write.target);
     if (refusal !== undefined) {
       write.reject(() => refusal.withNewStack());
       write.isCancelled = true;

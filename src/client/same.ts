@@ -1,9 +1,13 @@
 /** Compares values that a client has received, to find the documents that have changed. */
+import { isBytes } from '../base/byte-array.js';
 
 /** Deep equality of two received values. Fields are compared by position, because they arrive in the same order. */
 export function isSame(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
+  if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false;
+  // Listing the entries of bytes would take a hundred times as long.
+  if (isBytes(a)) return a.length === (b as Uint8Array).length && a.every((byte, i) => byte === (b as Uint8Array)[i]);
   const [fieldsOfA, fieldsOfB] = [Object.entries(a), Object.entries(b)];
   return (
     fieldsOfA.length === fieldsOfB.length &&

@@ -103,7 +103,7 @@ export class Session implements NodeMessageHandler {
    * defined exactly while a flush is scheduled.
    */
   #turnTime: number | undefined;
-  /** The `sequence` of the last call. Unlike ids, it counts reads and writes together. */
+  /** The `sequence` of the last call. Unlike ids, it counts reads, writes and subscriptions together. */
   #lastSequence = 0;
   /** The functions with which `#whenAnswered` checks its condition after each answer. */
   readonly #answerListeners = new Set<() => void>();
@@ -231,11 +231,19 @@ export class Session implements NodeMessageHandler {
   ): () => void {
     // `maxQueued` does not limit subscriptions.
     if (this.#closeError !== undefined) throw this.#closeError.withNewStack();
-    const subscription = this.#subscriptions.open(target, operation, listener);
+    const subscription = this.#subscriptions.open(target, operation, (this.#lastSequence += 1), (value) => {
+      const refusal = this.#writes.refusalOf(target);
+      if (refusal === undefined) return listener(value);
+      end();
+      // Reported like an exception of the listener.
+      throw refusal;
+    });
     const end = (): void => {
       // Queued once more, the ended subscription is sent as an unsubscribe.
       if (this.#subscriptions.end(subscription)) this.#queue(subscription);
     };
+    // For react/live-value.ts, which shares subscriptions.
+    end.hasEnded = (): boolean | undefined => subscription.isCancelled;
     this.#queue(subscription);
     if (options !== undefined) this.#subscriptions.limit(subscription, options, end);
     return end;
@@ -402,15 +410,14 @@ export class Session implements NodeMessageHandler {
   }
 
   /**
-   * Queues the subscriptions, and then these writes and all reads in the order of their calls. If reads must wait until
+   * Queues these writes, all reads and all subscriptions in the order of their calls. If reads must wait until
    * the node has caught up, queues only the writes.
    */
   #queueAgain(writes: Call[], isOtherProcess: boolean): void {
-    const subscriptions = [...this.#subscriptions.all()];
-    const reads = this.#reads.all();
-    this.#sessionReads.resume(isOtherProcess, [...subscriptions, ...reads]);
-    const calls = [...reads, ...writes].sort((a, b) => a.sequence - b.sequence);
-    this.#outbox.restart(this.#sessionReads.areWaiting ? writes : [...subscriptions, ...calls]);
+    const reads = [...this.#subscriptions.all(), ...this.#reads.all()];
+    this.#sessionReads.resume(isOtherProcess, reads);
+    const items = this.#sessionReads.areWaiting ? writes : [...reads, ...writes];
+    this.#outbox.restart(items.sort((a, b) => a.sequence - b.sequence));
   }
 
   /** Sends the reads that waited for the node. @param error rejects them instead */

@@ -17,6 +17,8 @@ export interface Subscription {
   readonly target: Target;
   readonly operation: Operation;
   readonly listener: (value: never) => void;
+  /** Its position among the calls of the session (`Call.sequence`). */
+  readonly sequence: number;
   /** The turn of the event loop in which the subscription was queued. */
   turn: number;
   /** Whether it has ended. */
@@ -46,12 +48,12 @@ export class SubscriptionTable {
     return this.#subscriptions.values();
   }
 
-  open(target: Target, operation: Operation, listener: (value: never) => void): Subscription {
+  open(target: Target, operation: Operation, sequence: number, listener: (value: never) => void): Subscription {
     if (!IN_PAGE && this.size >= MAX_SUBSCRIPTIONS) {
       throw new MerganserError('TOO_MANY_SUBSCRIPTIONS', `${this.size} subscriptions are open`);
     }
     const id = (this.#lastId += 1);
-    const subscription: Subscription = { kind: 'subscription', id, target, operation, listener, turn: 0 };
+    const subscription: Subscription = { kind: 'subscription', id, target, operation, sequence, listener, turn: 0 };
     this.#subscriptions.set(id, subscription);
     return subscription;
   }

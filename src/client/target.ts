@@ -22,8 +22,8 @@ export class Target {
   /** The number that `TargetNumbers` assigned last; -1 before the first use. It may be another target's by now. */
   number = -1;
   /**
-   * For a document or a `take`: the write that declares the policy of its collection. If the node refuses the policy, the session
-   * rejects the queued writes to this target.
+   * For a document, a query or a `take`: the write that declares the policy of its collection. If the node refuses the
+   * policy, the session rejects the queued writes to this target, and ends its subscriptions.
    */
   declaration: Promise<void> | undefined;
 

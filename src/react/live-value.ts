@@ -2,7 +2,7 @@
  * A subscription that any number of components share. It ends a moment after the last component has gone, so a
  * component that is mounted again at once, as React does in strict mode, costs no message.
  *
- * Invariant: only open subscriptions are stored. A render without effects, as on a server, therefore leaves nothing
+ * Invariant: only subscriptions that an effect has opened are stored. A render without effects, as on a server, therefore leaves nothing
  * behind, and a component that was hidden for long joins the subscription of that later moment.
  */
 import type { Unsubscribe } from '../client/index.js';
@@ -11,7 +11,10 @@ import type { Unsubscribe } from '../client/index.js';
 const LINGER_MS = 1_000;
 
 /** Opens a subscription. */
-export type Subscribe<T> = (listener: (value: T) => void) => Unsubscribe;
+export type Subscribe<T> = (listener: (value: T) => void) => Close;
+
+/** The functions of the SDK also tell whether their subscription has ended (client/session.ts). */
+type Close = Unsubscribe & { readonly hasEnded?: () => boolean | undefined };
 
 export interface Current<T> {
   /** Undefined until the first value has arrived, and null if nothing exists. */
@@ -22,19 +25,27 @@ class LiveValue<T> {
   /** Undefined until the first value has arrived. */
   current: Current<T> | undefined;
   readonly #components = new Set<() => void>();
-  readonly #close: Unsubscribe;
+  readonly #open: Subscribe<T>;
+  #close: Close;
   readonly #ended: () => void;
   #ending: ReturnType<typeof setTimeout> | undefined;
 
   constructor(open: Subscribe<T>, ended: () => void) {
     this.#ended = ended;
-    this.#close = open((value) => {
+    this.#open = open;
+    this.#close = this.#subscribe();
+  }
+
+  #subscribe(): Close {
+    return this.#open((value) => {
       this.current = { value: value ?? null };
       for (const component of this.#components) component();
     });
   }
 
   add(changed: () => void): Unsubscribe {
+    // A new component tries again after a timeout or a refusal, also for the components that are still waiting.
+    if (this.#close.hasEnded?.() === true) this.#close = this.#subscribe();
     clearTimeout(this.#ending);
     this.#components.add(changed);
     return () => {

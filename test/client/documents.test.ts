@@ -127,6 +127,40 @@ describe('a collection of the SDK', () => {
     expect((await calls.policy({ timeout: Infinity })).indexes).toEqual([['state'], ['state', 'at']]);
   });
 
+  it('reads without waiting for other regions, whatever durability the connection has', async () => {
+    const db = createClient(urlOf(await aNode()), { durable: 1 });
+    atTheEnd(() => db.close());
+    expect(await callsOf(db).count()).toBe(0);
+  });
+
+  it('ends its subscriptions if its policy is refused', async () => {
+    const node = await aNode();
+    node.store.collection('calls', { ttl: 5000 });
+    const db = createClient(urlOf(node));
+    atTheEnd(() => db.close());
+    const seen: unknown[] = [];
+    db.on('error', (error) => seen.push(error));
+    const calls = db.collection('calls', { ttl: 9000 });
+    // The first round is sent with the connection, the second one after a refusal.
+    for (let round = 0; round < 2; round++) {
+      calls.subscribe((entries) => seen.push(entries));
+      calls.subscribeDocument((doc) => seen.push(doc), 'a');
+      await vi.waitFor(() => expect(seen).toHaveLength(2));
+      expect(seen.splice(0)).toEqual([code('CONFIG_CONFLICT'), code('CONFIG_CONFLICT')]);
+      expect(db.status().subscriptions).toBe(0);
+    }
+  });
+
+  it('reports a change between an array, an object and bytes with the same entries', async () => {
+    const things = (await aClient(urlOf(await aNode()))).collection('things');
+    let latest: unknown;
+    things.watch({}, ([change]) => (latest = change?.doc));
+    for (const value of [[], {}, [1], Uint8Array.of(1), Uint8Array.of(2), Uint8Array.of(2, 3)]) {
+      await things.set('a', { value });
+      await vi.waitFor(() => expect(latest).toStrictEqual({ value }));
+    }
+  });
+
   it('declares its policy again after a refusal', async () => {
     const node = await aNode();
     node.store.collection('calls', { ttl: 5000 });

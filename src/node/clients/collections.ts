@@ -9,6 +9,7 @@ import { readCollectionOperand, readFields } from '../../protocol/collections.js
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { AnyDocument, Collection, Entry } from '../../store/collections/collection.js';
+import type { Follower } from '../../store/collections/followers.js';
 import { checkCountQuery, type Query } from '../../store/collections/query.js';
 import { SnapshotCollection } from '../../store/collections/snapshot-collection.js';
 import type { Waiter } from '../../store/collections/waiters.js';
@@ -27,14 +28,14 @@ export function isDocumentWrite(code: number): boolean {
 }
 
 /** Executes a read. The result may be steps that produce it. Errors: those of the collection; MALFORMED_MESSAGE. */
-export function readCollection(store: Engine, operation: Operation): unknown {
+export function readCollection(store: Engine, operation: Operation, follower?: Follower): unknown {
   const { name, query = {}, prefix, options } = readCollectionOperand(operation);
   const collection = store.collection(name);
   switch (operation.code) {
     case Op.store.find:
-      return collection.findInSteps(query);
+      return collection.findInSteps(query, follower);
     case Op.store.count:
-      return collection.countInSteps(query);
+      return collection.countInSteps(query, follower);
     case Op.store.explain:
       return explain(collection, query);
     case Op.store.ids:
@@ -54,8 +55,8 @@ export function* readSnapshotCollection(view: SnapshotView, operation: Operation
   return operation.code === Op.store.count ? found.length : found;
 }
 
-/** Calls `changed` after each turn in which the result may have changed. Errors: those of `Collection.follow`. */
-export function followCollection(store: Engine, operation: Operation, changed: () => void): () => void {
+/** Follows the query of a read (`Collection.follow`). Errors: BAD_ARGUMENT, MALFORMED_MESSAGE. */
+export function followCollection(store: Engine, operation: Operation, changed: () => void): Follower {
   const { name, query = {} } = readCollectionOperand(operation);
   return store.collection(name).follow(query, changed);
 }

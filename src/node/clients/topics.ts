@@ -16,6 +16,7 @@ import { EncodedValue } from '../../base/encoded-value.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
 import { days, type Span } from '../../store/calendar.js';
+import type { Follower } from '../../store/collections/followers.js';
 import type { Engine } from '../../store/engine.js';
 import type { Pieces } from '../../protocol/pieces.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
@@ -25,7 +26,7 @@ import type { Operation } from '../../protocol/operands.js';
 import { writeTarget } from '../../protocol/key-target.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { Timers } from '../timers.js';
-import { followCollection, isCollectionRead } from './collections.js';
+import { followCollection, isCollectionRead, readCollection } from './collections.js';
 import { performRead } from './operations.js';
 import { Target, targetBytes } from './target.js';
 
@@ -57,10 +58,16 @@ export class Topic {
   readonly #operation: Operation;
   readonly #subscribers = new Set<Subscriber>();
   readonly #unwatch: () => void;
+  /** For the query of a collection. */
+  readonly #follower: Follower | undefined;
   /** The last value that was read, encoded, or the error of reading it. */
   #lastAnswer: Pieces | MerganserError | undefined;
   /** Whether the value may have changed since the last read. */
   #isStale = true;
+  /** Whether the next read can find a change of which the earlier subscribers were not notified. */
+  #mayFindNews = false;
+  /** The position of the changes feed at the start of the last read. */
+  #readAt = 0;
   #isReading = false;
   /** The end of the pause after a long read, by `performance.now`. Subscribers learn of changes only after it. */
   #pausedUntil = 0;
@@ -78,9 +85,19 @@ export class Topic {
     // A copy, because the value of a client would keep its whole message in memory.
     this.#operation = { ...operation, value: EncodedValue.is(value) ? new EncodedValue(value.encoded.slice()) : value };
     const changed = (): void => this.#changed();
-    this.#unwatch = isCollectionRead(operation.code)
-      ? followCollection(host.store, operation, changed)
-      : host.store.watch(target.type, target.key, changed);
+    if (isCollectionRead(operation.code)) this.#follower = followCollection(host.store, operation, changed);
+    this.#unwatch = this.#follower?.end ?? host.store.watch(target.type, target.key, changed);
+  }
+
+  /**
+   * Lets the next read include all writes so far. The store reports changes only at the end of a step, and a new
+   * subscriber must not receive a value that lacks its own acknowledged write.
+   */
+  catchUp(): void {
+    const { changes, overlay } = this.#host.store.replica;
+    if (overlay === undefined && changes.seal() === this.#readAt) return;
+    this.#isStale = true;
+    this.#mayFindNews = true;
   }
 
   /** Returns the encoded value, or the error of reading it. Returns the same object until the value has changed. */
@@ -91,6 +108,9 @@ export class Topic {
     if (last !== undefined && !this.#isStale) return last;
     this.#isStale = false;
     this.#isReading = true;
+    this.#readAt = this.#host.store.replica.changes.seal();
+    const mayFindNews = this.#mayFindNews;
+    this.#mayFindNews = false;
     let isComplete = false;
     const began = performance.now();
     try {
@@ -105,6 +125,8 @@ export class Topic {
       this.#isReading = false;
       // The read was interrupted because its subscriber disconnected.
       if (!isComplete) this.#isStale = true;
+      // The follower tracks the new result now, so it would not report a document that has left the previous one.
+      if (mayFindNews && (!isComplete || this.#lastAnswer !== last)) this.#notify();
     }
   }
 
@@ -121,7 +143,10 @@ export class Topic {
   *#readAnew(): Steps<Pieces | MerganserError> {
     const { store, internalErrors } = this.#host;
     try {
-      const answer = performRead(store, this.#target, this.#operation);
+      const answer =
+        this.#follower === undefined
+          ? performRead(store, this.#target, this.#operation)
+          : readCollection(store, this.#operation, this.#follower);
       const encoded = yield* new ValueEncoder().encode(answer);
       this.#currentDay = dayOfRead(this.#operation, store.replica.clock.wall);
       return encoded;
@@ -199,6 +224,7 @@ export class Topics {
       throw new MerganserError('BAD_ARGUMENT', 'a list of keys cannot be subscribed to');
     const id = queryId(target, operation);
     const existing = this.#topics.get(id);
+    existing?.catchUp();
     if (existing !== undefined) return existing;
     target.checkOptions(this.#host.store);
     const topic = new Topic(id, this.#host, new Target(target.type, target.key, target.options), operation);

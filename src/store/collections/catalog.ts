@@ -41,6 +41,7 @@ import { CONTESTED, NO_CELL, NO_PARENT } from '../cells.js';
 import { ChangesReader } from '../changes-reader.js';
 import { Documents } from './documents.js';
 import { parseField } from './field.js';
+import { type Follower, Followers } from './followers.js';
 import { Homes } from './homes.js';
 import type { CheckedQuery } from './query.js';
 import { LiveQueries, type Report } from './live-queries.js';
@@ -245,13 +246,12 @@ export class Catalog {
     return () => end();
   }
 
-  /**
-   * Calls `changed` on `notify` after the result of a query may have changed. Reads few documents, even if the
-   * collection is not listed yet. Returns a function that ends this. Errors: BAD_ARGUMENT if too many collections have
-   * live queries.
-   */
-  follow(name: string, query: CheckedQuery, changed: () => void): () => void {
-    return this.#liveQueriesOf(this.#use(name)).follow(query, changed);
+  /** See followers.ts. Runs no search. Errors: BAD_ARGUMENT if too many collections have live queries. */
+  follow(name: string, query: CheckedQuery, changed: () => void): Follower {
+    const collection = this.#use(name);
+    // Earlier changes would cause a needless second read.
+    if (!this.isBehind) this.run(CELLS_PER_QUERY);
+    return (collection.followers ??= new Followers(this.documents)).add(query, changed);
   }
 
   #liveQueriesOf(collection: ListedCollection): LiveQueries {
@@ -260,32 +260,32 @@ export class Catalog {
       this.documents,
       documentPrefix(name),
       (query) => this.search(name, query),
-      () => this.#canSearchAtOnce(collection),
+      () => this.#examineChanges(Number.POSITIVE_INFINITY),
     ));
-  }
-
-  /** Whether a query needs no long work first. */
-  #canSearchAtOnce({ isComplete }: ListedCollection): boolean {
-    return isComplete && this.#access.replica.overlay === undefined && !this.isBehind && !this.isIndexingArrays;
   }
 
   /** Reports changes to live queries. Errors: the first that a watcher threw, after all watchers were called. */
   notify(): void {
     if (this.#access.replica.overlay !== undefined) return;
     for (const begin of this.#postponedWatches) begin();
-    const live = this.#collections.where(({ hasLiveQueries }) => hasLiveQueries);
-    if (live.length === 0) return;
+    const collections = this.#collections.where(({ hasLiveQueries }) => hasLiveQueries);
+    if (collections.length === 0) return;
     // Live queries must not fall further and further behind if each step writes more than `run` usually examines.
-    this.run(this.#backlogAtNotify > CELLS_PER_QUERY ? this.#cellsToReduce(this.#backlogAtNotify) : CELLS_PER_STEP);
+    const growth = this.#backlogAtNotify > CELLS_PER_QUERY ? this.#changedCells.left - this.#backlogAtNotify : 0;
+    this.run(CELLS_PER_STEP + Math.max(0, growth));
     this.#backlogAtNotify = this.#changedCells.left;
+    // A report to a watcher examines all changes first, so it waits while that would take long.
+    const mayReport = !this.isBehind;
     const errors: unknown[] = [];
-    for (const collection of live) {
+    for (const { live } of collections) {
       try {
-        collection.live?.notify();
+        if (mayReport && live?.isEmpty === false) live.notify();
       } catch (error) {
         errors.push(error);
       }
     }
+    // After the watchers, whose reports examine changes of all collections, for which no further step would come.
+    for (const { followers } of collections) followers?.notify();
     if (errors.length > 0) throw errors[0];
   }
 
@@ -421,7 +421,7 @@ export class Catalog {
       if (parent !== lastParent) {
         lastParent = parent;
         listedIn = this.#stillListedIn(parent);
-        if (listedIn?.hasLiveQueries === true) listedIn.live?.note(parent);
+        listedIn?.noteChange(parent);
       }
       // A field of a listed document affects only the indexes with that field.
       if (listedIn !== undefined) this.#putField(parent, cell, listedIn);
@@ -514,8 +514,7 @@ export class Catalog {
 
   /** Updates a key that has changed in its collection and the indexes, and informs the live queries. */
   #examineChanged(key: number): void {
-    const collection = this.#examine(key);
-    if (collection?.hasLiveQueries === true) collection.live?.note(key);
+    this.#examine(key)?.noteChange(key);
   }
 
   /** Updates a key in its collection and the indexes. Returns the collection; undefined if the key is no document. */
@@ -588,6 +587,7 @@ export class Catalog {
     const collection = this.#memberships.collectionOf(key);
     if (collection !== undefined) {
       collection.live?.forget(key);
+      collection.followers?.forget(key);
       this.#removeDocument(key, collection);
     }
     this.#memberships.forget(key);

@@ -43,6 +43,7 @@ import { utf8 } from '../../base/text.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { type Catalog, catalogOf } from './catalog.js';
 import { type FieldName, isPath } from './field.js';
+import { type Follower, MAX_TRACKED } from './followers.js';
 import { idInParts, newIdOf } from './key-parts.js';
 import {
   checkPolicy,
@@ -316,7 +317,12 @@ export class Collection<T extends object = AnyDocument> {
   }
 
   /** Like `find`, in steps. Waits until the indexes are complete, where `find` would refuse the query. */
-  *findInSteps(query?: Query<T>): Batches<Entry<T>> {
+  findInSteps(query?: Query<T>, follower?: Follower): Batches<Entry<T>> {
+    return follower?.track((found) => this.#findInSteps(query, found)) ?? this.#findInSteps(query);
+  }
+
+  /** @param tracked receives the documents that the search finds */
+  *#findInSteps(query: Query<T> | undefined, tracked?: number[]): Batches<Entry<T>> {
     const checked = checkQuery(query ?? NO_OPTIONS);
     const { documents } = this.#catalog;
     const search = (rest: CheckedQuery): Steps<Item[]> =>
@@ -324,7 +330,7 @@ export class Collection<T extends object = AnyDocument> {
     let part: Entry<T>[] = [];
     let fields = 0;
     let { extraReads } = documents;
-    for (const document of resultInSteps(documents, this.#prefix, checked, search)) {
+    for (const document of resultInSteps(documents, this.#prefix, checked, search, tracked)) {
       if (typeof document === 'number') {
         const entry = this.#entryOf(document, 'for a client');
         part.push(entry);
@@ -340,9 +346,24 @@ export class Collection<T extends object = AnyDocument> {
   }
 
   /** Like `count`, in steps. Waits for indexes as `findInSteps` does. */
-  countInSteps(query?: Query<T>): Steps<number> {
+  countInSteps(query?: Query<T>, follower?: Follower): Steps<number> {
     const all = checkCountQuery(query ?? NO_OPTIONS);
-    return this.#whenComplete(() => this.#searchFor(all).countInSteps());
+    return follower === undefined ? this.#count(all) : this.#countAndTrack(all, follower);
+  }
+
+  #count(query: CheckedQuery): Steps<number> {
+    return this.#whenComplete(() => this.#searchFor(query).countInSteps());
+  }
+
+  /** A follower needs the documents themselves to notice that one leaves, unless they are too many to track. */
+  *#countAndTrack(query: CheckedQuery, follower: Follower): Steps<number> {
+    const count = follower.followsAll() ? yield* this.#count(query) : 0;
+    if (count > MAX_TRACKED) return count;
+    const search = this.#whenComplete(() => this.#searchFor({ ...query, limit: MAX_TRACKED + 1 }).findInSteps());
+    const length = yield* follower.track(function* (found): Steps<number> {
+      return found.push(...(yield* search));
+    });
+    return length > MAX_TRACKED ? yield* this.#count(query) : length;
   }
 
   /**
@@ -485,10 +506,10 @@ export class Collection<T extends object = AnyDocument> {
   }
 
   /**
-   * Calls `changed` after each turn in which the result of a query may have changed, for a caller that reads it with
-   * `findInSteps` or `countInSteps`. Returns a function that ends this. Errors: BAD_ARGUMENT.
+   * Calls `changed` when the result of a query may differ from that of the last read. The caller passes the returned
+   * follower to each `findInSteps` or `countInSteps` of this query. Errors: BAD_ARGUMENT.
    */
-  follow(query: Query<T>, changed: () => void): () => void {
+  follow(query: Query<T>, changed: () => void): Follower {
     checkFunction('a watcher', changed);
     this.#access.guard.checkReadable();
     return this.#catalog.follow(this.name, checkQuery(query), changed);

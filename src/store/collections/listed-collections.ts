@@ -10,6 +10,7 @@ import { documentPrefix } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { utf8 } from '../../base/text.js';
 import { CellSet } from '../indexes/cell-set.js';
+import type { Followers } from './followers.js';
 import type { LiveQueries } from './live-queries.js';
 import type { StoredPolicy } from './policy.js';
 import type { ValueIndex } from './value-index.js';
@@ -37,7 +38,9 @@ export class ListedCollection {
   allIndexes: readonly ValueIndex[] = [];
   /** Whether the first scan of all cells has ended, so that `documents` lacks none. */
   isComplete = false;
+  /** The live queries of the embedding program, and those of clients. */
   live: LiveQueries | undefined;
+  followers: Followers | undefined;
 
   constructor(name: string, number: number) {
     this.name = name;
@@ -50,7 +53,13 @@ export class ListedCollection {
   }
 
   get hasLiveQueries(): boolean {
-    return this.live?.isEmpty === false;
+    return this.live?.isEmpty === false || this.followers?.isEmpty === false;
+  }
+
+  /** Tells the live queries that a document may have changed. */
+  noteChange(document: number): void {
+    this.live?.note(document);
+    this.followers?.note(document);
   }
 
   /** Whether it has no documents and no live queries, so that another collection can take its place. */

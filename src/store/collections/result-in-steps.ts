@@ -17,12 +17,14 @@ import { compareValues } from './value-order.js';
 /**
  * Yields documents, and the pauses of the search.
  * @param prefix the part of a document's key before its id
+ * @param found receives all documents that the searches find, also those that are not yielded
  */
 export function* resultInSteps(
   documents: Documents,
   prefix: string,
   query: CheckedQuery,
   search: (query: CheckedQuery) => Steps<Item[]>,
+  found?: number[],
 ): Generator<number | typeof LATER | undefined, void, undefined> {
   const pageOrder = query.after === undefined ? undefined : query.order;
   /** The documents of earlier searches. The next search finds those again that have moved behind the page. */
@@ -33,6 +35,7 @@ export function* resultInSteps(
     const dropped = documents.watchDrops();
     try {
       for (const { document, value } of items) {
+        found?.push(document);
         if (earlier.has(document) || dropped.cells.has(document) || !documents.matches(document, query.filters))
           continue;
         const hasMoved =

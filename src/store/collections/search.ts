@@ -150,11 +150,6 @@ export class Search {
     return this.#readsLeft >= 0 ? found : undefined;
   }
 
-  /** The part of the budget of `findWithin` that was not used; negative if the budget was exceeded. */
-  get readsLeft(): number {
-    return this.#readsLeft;
-  }
-
   /**
    * Like `find`. A query that reads many documents pauses between them, and they can change meanwhile. So it tests all
    * conditions in the documents, and again before it returns them.

@@ -10,6 +10,7 @@ import { finish } from '../../../src/base/steps.js';
 import { Op } from '../../../src/protocol/methods.js';
 import type { HandleOptions } from '../../../src/protocol/key-target.js';
 import { blankOperation, type Operation } from '../../../src/protocol/operands.js';
+import { operationOf } from '../../../src/protocol/operation-codec.js';
 import { Engine } from '../../../src/store/engine.js';
 import { ManualTimers } from '../manual-timers.js';
 
@@ -78,6 +79,53 @@ describe('a subscription to the sum of today', () => {
     board.store.window('w', { bucket: HOUR_MS }).add(7);
     board.pass(0);
     expect(board.shown.filter((value, i, all) => value !== all[i - 1])).toEqual([0, 'BAD_ARGUMENT', 0, 7]);
+  });
+});
+
+describe.each([
+  { method: 'find', result: (...ids: string[]) => ids.map((id) => ({ id, doc: { state: 'queued' } })) },
+  { method: 'count', result: (...ids: string[]) => ids.length },
+] as const)('a subscription to $method', ({ method, result }) => {
+  function setUp(): { store: Engine; subscribe: () => () => unknown } {
+    const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
+    const timers = new ManualTimers();
+    const topics = new Topics({ store, internalErrors: new InternalErrors(silentLog), timers });
+    store.collection('jobs').buildIndexes();
+    const operation = operationOf(Op.store[method], [{ name: 'jobs', query: { state: 'queued' } }]);
+    /** Returns a function that reads the value if the subscriber is marked, and returns its latest value. */
+    const subscribe = (): (() => unknown) => {
+      const topic = topics.open(new Target('register', ' ', {}), operation);
+      let [isMarked, value]: [boolean, unknown] = [true, undefined];
+      topic.add({ changed: () => (isMarked = true) });
+      return () => {
+        timers.pass(HOUR_MS);
+        if (!isMarked) return value;
+        isMarked = false;
+        return (value = new Reader(joinBytes(finish(topic.read()) as Uint8Array[])).any());
+      };
+    };
+    return { store, subscribe };
+  }
+
+  it('loses a document that came and went between two notifications', () => {
+    const { store, subscribe } = setUp();
+    const latest = subscribe();
+    store.collection('jobs').set('a', { state: 'queued' });
+    expect(latest()).toEqual(result('a'));
+    store.collection('jobs').update('a', { state: 'up' });
+    store.notifyWatchers();
+    expect(latest()).toEqual(result());
+  });
+
+  it('begins with all earlier writes although another subscriber has read it, which receives them too', () => {
+    const { store, subscribe } = setUp();
+    store.collection('jobs').set('a', { state: 'queued' });
+    const first = subscribe();
+    expect(first()).toEqual(result('a'));
+    store.collection('jobs').delete('a');
+    expect(subscribe()()).toEqual(result());
+    store.notifyWatchers();
+    expect(first()).toEqual(result());
   });
 });
 

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
-import { finish, listInSteps } from '../../../src/base/steps.js';
+import { finish, listAll, listInSteps } from '../../../src/base/steps.js';
 import type { AnyDocument, Collection, Entry } from '../../../src/store/collections/collection.js';
+import { Documents } from '../../../src/store/collections/documents.js';
 import { DocumentsByPlace } from '../../../src/store/collections/documents-by-place.js';
 import type { Query } from '../../../src/store/collections/query.js';
 import type { StandardSchema } from '../../../src/store/collections/schema.js';
@@ -398,10 +399,14 @@ describe('a followed query', () => {
   /** Returns a function that tells whether the query was reported since the last call. */
   function follow(db: Engine, name: string, query: Query<AnyDocument>): () => boolean {
     let isReported = false;
-    db.collection(name).follow(query, () => (isReported = true));
+    const collection = db.collection(name);
+    const follower = collection.follow(query, () => (isReported = true));
+    const read = (): unknown => listAll(collection.findInSteps(query, follower));
+    read();
     return () => {
       isReported = false;
       db.notifyWatchers();
+      if (isReported) read();
       return isReported;
     };
   }
@@ -421,17 +426,38 @@ describe('a followed query', () => {
     expect(isReported()).toBe(true);
   });
 
-  it('is reported after every change in its collection if it would have to read many documents', () => {
+  it('is reported after every change in its collection only while it has very many results', () => {
     const db = store();
     const numbers = db.collection('numbers');
-    for (let n = 0; n < 5000; n++) numbers.set(`${n}`, { n });
-    const isReported = follow(db, 'numbers', { order: 'n', limit: 1, scan: true });
+    for (let n = 0; n < 4098; n++) numbers.set(`${n}`, { n });
+    const isReported = follow(db, 'numbers', { n: { gt: 0 } });
     expect(isReported()).toBe(false);
-    numbers.update('4000', { n: 4001 });
+    numbers.update('0', { n: -1 });
+    expect([isReported(), isReported()]).toEqual([true, false]);
+    numbers.delete('4000');
     expect(isReported()).toBe(true);
+    numbers.update('0', { n: -2 });
     expect(isReported()).toBe(false);
+    const isFirstReported = follow(db, 'numbers', { order: 'n', limit: 1 });
+    numbers.update('4001', { n: 4002 });
+    expect(isFirstReported()).toBe(false);
     numbers.delete('0');
-    expect(isReported()).toBe(true);
+    expect(isFirstReported()).toBe(true);
+  });
+
+  it('is reported if a document changes in a pause, after the read has found it', () => {
+    const db = store();
+    const collection = calls(db);
+    const changed = vi.fn<() => void>();
+    const follower = collection.follow({ state: 'held' }, changed);
+    finish(collection.countInSteps({ state: 'held' }, follower));
+    collection.update('c1', { state: 'held' });
+    for (const part of collection.findInSteps({ state: 'held' }, follower)) {
+      if (!Array.isArray(part)) continue;
+      collection.update('c1', { state: 'up' });
+      db.notifyWatchers();
+    }
+    expect(changed).toHaveBeenCalledOnce();
   });
 });
 
@@ -520,6 +546,57 @@ describe('a live query', () => {
     for (const id of ['c1', 'c2', 'c3']) collection.update(id, { state: 'held' });
     db.notifyWatchers();
     expect(reports.flat().filter((line) => !line.endsWith('left'))).toEqual(['c2 held']);
+  });
+
+  it('reports nothing about a document that an earlier watcher has taken from the result', () => {
+    const db = store();
+    const collection = calls(db);
+    collection.watch({ state: 'held' }, ([first]) => first?.doc && collection.delete(first.id));
+    const reports = follow(collection, { state: 'held' });
+    db.notifyWatchers();
+    collection.update('c1', { state: 'held' });
+    db.notifyWatchers();
+    db.notifyWatchers();
+    expect(reports).toEqual([[]]);
+  });
+
+  it('is reported once per turn although watchers write', () => {
+    const db = store();
+    const collection = calls(db);
+    let at = 100;
+    const write = vi.fn(() => at < 200 && collection.update('c2', { at: at++ }));
+    for (let i = 0; i < 2; i++) collection.watch({ state: 'up', limit: 5 }, write);
+    db.notifyWatchers();
+    for (let turn = 0; turn < 3; turn++) {
+      write.mockClear();
+      db.notifyWatchers();
+      expect(write).toHaveBeenCalledTimes(2);
+    }
+  });
+
+  it.each([1000, 12_000])('reports a transaction of %i documents at once', (size) => {
+    const db = store();
+    const collection = db.collection('c');
+    const sizes: number[] = [];
+    collection.watch({}, ({ length }) => sizes.push(length));
+    db.transaction(() => {
+      for (let n = 0; n < size; n++) collection.set(`${n}`, { a: n, b: n });
+    });
+    for (let turn = 0; turn < 40; turn++) db.notifyWatchers();
+    expect(sizes).toEqual([0, size]);
+  });
+
+  it('is not tested against a document only because they share a condition with many queries', () => {
+    const db = store();
+    const collection = calls(db);
+    for (let n = 0; n < 100; n++) collection.watch({ state: 'queued', agent: `${n}` }, () => undefined);
+    db.notifyWatchers();
+    const matches = vi.spyOn(Documents.prototype, 'matches');
+    collection.update('c1', { agent: '7' });
+    db.notifyWatchers();
+    const tests = matches.mock.calls.length;
+    matches.mockRestore();
+    expect(tests).toBe(2);
   });
 
   it('keeps to its limit', () => {

@@ -1,0 +1,174 @@
+/**
+ * The live queries of clients. These are only *followed*: the caller learns that the result may have changed, and reads
+ * it itself, in steps and whenever it has time. Each read tells the follower which documents it has found (`track`).
+ * A follower never searches itself, because another search at another time can find other documents.
+ *
+ * A follower is notified if a document changes that the last read has found, or that fulfils its conditions now.
+ * Before the first read, after a read that has failed, and while the result has more than MAX_TRACKED documents, it is
+ * notified of every change in the collection.
+ *
+ * Example: a read of `state` = "queued" finds the document `a`, which was created a moment ago. Then `a` gets another
+ * state, still before the next `notify`. The follower is notified, because it knows that the read has found `a`.
+ *
+ * Cost: about 100 bytes per query and document that it tracks.
+ */
+import { Anchors } from './anchors.js';
+import type { Documents } from './documents.js';
+import type { CheckedQuery } from './query.js';
+import { compareValues } from './value-order.js';
+
+/** Tracking this many documents takes about a millisecond. */
+export const MAX_TRACKED = 4096;
+
+/** A read in steps, which adds the documents that it finds to `found`, in the order of the query. */
+type Read<Y, R> = (found: number[]) => Generator<Y, R, undefined>;
+
+export interface Follower {
+  /** Whether every change in the collection notifies it. */
+  readonly followsAll: () => boolean;
+  /** Runs a read of the result, and follows the documents that it finds. */
+  readonly track: <Y, R>(read: Read<Y, R>) => Generator<Y, R, undefined>;
+  readonly end: () => void;
+}
+
+interface Followed {
+  readonly query: CheckedQuery;
+  readonly changed: () => void;
+  /** What the last read has found. */
+  documents: ReadonlySet<number>;
+  /** The last document of a result that has reached its limit. Undefined during a read. */
+  last: number | undefined;
+  hasEnded: boolean;
+}
+
+export class Followers {
+  readonly #documents: Documents;
+  readonly #anchors: Anchors<Followed>;
+  readonly #byDocument = new Map<number, Set<Followed>>();
+  readonly #followingAll = new Set<Followed>();
+  /** Documents that may have changed since the last call of `notify`. */
+  readonly #noted = new Set<number>();
+  readonly #toNotify = new Set<Followed>();
+  /** Whether any document was noted or released since the last call of `notify`. */
+  #hasChange = false;
+  /** Counts the calls of `notify` with changes. */
+  #round = 0;
+  /** The number of running reads, and the documents that have changed meanwhile, each with its last round. */
+  #reads = 0;
+  readonly #changedDuringReads = new Map<number, number>();
+
+  constructor(documents: Documents) {
+    this.#documents = documents;
+    this.#anchors = new Anchors(documents);
+  }
+
+  get isEmpty(): boolean {
+    return this.#anchors.isEmpty;
+  }
+
+  /** Calls `changed` if the result may differ from that of the last read: on `notify`, or at the end of a read. */
+  add(query: CheckedQuery, changed: () => void): Follower {
+    const followed: Followed = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
+    const removeAnchor = this.#anchors.add(followed, query.filters);
+    this.#followingAll.add(followed);
+    return {
+      followsAll: () => this.#followingAll.has(followed),
+      track: (read) => this.#track(followed, read),
+      end: () => {
+        followed.hasEnded = true;
+        removeAnchor();
+        this.#replaceDocuments(followed, []);
+        this.#followingAll.delete(followed);
+        this.#toNotify.delete(followed);
+      },
+    };
+  }
+
+  /** Notes a document that may have changed. */
+  note(document: number): void {
+    if (this.isEmpty) return;
+    this.#noted.add(document);
+    this.#hasChange = true;
+  }
+
+  /** Must be called before the cell of a deleted document is released. */
+  forget(document: number): void {
+    this.#noted.delete(document);
+    this.#hasChange = true;
+    if (this.#reads > 0) this.#changedDuringReads.set(document, this.#round + 1);
+    for (const followed of this.#byDocument.get(document) ?? []) this.#toNotify.add(followed);
+  }
+
+  /** Calls the followers whose result may have changed. */
+  notify(): void {
+    if (this.#hasChange) {
+      this.#hasChange = false;
+      this.#round++;
+      for (const followed of this.#followingAll) this.#toNotify.add(followed);
+      for (const document of this.#noted) this.#compare(document);
+      this.#noted.clear();
+    }
+    for (const followed of Array.from(this.#toNotify)) if (this.#toNotify.delete(followed)) followed.changed();
+  }
+
+  #compare(document: number): void {
+    if (this.#reads > 0) this.#changedDuringReads.set(document, this.#round);
+    for (const followed of this.#byDocument.get(document) ?? []) this.#toNotify.add(followed);
+    if (!this.#documents.isShown(document)) return;
+    const candidates = new Set<Followed>();
+    this.#anchors.collect(document, candidates);
+    for (const followed of candidates)
+      if (!this.#toNotify.has(followed) && this.#mayEnter(document, followed)) this.#toNotify.add(followed);
+  }
+
+  /** Whether a document fulfils the conditions, and does not come after the end of a full result. */
+  #mayEnter(document: number, { query: { filters, order }, last }: Followed): boolean {
+    const documents = this.#documents;
+    if (!documents.matches(document, filters)) return false;
+    if (order === undefined || last === undefined || !documents.isShown(last)) return true;
+    // If `last` has changed since the read, that notifies the follower in any case.
+    const difference = compareValues(documents.valueOf(document, order.field), documents.valueOf(last, order.field));
+    return order.isDescending ? difference >= 0 : difference <= 0;
+  }
+
+  *#track<Y, R>(followed: Followed, read: Read<Y, R>): Generator<Y, R, undefined> {
+    const round = this.#round;
+    const found: number[] = [];
+    let isTracked = false;
+    followed.last = undefined;
+    this.#reads++;
+    try {
+      const result = yield* read(found);
+      isTracked = found.length <= MAX_TRACKED;
+      return result;
+    } finally {
+      if (!followed.hasEnded) this.#follow(followed, isTracked ? found : undefined, round);
+      if (--this.#reads === 0) this.#changedDuringReads.clear();
+    }
+  }
+
+  /** @param found undefined to follow all documents @param round that of the start of the read */
+  #follow(followed: Followed, found: readonly number[] | undefined, round: number): void {
+    this.#replaceDocuments(followed, found ?? []);
+    if (found === undefined) this.#followingAll.add(followed);
+    else this.#followingAll.delete(followed);
+    if (found !== undefined && found.length >= followed.query.limit) followed.last = found.at(-1);
+    // A document can have changed in a pause: after it was found, and before it was tracked.
+    const hasChanged = (document: number): boolean => (this.#changedDuringReads.get(document) ?? 0) > round;
+    if (found?.some(hasChanged) ?? this.#round > round) followed.changed();
+  }
+
+  #replaceDocuments(followed: Followed, found: readonly number[]): void {
+    const before = followed.documents;
+    followed.documents = new Set(found);
+    for (const document of before) {
+      if (followed.documents.has(document)) continue;
+      const followers = this.#byDocument.get(document);
+      followers?.delete(followed);
+      if (followers?.size === 0) this.#byDocument.delete(document);
+    }
+    for (const document of found)
+      if (!before.has(document))
+        this.#byDocument.set(document, (this.#byDocument.get(document) ?? new Set<Followed>()).add(followed));
+  }
+}
