@@ -59,6 +59,8 @@ export class Caches {
    * The writes that all connected members have. Other values are evicted last, because an evicted value is not sent.
    */
   #acknowledged = new VersionVector();
+  /** Number of attempts in a row that have failed, and have left only kept values. */
+  #failures = 0;
 
   constructor(replica: ReplicaParts, prefixes: readonly string[]) {
     this.#replica = replica;
@@ -116,7 +118,7 @@ export class Caches {
 
   /**
    * Evicts values until this much memory was released, beginning with those that are least likely to be used again.
-   * Returns false if the caches ran empty before that.
+   * Returns false if nothing more can be evicted: the caches are empty, or each value in them was tried in vain.
    */
   evict(bytes = 1): boolean {
     const { cells, cluster, slots, vv } = this.#replica;
@@ -126,11 +128,13 @@ export class Caches {
       if (cell === NO_CELL) return false;
       // Values that cannot be evicted count as well, so that the loop ends.
       remaining -= ENTRY_BYTES + slots.valueBytes(cells.head(cell));
-      if (this.#release(cell)) this.evicted++;
+      const isReleased = this.#release(cell);
+      if (isReleased) this.evicted++;
       // `#release` may have merged a frame that deletes the key, or that deletes it and adds it to the order again.
       else if (cells.hasFlag(cell, LIVE) && !this.#order.has(cell)) this.#order.keep(cell);
+      this.#failures = !isReleased && this.#order.hasOnlyKept ? this.#failures + 1 : 0;
     }
-    return true;
+    return this.#failures === 0 || this.#failures < this.size;
   }
 
   /** Evicts the value of one key. Returns false if that is impossible. */

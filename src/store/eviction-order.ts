@@ -6,6 +6,9 @@
  * Example: a report reads a million keys once each. They pass through the short queue and leave. The keys of active
  * users are in the long queue, and stay.
  *
+ * Entries that cannot be evicted now wait in a third queue, so that they do not count towards the shares of the other
+ * two. They are tried again from time to time, and whenever no other entry is left.
+ *
  * Entries are cell numbers. A use of an entry only raises its counter; `take` moves entries between the queues.
  * Source: Yang et al., "FIFO queues are all you need for cache eviction" (SOSP 2023).
  * Cost: 9 bytes per cell in segments that contain entries, and 4 bytes per entry that left.
@@ -16,13 +19,16 @@ const SEGMENT_BITS = 14;
 const SEGMENT_CELLS = 1 << SEGMENT_BITS;
 const MASK = SEGMENT_CELLS - 1;
 /**
- * The state of a cell is its number of uses (the two bits of USES) plus SHORT or LONG, or else NOT_QUEUED.
+ * The state of a cell is its number of uses (the two bits of USES) plus SHORT, LONG or KEPT, or else NOT_QUEUED.
  */
 const NOT_QUEUED = 0;
 const USES = 3;
 const SHORT = 4;
 const LONG = 8;
-/** Entries leave from the short queue once it has this fraction of all entries. */
+const KEPT = 16;
+/** One of this many examined entries comes from the queue of kept entries. */
+const KEPT_INTERVAL = 16;
+/** Entries leave from the short queue once it has this fraction of the entries that are not kept. */
 const SHORT_SHARE = 0.1;
 /** From this fraction on, even entries for which `shouldStay` holds leave the short queue. */
 const MAX_SHORT_SHARE = 0.5;
@@ -50,6 +56,9 @@ interface Segment {
 export class EvictionOrder {
   readonly #short: Queue = { flag: SHORT, first: NO_CELL, last: NO_CELL, size: 0 };
   readonly #long: Queue = { flag: LONG, first: NO_CELL, last: NO_CELL, size: 0 };
+  readonly #kept: Queue = { flag: KEPT, first: NO_CELL, last: NO_CELL, size: 0 };
+  /** Number of entries that were examined since the last kept one. */
+  #sinceKept = 0;
   readonly #segments: (Segment | undefined)[] = [];
   readonly #hashOf: (entry: number) => number;
   readonly #shouldStay: (entry: number) => boolean;
@@ -68,7 +77,12 @@ export class EvictionOrder {
   }
 
   get size(): number {
-    return this.#short.size + this.#long.size;
+    return this.#short.size + this.#long.size + this.#kept.size;
+  }
+
+  /** Whether all entries were put back with `keep`. */
+  get hasOnlyKept(): boolean {
+    return this.#kept.size === this.size;
   }
 
   /** Memory in bytes. */
@@ -103,14 +117,16 @@ export class EvictionOrder {
   /** Removes an entry that no longer exists. Does nothing for other cells. */
   remove(entry: number): void {
     const state = this.#segments[entry >>> SEGMENT_BITS]?.states[entry & MASK] ?? NOT_QUEUED;
-    if (state !== NOT_QUEUED) this.#unlink((state & SHORT) === 0 ? this.#long : this.#short, entry);
+    if ((state & SHORT) !== 0) this.#unlink(this.#short, entry);
+    else if ((state & LONG) !== 0) this.#unlink(this.#long, entry);
+    else if ((state & KEPT) !== 0) this.#unlink(this.#kept, entry);
   }
 
   /** Removes and returns the entry that is least likely to be used again; NO_CELL if there is none. */
   take(): number {
     for (let examined = 0; this.size > 0; examined++) {
-      const isShort = this.#mustTakeFromShort();
-      const queue = isShort ? this.#short : this.#long;
+      const queue = this.#nextQueue();
+      const isShort = queue === this.#short;
       const entry = queue.first;
       const uses = this.#unlink(queue, entry) & USES;
       if (uses === 0 || examined >= MAX_EXAMINED) {
@@ -125,14 +141,19 @@ export class EvictionOrder {
 
   /** Puts back an entry from `take` that cannot be evicted now. */
   keep(entry: number): void {
-    this.#append(this.#long, entry);
+    this.#append(this.#kept, entry);
   }
 
-  /** Whether the next entry must come from the short queue. */
-  #mustTakeFromShort(): boolean {
+  /** The queue from which the next entry must come. */
+  #nextQueue(): Queue {
+    if (this.#kept.size > 0 && (this.hasOnlyKept || ++this.#sinceKept >= KEPT_INTERVAL)) {
+      this.#sinceKept = 0;
+      return this.#kept;
+    }
     const { first, size } = this.#short;
-    if (size < SHORT_SHARE * this.size) return false;
-    return size >= MAX_SHORT_SHARE * this.size || !this.#shouldStay(first);
+    const both = size + this.#long.size;
+    if (size < SHORT_SHARE * both) return this.#long;
+    return size >= MAX_SHORT_SHARE * both || !this.#shouldStay(first) ? this.#short : this.#long;
   }
 
   #rememberDeparted(entry: number): void {

@@ -94,6 +94,26 @@ describe('a cache', () => {
     expect(db.keys()).toEqual(['cache:counter', 'cache:early', 'cache:map', 'cache:watched', 'other']);
   });
 
+  it('evicts a few values among many that must stay, and reports when only those are left', () => {
+    const db = aCache();
+    const unwatchers = Array.from({ length: 100 }, (_, i) => {
+      db.register(`cache:watched${i}`).set(i);
+      return db.watch('register', `cache:watched${i}`, () => undefined);
+    });
+    expect(evictAll(db)).toBe(0);
+    for (let i = 0; i < 5; i++) db.register(`cache:${i}`).set(i);
+    expect(evictAll(db)).toBe(5);
+    evictAll(db);
+    expect(db.replica.caches?.evict()).toBe(false);
+    // Values whose watchers have left do not stay at the expense of new ones.
+    for (const unwatch of unwatchers) unwatch();
+    for (let i = 0; i < 2000; i++) {
+      db.register(`cache:${i}`).set(i);
+      db.replica.caches?.evict();
+    }
+    expect(db.keys('cache:watched')).toEqual([]);
+  });
+
   it('has its old values after a transaction that failed, and in a snapshot that was taken before', () => {
     const db = aCache();
     for (let i = 0; i < 10; i++) db.register(`cache:${i}`).set(i);
