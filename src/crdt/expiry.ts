@@ -39,6 +39,12 @@ export function isIncomplete(slots: Slots, head: number): boolean {
   return slot !== NO_SLOT && slots.value(slot) === INCOMPLETE;
 }
 
+/** Whether the time is NEVER, as after `persist`. A key that never had an expiry has no time at all. */
+export function isPermanent(slots: Slots, head: number): boolean {
+  const slot = latestSlot(slots, head);
+  return slot !== NO_SLOT && slots.value(slot) === NEVER;
+}
+
 /** Removes all times that this replica has seen. */
 export function clear(slots: Slots, head: number, actor: number, dot: number): number {
   return overwrite(slots, head, actor, dot, REMOVED, NUMBERS);

@@ -214,10 +214,15 @@ export function effectOf(code: number): Effect {
   return takes === 'none' ? 'delete' : 'write';
 }
 
+/** Whether the operation adds content, and so creates a key that does not exist. Errors: MALFORMED_MESSAGE. */
+export function addsContent(code: number): boolean {
+  return !isShare(code) && effectOf(code) === 'write' && entryOf(code).method.noExpiry !== true;
+}
+
 /** Refuses an expiry for a method of a type that adds no content. Errors: BAD_ARGUMENT, MALFORMED_MESSAGE. */
 export function checkMayExpire(code: number): void {
-  const { name, method } = entryOf(code);
-  if (!isShare(code) && effectOf(code) === 'write' && method.noExpiry !== true) return;
+  if (addsContent(code)) return;
+  const { name } = entryOf(code);
   const cause = `${name} takes no ttl: only a write that adds content can set an expiry, which is that of the whole key`;
   throw new MerganserError('BAD_ARGUMENT', `${cause}; use expire for an existing key`);
 }

@@ -358,11 +358,19 @@ export class Engine extends Store {
   // Expiry and caches.
 
   /**
-   * Removes an expired key in steps; undefined if no expired key has this name. Otherwise the next write to the name
-   * would remove the key in one step, which takes long for a large container.
+   * Removes an expired key in steps; undefined if no expired key has this name. Only for callers that then replace or
+   * delete the key for certain, because the removal overrides an extension in another region.
    */
   removeExpiredInSteps(key: string): Steps<void> | undefined {
     return this.replica.expiryIndex.mayHideKeys ? this.#expiry.removeInSteps(key) : undefined;
+  }
+
+  /**
+   * Removes expired keys in steps, before a write that is expected to create them anew. Undefined if they are so small
+   * that the write can remove them itself: they then stay if it is refused or undone.
+   */
+  removeBeforeCreation(keys: readonly string[]): Steps<void> | undefined {
+    return this.replica.expiryIndex.mayHideKeys ? this.#expiry.removeInStepsIfLarge(keys) : undefined;
   }
 
   /**

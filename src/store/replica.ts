@@ -309,7 +309,7 @@ export class Replica {
     const head = this.cells.head(cell);
     if (type.tag >= FIRST_REGISTERED_TAG && head !== NO_SLOT) this.#noteRegisteredType(type.tag);
     // The expiry is updated before the flags are read, because the update can set the flag EXPIRED.
-    if (this.slots.mayExpire) this.#updateExpiry(cell, type, head);
+    if (this.slots.mayExpire || type === expiry) this.#updateExpiry(cell, type, head);
     const flags = this.cells.flags(cell);
     // A container has no state, and is live if one of its children is.
     const hasContent = head === NO_SLOT ? this.containers.live(cell) > 0 : type.isLive(this.slots, head);
@@ -338,7 +338,7 @@ export class Replica {
     if (type.expiry === undefined || this.cells.hasFlag(cell, CHILD | INTERNAL)) return;
     const time = head === NO_SLOT ? NEVER : type.expiry.time(this.slots, head);
     const hadExpiry = this.cells.hasFlag(cell, EXPIRES);
-    if (time !== NEVER || hadExpiry) this.expiryIndex.update(cell, time);
+    if (time !== NEVER || hadExpiry || type === expiry) this.expiryIndex.update(cell, time);
   }
 
   /** Updates the sum of the session entries of a counter, if the field is such an entry. */

@@ -128,6 +128,26 @@ describe('a key with an expiry', () => {
     expectEqual(a, b);
   });
 
+  it('that was made permanent leaves nothing behind after it has lost its last element', () => {
+    const { lab, a, b } = pair();
+    for (const key of ['here', 'both', 'kept']) {
+      for (const element of ['x', 'y']) a.store.set(key).add(element, { ttl: MINUTE });
+      a.store.persist(key);
+    }
+    lab.run(1000);
+    a.store.set('here').clear();
+    // Neither node removes the last element that it sees.
+    a.store.set('both').delete('x');
+    b.store.set('both').delete('y');
+    lab.run(11 * MINUTE);
+    // The set `kept`, its elements and its expiry.
+    expect([cellsOf(a), cellsOf(b)]).toEqual([4, 4]);
+    b.store.set('kept').clear();
+    lab.run(11 * MINUTE);
+    expect([cellsOf(a), cellsOf(b)]).toEqual([0, 0]);
+    expectEqual(a, b);
+  });
+
   it('is removed by another node if the one that set the expiry has ended', () => {
     const lab = new Lab();
     const [a, b, c] = ['a', 'b', 'c'].map((name) => lab.start(name)) as [LabNode, LabNode, LabNode];
@@ -150,6 +170,16 @@ describe('a key with an expiry', () => {
 });
 
 describe('a key from the backup of another cluster', () => {
+  it('that was made permanent and emptied leaves nothing, although no other key expires', () => {
+    const { lab, a, b } = pair();
+    const foreign = new Engine({ node: 'z', incarnation: 1, clock: () => EPOCH_MS });
+    foreign.set('s').add('x', { ttl: Infinity });
+    foreign.set('s').delete('x');
+    replicate(foreign, a.store);
+    lab.run(11 * MINUTE);
+    expect([cellsOf(a), cellsOf(b)]).toEqual([0, 0]);
+  });
+
   it('is removed later, because its nodes are unknown', () => {
     const { lab, a, b } = pair();
     const foreign = new Engine({ node: 'z', incarnation: 1, clock: () => EPOCH_MS });

@@ -9,11 +9,11 @@ import { NO_OPTIONS } from '../../base/known-options.js';
 import { MAX_TRANSACTION_CHANGES } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import type { Register } from '../../store/handles/register.js';
-import { checkMayExpire, Op, typeOf } from '../../protocol/methods.js';
+import { addsContent, checkMayExpire, Op, typeOf } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { readTransaction } from '../../protocol/transaction.js';
-import { declareCollection, isCollectionRead, isDocumentWrite, readCollection, writeDocument } from './collections.js';
+import { declareCollection, isCollectionRead, readCollection, writeDocument } from './collections.js';
 import { checkType, Target } from './target.js';
 import { isWait } from './replication-waits.js';
 
@@ -38,11 +38,14 @@ export function performWrite(
   const { code, expiry } = operation;
   if (code === Op.store.expire) return target.expire(store, expiry ?? NO_OPTIONS);
   if (code === Op.store.delete) return deleteKey(store, target);
-  if (isDocumentWrite(code)) return writeAfterExpiry(store, target, () => writeDocument(store, target.name, operation));
+  if (code === Op.store.updateDocument) return writeDocument(store, target.name, operation);
+  if (code === Op.store.setDocument)
+    return writeAfterExpiry(store, target, () => writeDocument(store, target.name, operation));
   if (code === Op.store.declareCollection) return declareCollection(store, operation);
   if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore');
   if (expiry !== undefined) checkMayExpire(code);
   const handle = target.handle(store);
+  if (!addsContent(code)) return call(handle, operation);
   return writeAfterExpiry(store, target, () => {
     if (expiry === undefined) return call(handle, operation);
     // Faster, for the most frequent write with an expiry.
@@ -60,9 +63,9 @@ function deleteKey(store: Engine, target: Target): unknown {
   return false;
 }
 
-/** Executes a write. If the key has expired and still has contents, returns steps that remove these first. */
+/** Executes a write that creates a missing key. If a large key has expired, returns steps that remove it first. */
 export function writeAfterExpiry(store: Engine, target: Target, write: () => unknown): unknown {
-  const removal = store.removeExpiredInSteps(target.name);
+  const removal = store.removeBeforeCreation([target.name]);
   return removal === undefined ? write() : writeAfter(removal, write);
 }
 
@@ -80,17 +83,31 @@ function* writeAfter(removal: Steps<void>, write: () => unknown): Steps<unknown>
 export function* performTransaction(store: Engine, { value }: Operation, ifMissing: IfMissing): Steps<void> {
   const { conditions, writes } = yield* readTransaction((value as Uint8Array | undefined) ?? new Uint8Array());
   const prepared: Write[] = [];
+  const createdKeys = new Set<string>();
   for (const { target: key, operation } of writes) {
     const target = new Target(key.type, key.key, key.options);
     checkType(target, operation.code);
     if (!isStoreMethod(operation)) target.checkOptions(store);
-    yield* store.removeExpiredInSteps(target.name) ?? [];
+    const { name } = target;
+    if (createsKey(operation)) createdKeys.add(name);
     prepared.push({ target, operation });
     if (prepared.length % ITEMS_PER_STEP === 0) yield;
   }
+  const options = { if: Object.fromEntries(conditions) };
+  const removal = store.removeBeforeCreation([...createdKeys]);
+  if (removal !== undefined) {
+    // No rollback undoes this removal, so an empty transaction checks the conditions first.
+    store.transaction(() => undefined, options);
+    yield* removal;
+  }
   // Many writes get a turn of the event loop to themselves, because they cannot be interrupted.
   if (prepared.length >= ITEMS_PER_STEP) yield LATER;
-  store.transaction(() => performTogether(store, prepared, ifMissing), { if: Object.fromEntries(conditions) });
+  store.transaction(() => performTogether(store, prepared, ifMissing), options);
+}
+
+/** Whether a write of a transaction creates its key if that does not exist. */
+function createsKey(operation: Operation): boolean {
+  return isStoreMethod(operation) ? operation.code === Op.store.setDocument : addsContent(operation.code);
 }
 
 /**

@@ -20,8 +20,8 @@
  *
  *   - Check all arguments before the first write. After an exception, execution.ts withdraws the reply that the command
  *     has written since its last pause, but no write. So a reply may precede the write, and should if it can fail.
- *   - An expired key may be large, and must be removed in steps. execution.ts does that for a command with one key, or
- *     with `targetAt`. Other commands call `store.removeExpiredInSteps` (MSETNX) or `strings.replace` (MSET).
+ *   - If the command creates a key, a large expired one must first be removed in steps. List the command in
+ *     expired-keys.ts, or call `store.removeBeforeCreation` (MSETNX) or `strings.replace` (MSET).
  *   - If the command overwrites a key of any type, as SET does, that key may be large too: write within
  *     `strings.replace`. Call `strings.set` directly only if the key is a string or absent, as in GETSET and SETNX.
  *   - Overwriting another type, or setting an expiry, needs the permission to delete. Either list 'delete' in `effects`
@@ -134,11 +134,6 @@ export interface Command {
    * command has effects but no `keys`, the client needs the permissions for all keys of the store.
    */
   readonly effects?: readonly Effect[];
-  /**
-   * For a command with several keys that adds to one of them: its position. If that key has expired, its contents are
-   * first removed in steps, as for every write with one key. Not for commands that wait for other clients.
-   */
-  readonly targetAt?: number;
   /**
    * Whether the command waits while any key is held (held-keys.ts). Required if it may write keys that `keys` omits, or
    * if it holds keys itself. A command that changes data and has no `keys` always waits.

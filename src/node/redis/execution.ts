@@ -7,6 +7,7 @@ import { isSteps, type Steps } from '../../base/steps.js';
 import { auditCommand, auditSteps } from './audit.js';
 import { acceptsCount, type Blocked, changesData, type Command, type Context, hasOneKey } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
+import { expiredKeyRemoval } from './expired-keys.js';
 import { checkMaxMemory } from './full-memory.js';
 import { withLimitedMemory } from './large-reads.js';
 import { checkLength, executeInParts, splittingIfLong } from './long-requests.js';
@@ -41,7 +42,7 @@ export function execute(context: Context, request: Request, isResumed = false): 
     }
     checkLength(command, request);
     if (!isResumed) checkMaxMemory(context, request);
-    const removal = isResumed ? undefined : expiredKeyRemoval(context, command, request);
+    const removal = isResumed ? undefined : expiredKeyRemoval(context, named, request);
     if (removal !== undefined) return replyInSteps(context, executeAfter(removal, context, request));
     const splitting = client.queue === undefined ? splittingIfLong(command, request) : undefined;
     if (splitting !== undefined) {
@@ -93,19 +94,6 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
   const outcome = attempt(context, waiting);
   if (outcome === false) return waiting;
   return outcome === true ? undefined : outcome;
-}
-
-/**
- * The steps that remove an expired key before a command writes it; undefined if none are needed. Otherwise the write
- * would remove all elements of the key in a single step. Errors: NOT_ALLOWED.
- */
-function expiredKeyRemoval({ store, client }: Context, command: Command, request: Request): Steps<void> | undefined {
-  if (!store.replica.expiryIndex.mayHideKeys || client.queue !== undefined) return undefined;
-  const writesOnlyKey = hasOneKey(command) && command.effects?.includes('write') === true;
-  const position = writesOnlyKey ? 1 : command.targetAt;
-  if (position === undefined) return undefined;
-  checkPermissions(client.permissions, command, request);
-  return store.removeExpiredInSteps(request.key(position));
 }
 
 function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {

@@ -158,17 +158,24 @@ export function blockOnKeys(
 }
 
 /**
- * Makes a blocked command remove an expired key in portions before it writes that key. The write itself would remove
- * all elements in one step. The key can expire at any time during the wait, so each attempt looks at it.
+ * Makes a blocked move remove a large expired target in portions, once the source has an element. The move itself would
+ * remove the target in one step. The target can expire at any time during the wait, so each attempt looks at it.
  */
-export function afterExpiryOf(key: string, { store, client }: Context, blocked: Blocked): Blocked | Steps<void> {
-  if (client.mustFinishCommand || client.isInScript) return attemptOnce(store.removeExpiredInSteps(key), blocked);
+export function afterExpiryOf(
+  source: string,
+  target: string,
+  { store, client }: Context,
+  blocked: Blocked,
+): Blocked | Steps<void> {
+  const beginRemoval = (): Steps<void> | undefined =>
+    store.type(source) === 'list' ? store.removeBeforeCreation([target]) : undefined;
+  if (client.mustFinishCommand || client.isInScript) return attemptOnce(beginRemoval(), blocked);
   let removal: Steps<void> | undefined;
   let retry: (() => void) | undefined;
   return {
     ...blocked,
     attempt() {
-      removal ??= store.removeExpiredInSteps(key);
+      removal ??= beginRemoval();
       for (let left = REMOVAL_STEPS; removal !== undefined && left > 0; left--)
         if (removal.next().done === true) removal = undefined;
       if (removal === undefined) return blocked.attempt();

@@ -20,19 +20,22 @@
  * The key is removed by the node that set the expiry or, if that node is down, by its heir. If neither removes it, any
  * other node does after ten seconds. Duplicate removals are harmless.
  *
- * A removal begins in one of three ways. The last two do not wait for other members, because a writer is about to
- * replace the key:
+ * A removal begins in one of three ways. The last two do not wait for other members, and so override an extension.
+ * Only a write that creates the key anew may use them:
  *
  *   `removeDueKeys`   in the background
- *   `removeInSteps`   before a client writes to an expired key
- *   `removeNow`       when any write finds an expired key (`Access.removeExpired`)
+ *   `removeInSteps`   before a client creates the key, so that a large one does not delay other clients
+ *   `removeNow`       when a write creates the key (`Access.removeExpired`)
+ *
+ * A key that was made permanent keeps its expiry cell, with the time NEVER. If the key then loses its last element, the
+ * background work removes that cell too. No write can do so: two regions may each remove one of the last two elements.
  *
  * Cost: about a microsecond per key, and one dot; at most a few milliseconds per step.
  */
 import { MerganserError } from '../../base/error.js';
 import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import type { Crdt } from '../../crdt/crdt.js';
-import { expiry } from '../../crdt/expiry.js';
+import { expiry, isPermanent } from '../../crdt/expiry.js';
 import * as registers from '../../crdt/register.js';
 import type { Access } from '../access.js';
 import { EXPIRED, NO_CELL } from '../cells.js';
@@ -45,6 +48,8 @@ import type { Replica } from '../replica.js';
 
 /** Maximum number of keys, or of elements of one large key, per call. */
 const KEYS_PER_CALL = 1000;
+/** A write removes expired keys with up to this many cells itself, in one step. */
+const CELLS_AT_ONCE = 500;
 /**
  * A key that cannot be removed yet is examined again after this time, and then after an eighth of the time since it
  * expired, up to MAX_RETRY_MS.
@@ -95,7 +100,10 @@ export class ExpiryCleanup {
     for (let left = KEYS_PER_CALL; left > 0; left--) {
       const expiryCell = expiryIndex.takeDue();
       if (expiryCell === NO_CELL) return;
-      if (!this.#hideKeyIfDue(expiryCell)) continue;
+      if (!this.#hideKeyIfDue(expiryCell)) {
+        this.#removeIfKeyIsGone(expiryCell);
+        continue;
+      }
       horizons ??= { ofAll: cluster.horizon('all'), ofLinked: cluster.horizon('linked') };
       // While a large key is being removed, other keys are only hidden.
       if (this.#removal !== undefined) expiryIndex.retryAfter(expiryCell, FIRST_RETRY_MS);
@@ -117,6 +125,15 @@ export class ExpiryCleanup {
     // `reindex` compares the time with the clock, and sets EXPIRED or schedules the cell again.
     this.#replica.reindex(expiryCell);
     return cells.hasFlag(expiryCell, EXPIRED);
+  }
+
+  /** Removes the time NEVER of a key that no longer exists. That needs no horizon: no time means the same. */
+  #removeIfKeyIsGone(expiryCell: number): void {
+    const { cells, slots } = this.#replica;
+    if (!cells.exists(expiryCell) || this.#isRegister(expiryCell) || this.#access.isFenced) return;
+    if (!isPermanent(slots, cells.head(expiryCell))) return;
+    const key = cells.name(expiryCell);
+    if (this.#access.typeOf(key) === undefined) removeExpiry(this.#access, key);
   }
 
   /**
@@ -173,6 +190,27 @@ export class ExpiryCleanup {
   /** Removes an expired key in steps, so that it can be written again; undefined if there is none with this name. */
   removeInSteps(key: string): Steps<void> | undefined {
     return this.#hideKeyIfDue(this.#access.expiryCell(key)) ? this.#removeForWriter(key) : undefined;
+  }
+
+  /** `removeInSteps` for several keys; undefined if the expired ones have at most CELLS_AT_ONCE cells together. */
+  removeInStepsIfLarge(keys: readonly string[]): Steps<void> | undefined {
+    const { cells, containers } = this.#replica;
+    const expired = keys.filter((key) => this.#hideKeyIfDue(this.#access.expiryCell(key)));
+    const unvisited = expired.flatMap((key) => cells.cellsOfKey(key));
+    let count = unvisited.length;
+    for (let cell = unvisited.pop(); cell !== undefined; cell = unvisited.pop()) {
+      count += containers.size(cell);
+      if (count > CELLS_AT_ONCE) return this.#removeEach(expired);
+      unvisited.push(...containers.children(cell));
+    }
+    return undefined;
+  }
+
+  *#removeEach(keys: readonly string[]): Steps<void> {
+    for (const key of keys) {
+      yield* this.#removeForWriter(key);
+      yield;
+    }
   }
 
   *#removeForWriter(key: string): Steps<void> {

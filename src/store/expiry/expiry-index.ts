@@ -34,7 +34,7 @@
  */
 import type { Crdt } from '../../crdt/crdt.js';
 import { NEVER } from '../../base/expiry-time.js';
-import { expiry } from '../../crdt/expiry.js';
+import { expiry, isPermanent } from '../../crdt/expiry.js';
 import { map } from '../../crdt/map.js';
 import { NO_SLOT, type Slots } from '../../crdt/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
@@ -62,6 +62,8 @@ interface ReplicaParts {
 
 /** The flags of a key that does not expire. */
 const NO_EXPIRY = 0;
+/** The expiry cell of a permanent key is due at this interval, so that it is removed once the key is gone. */
+const PERMANENT_CHECK_MS = 600_000;
 
 /** A new time of the wall clock that the steady clock has not adopted. */
 export interface UnadoptedTime {
@@ -105,7 +107,14 @@ export class ExpiryIndex {
 
   /** Schedules a changed expiry cell, and sets the flags of its key. @param time the expiry time, or NEVER */
   update(expiryCell: number, time: number): void {
-    if (time === NEVER) return this.#setFlagsOfKey(expiryCell, NO_EXPIRY);
+    if (time === NEVER) {
+      const { cells, slots } = this.#replica;
+      if (cells.tag(expiryCell) === expiry.tag && isPermanent(slots, cells.head(expiryCell))) {
+        const now = this.clock.now();
+        this.#deadlines.schedule(expiryCell, now + PERMANENT_CHECK_MS, now);
+      }
+      return this.#setFlagsOfKey(expiryCell, NO_EXPIRY);
+    }
     const now = this.clock.now();
     const ttl = time - this.timeToCompareWith(expiryCell, now);
     // Deadlines are by the steady clock. `now + ttl` differs from `time` only for an expiry that follows the new time.
@@ -209,8 +218,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * Dequeues an expiry cell whose deadline has passed: its expiry time, or the delay of `retryAfter`. Returns NO_CELL
-   * if there is none.
+   * Dequeues an expiry cell whose deadline has passed: its expiry time, PERMANENT_CHECK_MS, or the delay of
+   * `retryAfter`. Returns NO_CELL if there is none.
    */
   takeDue(): number {
     return this.#deadlines.take(this.clock.now());

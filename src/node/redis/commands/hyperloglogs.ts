@@ -49,9 +49,10 @@ export const HYPERLOGLOGS: Commands = {
       const { store } = context;
       const all = new JointEstimate();
       yield* eachEstimate(context, request, ({ value }) => all.add(bytesIn(value)));
-      yield* store.removeExpiredInSteps(request.key(1)) ?? [];
+      const hasElements = all.count() > 0;
+      if (hasElements) yield* store.removeBeforeCreation([request.key(1)]) ?? [];
       // Adding to the target, instead of replacing it, keeps the elements that other clients have added meanwhile.
-      if (all.count() > 0) store.addEstimate(request.key(1), all.encode());
+      if (hasElements) store.addEstimate(request.key(1), all.encode());
       context.reply.ok();
     },
   },

@@ -337,7 +337,6 @@ function move(arity: number, endsIn: (request: Request) => Ends): Command {
   return {
     arity,
     keys: TWO_KEYS,
-    targetAt: 2,
     effects: ['read', 'write'],
     mergeNote: MOVES,
     run(context, request) {
@@ -357,7 +356,7 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
       const [source, target, ends] = [request.key(1), request.key(2), endsIn(request)];
       const timeoutMs = timeoutIn(request, arity - 1);
       const move = (): boolean => moveOne(context, source, target, ends);
-      return afterExpiryOf(target, context, blockOnKeys(context, 'list', [source], timeoutMs, move));
+      return afterExpiryOf(source, target, context, blockOnKeys(context, 'list', [source], timeoutMs, move));
     },
   };
 }

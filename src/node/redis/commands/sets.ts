@@ -65,7 +65,6 @@ export const SETS: Commands = {
   smove: {
     arity: 4,
     keys: TWO_KEYS,
-    targetAt: 2,
     effects: ['write'],
     mergeNote: 'the element can be in both sets',
     run({ store, reply }, request) {

@@ -144,7 +144,6 @@ function ofStream(arity: number, run: OfStream): Command {
   return {
     arity,
     keys: KEY_OF_SUBCOMMAND,
-    targetAt: 2,
     effects: ['write'],
     mergeNote: GROUPS,
     run: (context, request) => run(context, context.store.stream(request.key(2)), request),

@@ -112,8 +112,10 @@ export const STRINGS: Commands = {
       checkPairs(request);
       checkKeyCount('MSETNX', (request.count - 1) / 2);
       const [keys, texts] = pairsIn(request);
-      for (const key of keys) yield* context.store.removeExpiredInSteps(key) ?? [];
-      const isAnyThere = keys.some((key) => context.store.type(key) !== undefined);
+      const exists = (key: string): boolean => context.store.type(key) !== undefined;
+      const removal = context.store.removeBeforeCreation(keys);
+      if (removal !== undefined && !keys.some(exists)) yield* removal;
+      const isAnyThere = keys.some(exists);
       if (!isAnyThere) context.strings.setAll(keys, texts);
       context.reply.oneOrZero(!isAnyThere);
     },

@@ -1,0 +1,72 @@
+/**
+ * Decides which commands wait for the removal of a large expired key. A command that creates the key anew would remove
+ * all old elements in one step, so execution.ts removes them in steps before it. Any other command must leave them,
+ * because another region may have extended the key (store/expiry/expiry-cleanup.ts).
+ *
+ * Example: the hash `cart` has expired. `HSET cart a 1` waits for its removal. `HDEL cart a` and `EXPIRE cart 60`
+ * reply 0, and change nothing.
+ *
+ * A command that is missing here is still correct, but delays other clients. Commands that replace a key, as SET does,
+ * remove it themselves.
+ */
+import type { Steps } from '../../base/steps.js';
+import type { Context } from './command.js';
+import type { NamedCommand } from './command-table.js';
+import type { Request } from './request.js';
+import { checkPermissions } from './request-keys.js';
+
+/** How a command creates a key that does not exist. */
+interface Creation {
+  /** The position of the key. */
+  readonly at: number;
+  /** Absent if the command always creates the key. */
+  readonly applies?: (request: Request, context: Context) => boolean;
+}
+
+/** The options that decide about a creation end at this position, as in `XADD k MAXLEN ~ 5 LIMIT 9 NOMKSTREAM`. */
+const LAST_OPTION = 7;
+
+function hasOption(request: Request, option: string): boolean {
+  for (let i = 2; i <= LAST_OPTION; i++) if (request.word(i) === option) return true;
+  return false;
+}
+
+const ALWAYS_CREATE = [
+  'setnx getset append setrange setbit incr decr incrby decrby incrbyfloat',
+  'hset hmset hsetnx hincrby hincrbyfloat lpush rpush sadd zincrby pfadd',
+  'mg.window.add mg.gauge.incr mg.gauge.decr mg.presence.join mg.bounded.incr mg.bounded.decr',
+].flatMap((names) => names.split(' '));
+
+const ADDS_MEMBER: Creation = { at: 1, applies: (request) => !hasOption(request, 'xx') };
+const MOVES_ELEMENT: Creation = { at: 2, applies: (request, { store }) => store.type(request.key(1)) === 'list' };
+
+/** By the name of the command. */
+const CREATIONS: ReadonlyMap<string, Creation> = new Map<string, Creation>([
+  ...ALWAYS_CREATE.map((name): [string, Creation] => [name, { at: 1 }]),
+  ['bitfield', { at: 1, applies: (request) => hasOption(request, 'set') || hasOption(request, 'incrby') }],
+  ['zadd', ADDS_MEMBER],
+  ['geoadd', ADDS_MEMBER],
+  ['xadd', { at: 1, applies: (request) => !hasOption(request, 'nomkstream') }],
+  ['xgroup|create', { at: 2, applies: (request) => hasOption(request, 'mkstream') }],
+  ['lmove', MOVES_ELEMENT],
+  ['rpoplpush', MOVES_ELEMENT],
+  ['smove', { at: 2, applies: (request, { store }) => store.set(request.key(1)).has(request.name(3)) }],
+]);
+
+/**
+ * The steps that remove a large expired key before a command creates it anew; undefined if none are needed.
+ * Errors: NOT_ALLOWED, WRONGTYPE.
+ */
+export function expiredKeyRemoval(
+  context: Context,
+  { name, command }: NamedCommand,
+  request: Request,
+): Steps<void> | undefined {
+  const { store, client } = context;
+  if (!store.replica.expiryIndex.mayHideKeys || client.queue !== undefined) return undefined;
+  const creation = CREATIONS.get(name);
+  const removal = creation && store.removeBeforeCreation([request.key(creation.at)]);
+  if (removal === undefined) return undefined;
+  checkPermissions(client.permissions, command, request);
+  return creation?.applies?.(request, context) === false ? undefined : removal;
+}
