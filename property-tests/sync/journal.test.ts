@@ -25,6 +25,8 @@ class World {
   #store = new Engine({ node: 'own', incarnation: 1, clock });
   #writer = this.#open();
   #restarts = 0;
+  /** The digest of the replica when the writer last encoded messages. It may return some of them later. */
+  #encodedDigest = '';
   /** Incarnations that began with another state than the journal had. */
   readonly wrong: string[] = [];
 
@@ -51,11 +53,14 @@ class World {
 
   #write(): boolean {
     const { messages, digests } = this.#files.at(-1) as File;
+    const wasQueued = this.#writer.hasQueuedMessages;
     const message = this.#writer.next(0);
+    const hasEndedFrame = !wasQueued && (this.#writer.hasQueuedMessages || !this.#writer.isBusy);
+    if (hasEndedFrame && message !== undefined) this.#encodedDigest = this.#store.digest();
     if (message === undefined) return false;
     if (message.length === 0) return true;
     messages.push(message);
-    if (message[0] !== BEGIN && message[0] !== CHUNK) digests.set(messages.length, this.#store.digest());
+    if (message[0] !== BEGIN && message[0] !== CHUNK) digests.set(messages.length, this.#encodedDigest);
     return true;
   }
 

@@ -1,6 +1,6 @@
 /**
  * `merganser backup` and `merganser restore`. A backup is checked while it is received, so a file that the command
- * reports as complete can be restored.
+ * reports as complete has all its records, without damage.
  */
 import { MerganserError } from '../base/error.js';
 import { readBackup } from '../node/storage/backup.js';

@@ -17,7 +17,6 @@ import { problem } from './problem.js';
 export interface BackupSource {
   /** The reason why the node does not have all data of its cluster yet; undefined if it has. */
   readonly joining: () => string | undefined;
-  /** Errors: SHUTTING_DOWN. */
   backup(): AsyncIterable<Uint8Array>;
   /** Resolves when the data is on disk, if the node has one. Errors: BAD_BACKUP, DISK_FAILED, and those of writes. */
   restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary>;

@@ -9,14 +9,15 @@
  * Each of these records is followed by one with its signatures as JSON (backup-signature.ts): `{}` if the cluster
  * has no secret.
  *
- * A backup is written while the node works, a few milliseconds at a time. It shows the moment of its last message:
- * data that changes before that is written again. So a slow reader costs neither memory nor a copy of the data.
+ * A backup is written while the node works, a few milliseconds at a time. It shows the moment of its last step:
+ * data that changes before that is written again, in up to eight rounds (sync/bulk/bulk-send.ts). Meanwhile the node
+ * keeps all tombstones. If clients change data faster than the reader takes it, the last step copies all data that
+ * is still to be written, without a pause.
  *
  * Invariants: a backup counts only as a whole, and only its last message changes the replica that reads it. Restoring
  * merges as replication does. Data that the cluster has seen and removed stays removed, and restoring twice, or in two
  * regions at once, has the effect of restoring once.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { joinBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
@@ -31,13 +32,14 @@ import type { BackupEnd, BackupHeader, BackupSummary } from './backup-summary.js
 import { SignedRecords } from './backup-signature.js';
 import { type Readable, RecordEncoder, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
+import { Turn } from './turn.js';
 
 /** The number of the format. It rises when older releases can no longer read backups. */
 const FORMAT = 1;
 /** The first byte of JSON records. No message begins with it. */
 const BRACE = 0x7b;
-/** The time for encoding in one turn of the event loop, in milliseconds. */
-const TURN_MS = 4;
+/** A longer frame is written in chunks. A restore holds a whole message, within the memory budget for connections. */
+const FRAME_BYTES = 1 << 20;
 /** The progress is written after this many bytes. */
 const PROGRESS_BYTES = 1 << 20;
 
@@ -48,16 +50,18 @@ export async function* writeBackup(
   secret: ClusterSecret | undefined,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const records = new BackupEncoder(secret);
-  const writer = new JournalWriter(replica);
+  const writer = new JournalWriter(replica, { frameBytes: FRAME_BYTES });
   try {
     yield records.json({ merganserBackup: FORMAT, cluster, node: replica.node } satisfies BackupHeader);
     let bytesSinceProgress = 0;
-    let turnBegan = performance.now();
+    const turn = new Turn();
+    let end: Partial<BackupEnd> = {};
     for (;;) {
+      // Noted when a message is encoded, because the reader can take hours for it, and the store changes meanwhile.
+      if (!writer.hasQueuedMessages)
+        end = { time: new Date(replica.clock.wall).toISOString(), keys: replica.keyCounts.total };
       // Undefined while the replica merges a large frame of a peer; empty if this part of the store had no changes.
       const message = writer.next(performance.now());
-      // Noted now, because the reader can take hours for this message, and the store changes meanwhile.
-      const end: BackupEnd = { time: new Date(replica.clock.wall).toISOString(), keys: replica.keyCounts.total };
       if (message !== undefined && message.length > 0) {
         bytesSinceProgress += message.length;
         yield records.encode(message);
@@ -70,10 +74,7 @@ export async function* writeBackup(
         bytesSinceProgress = 0;
         yield records.json({ progress: Math.round(writer.progress * 1000) / 1000 });
       }
-      if (message === undefined || performance.now() - turnBegan >= TURN_MS) {
-        await nextTurn();
-        turnBegan = performance.now();
-      }
+      await (message === undefined ? turn.pause() : turn.pauseIfDue());
     }
   } finally {
     writer.close();
@@ -129,7 +130,10 @@ async function readRecords(records: BackupRecords, visitor: BackupVisitor): Prom
   const header = await records.header();
   // Each message is held back until the next one or the end has been read, because the last message applies the backup.
   let heldBack: Uint8Array | undefined;
+  const turn = new Turn();
   for (;;) {
+    // A stream whose data is in memory never lets the event loop continue.
+    await turn.pauseIfDue();
     const record = await records.next();
     const isMessage = record[0] !== BRACE;
     if (isMessage) {
@@ -159,8 +163,9 @@ export async function restoreBackup(
   secret: ClusterSecret | undefined,
 ): Promise<BackupSummary> {
   const { replica } = store;
-  const reader = new JournalReader(replica);
+  const reader = new JournalReader(replica, { isBackup: true });
   const message = (bytes: Uint8Array): void => {
+    file.signal?.throwIfAborted();
     store.checkWritable();
     replica.checkMemory();
     reader.read(bytes);

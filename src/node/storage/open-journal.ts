@@ -20,11 +20,11 @@ import { encodeMark, MARK_BYTES } from './sync-mark.js';
 /** The shortest time between two sync marks. */
 const MARK_MS = 1000;
 const MARK_RECORD_BYTES = RECORD_OVERHEAD_BYTES + MARK_BYTES;
-/** One call of `encode` ends after this many bytes for each RUN_MS of its budget, and after MAX_BYTES in any case. */
+/** One call of `encode` ends after this many bytes for each RUN_MS of its budget, up to MAX_BYTES. */
 const BYTES_PER_RUN = 4 << 20;
 const MAX_BYTES = 4 * BYTES_PER_RUN;
 /**
- * A large group of changes is encoded in slices, and ends with one message that has all remaining cells. That message
+ * A large group of changes is encoded in slices, and ends with one step that encodes all remaining cells. That step
  * may have the size of one slice for each RUN_MS of the budget, up to this number.
  */
 const MAX_SLICES = 16;
@@ -126,7 +126,7 @@ export class OpenJournal {
   encode(budgetMs: number, now: () => number): EncodedChanges {
     const { writer } = this;
     const began = now();
-    // A budget of 8 ms, twice the usual one, permits 8 MiB, and a last message with the cells of two slices.
+    // A budget of 8 ms, twice the usual one, permits 8 MiB, and a last step with the cells of two slices.
     const budgetFactor = budgetMs / RUN_MS;
     const maxBytes = Math.min(budgetFactor * BYTES_PER_RUN, MAX_BYTES);
     const slices = Math.min(budgetFactor, MAX_SLICES);
@@ -148,7 +148,8 @@ export class OpenJournal {
       }
       parts.push(...this.#records.encode(message));
       bytes += RECORD_OVERHEAD_BYTES + message.length;
-    } while (bytes < maxBytes && mayContinue());
+      // Queued messages are in memory already, and clients may wait for the last of them.
+    } while (writer.hasQueuedMessages || (bytes < maxBytes && mayContinue()));
     return { parts, bytes, top: writer.top };
   }
 

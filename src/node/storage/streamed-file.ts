@@ -9,17 +9,20 @@ const STREAM_OF_BYTES = 'a backup must be a stream of bytes, such as createReadS
 export class StreamedFile implements Readable {
   /** The memory that the file holds, also while it waits for the stream. */
   bufferedBytes = 0;
+  /** Aborted if the node needs this memory. `read` then fails when the next piece arrives. */
+  readonly signal: AbortSignal | undefined;
   readonly #chunks: AsyncIterator<Uint8Array>;
-  readonly #signal: AbortSignal | undefined;
   #buffer: Uint8Array = new Uint8Array(0);
   /** The position in the stream at which the buffer begins. */
   #bufferStart = 0;
+  /** The part of the stream's last piece that is not in the buffer yet. A piece can be a whole backup. */
+  #unread: Uint8Array = new Uint8Array(0);
 
-  /** Errors: BAD_ARGUMENT. @param signal lets `read` fail when the next piece arrives */
+  /** Errors: BAD_ARGUMENT. */
   constructor(chunks: AsyncIterable<Uint8Array>, signal?: AbortSignal) {
     if (typeof Object(chunks)[Symbol.asyncIterator] !== 'function') throw wrongArgument(STREAM_OF_BYTES, chunks);
     this.#chunks = chunks[Symbol.asyncIterator]();
-    this.#signal = signal;
+    this.signal = signal;
   }
 
   /** Returns at least `length` bytes, unless the stream ends. Everything before `position` is discarded. */
@@ -28,15 +31,12 @@ export class StreamedFile implements Readable {
     const pieces = [kept];
     this.bufferedBytes = kept.length;
     while (this.bufferedBytes < length) {
-      const { done, value } = await this.#chunks.next();
-      this.#signal?.throwIfAborted();
-      if (done === true) break;
-      // The error does not show the value, which is a part of the data.
-      if (!ArrayBuffer.isView(value))
-        throw new MerganserError('BAD_ARGUMENT', `${STREAM_OF_BYTES}, not of text or objects`);
+      if (this.#unread.length === 0 && !(await this.#receivePiece())) break;
       // A copy, because the stream may read its next piece into the same buffer.
-      pieces.push(new Uint8Array(value));
-      this.bufferedBytes += value.length;
+      const piece = this.#unread.slice(0, length - this.bufferedBytes);
+      this.#unread = this.#unread.subarray(piece.length);
+      pieces.push(piece);
+      this.bufferedBytes += piece.length;
     }
     this.#buffer = joinBytes(pieces);
     this.#bufferStart = position;
@@ -45,5 +45,18 @@ export class StreamedFile implements Readable {
 
   async close(): Promise<void> {
     await this.#chunks.return?.();
+  }
+
+  /** Returns false at the end of the stream. Errors: BAD_ARGUMENT. */
+  async #receivePiece(): Promise<boolean> {
+    const { done, value } = await this.#chunks.next();
+    this.signal?.throwIfAborted();
+    if (done === true) return false;
+    // The error does not show the value, which is a part of the data.
+    if (!ArrayBuffer.isView(value))
+      throw new MerganserError('BAD_ARGUMENT', `${STREAM_OF_BYTES}, not of text or objects`);
+    // Not the piece itself: `slice` of a Buffer makes no copy.
+    this.#unread = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+    return true;
   }
 }

@@ -4,7 +4,7 @@
  *
  *   BEGIN   partition, epoch, seq, flags, actor definitions, transfer id, chunks already received, expected cells
  *   CHUNK   epoch, seq, index, actor definitions, reference, cells
- *   COMMIT  number of chunks, then the content of a FRAME: the version vectors, and cells that no chunk had, if any
+ *   COMMIT  number of chunks, then the content of a FRAME: the version vectors; the chunks have had all cells
  *   RESUME  transfer id, number of received chunks
  *
  * The sender writes BEGIN, CHUNK and COMMIT, with the epoch and the sequence number (`seq`) of the frame. The receiver

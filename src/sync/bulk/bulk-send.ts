@@ -33,8 +33,8 @@
  *     a change that the peer already has: its staged state is older, and merging that would undo the change.
  *   - A cell that was sent is removed, and its tombstone is dropped. Its staged state is then outdated. That is
  *     harmless if the peer has the removal. Otherwise the transfer restarts (`hasSent`).
- *   - The link is lost. The cells of unconfirmed chunks, and those of an unacknowledged COMMIT, are then sent again
- *     over the next link, in their current state (`resume`).
+ *   - The link is lost. The cells of unconfirmed chunks are then sent again over the next link, in their current
+ *     state (`resume`).
  *
  * A long log would take seconds to encode, so it is sent in parts, one per chunk, like a large doc or top
  * (`Crdt.divide`). All parts show the cell as it was when the first part was encoded; a later change puts it back into
@@ -222,23 +222,15 @@ export class BulkSend {
     return message;
   }
 
-  /** Encodes COMMIT, with the cells that no chunk has taken. For a peer there are none (send-scheduler.ts). */
+  /** Encodes COMMIT. Chunks must have taken all cells, in the same step. */
   encodeCommit(lastTop: VersionVector, position: FramePosition, base: VersionVector): Uint8Array {
-    assert(this.#divided === undefined, 'all parts of a cell are sent before COMMIT');
+    assert(this.remaining === 0, 'all cells are sent before COMMIT');
     const replica = this.#replica;
     const w = new Writer();
     w.byte(COMMIT);
     w.uint(this.chunks);
     writeFrameStart(w, replica, lastTop, { ...position, full: this.full, base });
-    const encoder = new CellEncoder(replica, w, this.definedCells);
-    const cells: number[] = [];
-    for (let cell = this.#cursor.next(); cell !== NO_CELL; cell = this.#cursor.next()) {
-      if (this.#writeCell(encoder, cell, base)) cells.push(cell);
-    }
-    this.#noteSent(cells);
     this.base.join(base);
-    // The cells of COMMIT count as unconfirmed too, so they are sent again if the transfer is resumed.
-    this.#unconfirmed.push({ index: this.chunks, bytes: 0, cells: Int32Array.from(cells) });
     return w.finish();
   }
 

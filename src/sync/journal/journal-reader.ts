@@ -1,5 +1,6 @@
 /**
- * Applies the messages of a journal (journal-writer.ts) to a replica that has just started.
+ * Applies the messages of a journal (journal-writer.ts) to a replica that has just started, or those of a backup to
+ * any replica.
  *
  * Example: a journal has a checkpoint with all cells, two frames with later changes, and the first chunks of a third
  * frame, which a crash has interrupted. The replica gets the state after the second frame.
@@ -23,6 +24,7 @@ import { BEGIN, CHUNK, COMMIT, FRAME } from '../wire/message.js';
 
 export class JournalReader {
   readonly #replica: Replica;
+  readonly #isBackup: boolean;
   readonly #staging: Slots;
   /** The numbers that the journal has defined, and the version vector of its last frame. */
   readonly #decoder: { readonly actors: ActorNumbers; cells: CellNumbers; top: VersionVector };
@@ -31,8 +33,9 @@ export class JournalReader {
   /** The sequence number of the next frame. */
   #seq = 0;
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, { isBackup = false }: { readonly isBackup?: boolean } = {}) {
     this.#replica = replica;
+    this.#isBackup = isBackup;
     this.#staging = new Slots(replica.actors);
     this.#decoder = { actors: new ActorNumbers(replica), cells: new CellNumbers(), top: new VersionVector() };
   }
@@ -95,7 +98,10 @@ export class JournalReader {
     if (!start.full && !isApplicable(vectors, vv)) throw missingPart();
     // A backup may contain writes that a restarted node has replaced since (replication/diverged-writes.ts).
     for (const { actor, top } of vectors.entries) this.#decoder.actors.checkRaised(actor, top);
-    const staged = this.#decode(r, transfer, vectors, start.full);
+    // Like the frame of a peer, a backup removes omitted cells only if this replica has missed removals. It also omits
+    // the values that its node has evicted from caches, and these must stay.
+    const removesOmitted = start.full && !(this.#isBackup && vv.covers(vectors.ghostFloor));
+    const staged = this.#decode(r, transfer, vectors, removesOmitted);
     if (staged === undefined) throw missingPart();
     const isLarge = transfer !== undefined;
     this.#replica.apply([staged], isLarge);

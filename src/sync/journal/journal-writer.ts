@@ -11,8 +11,9 @@
  *   many cells have changed   a *large* frame: BEGIN (`#beginLargeFrame`), then a CHUNK per call, then COMMIT
  *                             (`#encodeSlice`)
  *
- * A large frame is a bulk transfer (bulk-send.ts). The store continues to change between the calls, and no call blocks
- * the event loop for long.
+ * A large frame is a bulk transfer (bulk-send.ts). The store continues to change between the calls. Its last step
+ * (`#encodeRest`) encodes all cells that remain, and the next calls return these messages one by one. That step is
+ * short, unless clients change cells faster than the file takes them: then it can copy all cells that they change.
  *
  * A full frame from a peer removes cells without leaving tombstones, so a frame of changes cannot record these
  * removals. The journal then continues with a full frame of its own. Otherwise the cells would return after a restart.
@@ -32,9 +33,8 @@ import { encodeShortFrame } from '../wire/frame.js';
 const EMPTY = new Uint8Array(0);
 /** The disk refuses no frame, so a journal has a single epoch. */
 const EPOCH = 1;
-/** The target for the longest message. `#maxCells` estimates from the average cell, so unusual values can exceed it. */
+/** The target for the bytes of one call. `#maxCells` estimates from the average cell, so long values can exceed it. */
 const MESSAGE_BYTES = 4 << 20;
-/** A longer frame becomes a large one, however few cells it has, so that long logs are written in parts. */
 const MAX_FRAME_BYTES = 4 * MESSAGE_BYTES;
 
 export interface JournalWriterOptions {
@@ -44,12 +44,24 @@ export interface JournalWriterOptions {
   readonly sliceCells?: number;
   /** Length at which a message of a large frame ends, in bytes. */
   readonly chunkBytes?: number;
+  /** A longer frame becomes a large one, however few cells it has, so that long logs are written in parts. */
+  readonly frameBytes?: number;
+}
+
+/** The end of a large frame: encoded, but not yet returned by `next`. */
+interface QueuedEnd {
+  /** In reverse order. */
+  readonly messages: Uint8Array[];
+  /** The state of the journal without this frame. */
+  readonly top: VersionVector;
+  readonly isComplete: boolean;
 }
 
 export class JournalWriter {
   readonly #replica: Replica;
   readonly #sliceCells: number;
   readonly #chunkBytes: number;
+  readonly #frameBytes: number;
   /** The cells whose keys the journal contains, so that their numbers suffice. */
   #definedCells = new CellBitSet();
   /** The version vector that the journal reaches, together with earlier journals. */
@@ -67,6 +79,7 @@ export class JournalWriter {
   #definedActors = 0;
   /** A large frame that is being encoded in slices. */
   #transfer: BulkSend | undefined;
+  #queued: QueuedEnd | undefined;
   /** Whether the next frame, or the one in progress, is a full one. */
   #isFull: boolean;
   /**
@@ -82,10 +95,14 @@ export class JournalWriter {
     }
   };
 
-  constructor(replica: Replica, { base, sliceCells = 2000, chunkBytes = 256 << 10 }: JournalWriterOptions = {}) {
+  constructor(
+    replica: Replica,
+    { base, sliceCells = 2000, chunkBytes = 256 << 10, frameBytes = MAX_FRAME_BYTES }: JournalWriterOptions = {},
+  ) {
     this.#replica = replica;
     this.#sliceCells = sliceCells;
     this.#chunkBytes = chunkBytes;
+    this.#frameBytes = frameBytes;
     this.#top = base?.clone() ?? new VersionVector();
     this.#isFull = base === undefined;
     this.#recordedRemovals = this.#top;
@@ -95,18 +112,23 @@ export class JournalWriter {
 
   /** The version vector that the journal reaches. */
   get top(): VersionVector {
-    return this.#top;
+    return this.#queued?.top ?? this.#top;
+  }
+
+  /** Whether `next` returns a message that an earlier call has encoded. */
+  get hasQueuedMessages(): boolean {
+    return this.#queued !== undefined;
   }
 
   /** Whether a large frame is being encoded, so that `next` should be called again soon. */
   get isBusy(): boolean {
-    return this.#transfer !== undefined;
+    return this.#transfer !== undefined || this.hasQueuedMessages;
   }
 
   /**
    * Whether the rest of a large frame should be encoded without pauses: true once only cells remain that have changed
-   * again. With pauses, clients could change cells faster than they are encoded, and COMMIT would have to encode them
-   * all in one step.
+   * again. With pauses, clients could change cells faster than they are encoded, and the last step would have to encode
+   * them all.
    */
   get isUrgent(): boolean {
     return this.#transfer?.isRepeating === true;
@@ -117,7 +139,7 @@ export class JournalWriter {
    * tombstones of removed cells must not be dropped.
    */
   get isComplete(): boolean {
-    return !this.#isFull || this.#seq > 0;
+    return this.#queued?.isComplete ?? (!this.#isFull || this.#seq > 0);
   }
 
   /** The fraction of the large frame in progress that is encoded, from 0 to 1. */
@@ -129,9 +151,10 @@ export class JournalWriter {
   /**
    * Encodes the next message. Returns undefined if there is nothing more to write at the moment, and an empty message
    * if a slice of a large frame contained no changes.
-   * @param slices the last message of a large frame may have this many times `sliceCells` cells
+   * @param slices the last step of a large frame may have this many times `sliceCells` cells
    */
   next(now: number, slices = 1): Uint8Array | undefined {
+    if (this.#queued !== undefined) return this.#takeQueued(this.#queued);
     const replica = this.#replica;
     // While a large frame of a peer is being merged, the changes feed is incomplete.
     if (replica.unmergedCells > 0) return undefined;
@@ -162,7 +185,7 @@ export class JournalWriter {
     const state = { definedCells: this.#definedCells, lastTop: this.#lastTop, feedPosition: this.#feedPosition };
     const header = { ...this.#framePosition, full: this.#isFull, base: this.#top };
     // The encoder updates `state`: the defined cells, `lastTop` and the feed position.
-    const bytes = encodeShortFrame(this.#replica, state, header, MAX_FRAME_BYTES);
+    const bytes = encodeShortFrame(this.#replica, state, header, this.#frameBytes);
     if (bytes !== undefined) this.#noteWritten(state.feedPosition);
     return bytes;
   }
@@ -192,23 +215,37 @@ export class JournalWriter {
   /** Encodes the next slice of a large frame, or its end. */
   #encodeSlice(transfer: BulkSend, slices: number, now: number): Uint8Array {
     const isLastStep = transfer.prepareLastStep(this.#maxCells(slices), this.#chunkBytes);
-    if (!isLastStep) {
-      const chunk = transfer.encodeChunk(this.#framePosition, this.#top, this.#chunkBytes, this.#sliceCells);
-      // A transfer remembers unconfirmed chunks, to resend them. The disk never needs that, so confirm them at once.
-      transfer.noteConfirmed(transfer.chunks, now);
-      return chunk ?? EMPTY;
-    }
-    const bytes = transfer.encodeCommit(this.#lastTop, this.#framePosition, this.#top);
-    this.#definedCells.join(transfer.definedCells);
-    this.#transfer = undefined;
-    this.#noteWritten(this.#replica.changes.seal());
-    return bytes;
+    return isLastStep ? this.#encodeRest(transfer, now) : this.#encodeChunk(transfer, now);
+  }
+
+  #encodeChunk(transfer: BulkSend, now: number): Uint8Array {
+    const chunk = transfer.encodeChunk(this.#framePosition, this.#top, this.#chunkBytes, this.#sliceCells);
+    // A transfer remembers unconfirmed chunks, to resend them. The disk never needs that, so confirm them at once.
+    transfer.noteConfirmed(transfer.chunks, now);
+    return chunk ?? EMPTY;
   }
 
   /**
-   * Number of cells that one message may contain: fewer if their values are long, because a reader needs memory for the
-   * whole message.
+   * Encodes all remaining cells and COMMIT, and returns the first of these messages. The cells go into chunks, because
+   * a reader needs memory for a whole message.
    */
+  #encodeRest(transfer: BulkSend, now: number): Uint8Array {
+    const messages: Uint8Array[] = [];
+    while (transfer.remaining > 0) messages.push(this.#encodeChunk(transfer, now));
+    messages.push(transfer.encodeCommit(this.#lastTop, this.#framePosition, this.#top));
+    this.#queued = { messages: messages.reverse(), top: this.#top, isComplete: this.isComplete };
+    this.#definedCells.join(transfer.definedCells);
+    this.#transfer = undefined;
+    this.#noteWritten(this.#replica.changes.seal());
+    return this.#takeQueued(this.#queued);
+  }
+
+  #takeQueued({ messages }: QueuedEnd): Uint8Array {
+    if (messages.length === 1) this.#queued = undefined;
+    return messages.pop() as Uint8Array;
+  }
+
+  /** Number of cells that one call may encode: fewer if their values are long. */
   #maxCells(slices = 1): number {
     const { cells, slots, diskBytes } = this.#replica;
     const averageBytes = (slots.arena.bytes + diskBytes) / cells.end;

@@ -6,9 +6,12 @@ import { describe, expect, it, vi } from 'vitest';
 import { joinBytes } from '../../../src/base/byte-array.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
-import { readBackup } from '../../../src/node/storage/backup.js';
+import { readBackup, restoreBackup, writeBackup } from '../../../src/node/storage/backup.js';
 import { LOCK_NAME } from '../../../src/node/storage/folder-lock.js';
 import { RecordEncoder } from '../../../src/node/storage/records.js';
+import { StreamedFile } from '../../../src/node/storage/streamed-file.js';
+import { engineOf } from '../../../src/store/engine.js';
+import { store as aStore } from '../../store/a-store.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { nextTurn } from '../../next-turn.js';
@@ -176,6 +179,47 @@ describe('a backup', () => {
     let sum = 0;
     for (const key of other.store.keys('account/')) sum += other.store.counter(key).value();
     expect([sum, n > 10_000]).toEqual([200_000, true]);
+  });
+
+  it('has short records, and the keys of its moment, if writes are faster than its reader', async () => {
+    const [db, restored] = [aStore(), aStore('b')];
+    for (let i = 0; i < 40; i++) db.register(`k${i}`).set(new Uint8Array(60_000));
+    const parts: Uint8Array[] = [];
+    for await (const part of writeBackup(db.replica, 'test', undefined)) {
+      db.increment(`part${parts.push(part)}`);
+      for (let i = 0; i < 40; i++) db.register(`k${i}`).set(new Uint8Array(60_000));
+    }
+    expect(Math.max(...parts.map(({ length }) => length))).toBeLessThan(1 << 20);
+    const { keys } = await restoreBackup(restored, new StreamedFile(pieces(joinBytes(parts), 1 << 20)), undefined);
+    restored.replica.finishMerging();
+    expect(restored.size).toBe(keys);
+  });
+
+  it('in one buffer is restored with pauses, and without a copy of the buffer', async () => {
+    const db = aStore();
+    for (let i = 0; i < 10; i++) db.register(`k${i}`).set(new Uint8Array(500_000));
+    const parts: Uint8Array[] = [];
+    for await (const part of writeBackup(db.replica, 'test', undefined)) parts.push(part);
+    const file = new StreamedFile(pieces(joinBytes(parts), Number.POSITIVE_INFINITY));
+    let now = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => (now += 10));
+    atTheEnd(() => clock.mockRestore());
+    const restoring = restoreBackup(aStore('b'), file, undefined);
+    expect(await Promise.race([restoring, nextTurn().then(() => file.bufferedBytes)])).toBeLessThan(2 << 20);
+    await restoring;
+  });
+
+  it('leaves the cached values that its own node had evicted', async () => {
+    const us = await aNode({ region: 'us', cache: ['page:'] });
+    const eu = await aNode({ region: 'eu', cache: ['page:'], join: [urlOf(us)] });
+    await eu.ready();
+    eu.store.register('page:home').set('text');
+    await us.waitFor(eu.store.token());
+    const { replica } = engineOf(us.store);
+    replica.caches?.evict();
+    await vi.waitFor(() => expect(replica.cells.cellsOfKey('page:home')).toHaveLength(0));
+    await eu.restore(us.backup());
+    expect(eu.store.register('page:home').get()).toBe('text');
   });
 
   it('is refused whole if it is truncated, damaged, of another program or of a newer release', async () => {

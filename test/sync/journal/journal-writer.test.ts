@@ -54,7 +54,8 @@ it('writes long logs in parts, although they are few cells and change meanwhile'
   const writer = new JournalWriter(store.replica);
   const messages: Uint8Array[] = [];
   while (!writer.isComplete) {
-    append(1);
+    // The checkpoint shows the moment of its last step.
+    if (!writer.hasQueuedMessages) append(1);
     messages.push(writer.next(0) as Uint8Array);
   }
   expect(Math.max(...messages.map(({ length }) => length))).toBeLessThan(600_000);
@@ -62,4 +63,27 @@ it('writes long logs in parts, although they are few cells and change meanwhile'
   const restarted = new Engine({ node: 'us', incarnation: 2, clock: () => EPOCH_MS });
   read(restarted, messages);
   expect(restarted.digest()).toEqual(store.digest());
+});
+
+it.each([
+  ['writes are faster than the journal', 10],
+  ['the last cells are longer than the others', 200],
+])('writes short messages, which count only together, if %s', (_, sliceCells) => {
+  const store = new Engine({ node: 'us', incarnation: 1, clock: () => EPOCH_MS });
+  for (let i = 0; i < 500; i++) store.increment(`small${i}`);
+  const writer = new JournalWriter(store.replica, { sliceCells, chunkBytes: 1000 });
+  const messages: Uint8Array[] = [];
+  for (let written = 0; !writer.isComplete;) {
+    expect(writer.top.get(store.replica.self)).toBe(0);
+    for (let i = 0; i < 20; i++) store.register(`large${written++ % 100}`).set(new Uint8Array(500));
+    messages.push(writer.next(0) as Uint8Array);
+  }
+  expect(Math.max(...messages.map(({ length }) => length))).toBeLessThan(2000);
+
+  const restarted = new Engine({ node: 'us', incarnation: 2, clock: () => EPOCH_MS });
+  read(restarted, messages);
+  expect(restarted.replica.vv.dots).toContain(writer.top.get(store.replica.self));
+  const continued = new Engine({ node: 'us', incarnation: 3, clock: () => EPOCH_MS });
+  read(continued, [...messages, ...write(writer)]);
+  expect(continued.digest()).toEqual(store.digest());
 });
