@@ -217,7 +217,7 @@ export class MerganserNode {
 
   /**
    * All data of one moment, for a file: `await writeFile('backup', node.backup())`. The node continues to work while
-   * the backup is read, and the moment is at the end of the reading, not at this call.
+   * the backup is read, and the moment is near the end of the reading, not at this call.
    */
   backup(options?: NoOptions): AsyncGenerator<Uint8Array, void, undefined> {
     refuseOptions(options);

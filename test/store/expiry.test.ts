@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { BuiltIn } from '../../src/crdt/schema.js';
-import { finish } from '../../src/base/steps.js';
+import { finish, listAll } from '../../src/base/steps.js';
 import { Access } from '../../src/store/access.js';
 import { Engine } from '../../src/store/engine.js';
 import { readPlainKey } from '../../src/store/export/plain-key.js';
@@ -356,7 +356,7 @@ describe.each([8 * HOUR, -8 * HOUR])('when the clock of a node without others wa
     setClock(by);
     db.register('k').set(1, { ttl: MINUTE });
     const snapshot = db.snapshot();
-    const [plain] = finish(readPlainKey(new Access(db.replica), 'k'));
+    const [plain] = listAll(readPlainKey(new Access(db.replica), 'k'));
     expect([snapshot.register('k').get(), snapshot.ttl('k'), plain?.expireAt]).toEqual([1, MINUTE, now(db) + MINUTE]);
   });
 

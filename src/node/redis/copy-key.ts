@@ -7,7 +7,7 @@
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import { finish, LATER, type Steps } from '../../base/steps.js';
+import { type Batches, finish, LATER, listInSteps, type Steps } from '../../base/steps.js';
 import type { Access } from '../../store/access.js';
 import type { Engine } from '../../store/engine.js';
 import { isImportable, readPlainKey } from '../../store/export/plain-key.js';
@@ -69,12 +69,7 @@ export function* contentOf(store: Engine, key: string): Steps<readonly PlainKey[
   if (type !== undefined && !isImportable(type)) throw notCopyable(type);
   const view = store.snapshotView();
   try {
-    const content: PlainKey[] = [];
-    for (const part of yield* readCopy(store, yield* view.accessInSteps(key), key)) {
-      content.push(part);
-      if (part.more === true) yield;
-    }
-    return content;
+    return yield* listInSteps(readCopy(store, yield* view.accessInSteps(key), key));
   } finally {
     view.close();
   }
@@ -84,13 +79,11 @@ export function* contentOf(store: Engine, key: string): Steps<readonly PlainKey[
  * Reads a key from `copy`, the snapshot's private replica. Adds the memory of the listed elements to `listedBytes` of
  * the store, so that large-reads.ts counts it for the command.
  */
-function* readCopy(store: Engine, copy: Access, key: string): Steps<Iterable<PlainKey>> {
-  const steps = readPlainKey(copy, key);
-  for (let step = steps.next(); ; step = steps.next()) {
-    if (step.done === true) return step.value;
+function* readCopy(store: Engine, copy: Access, key: string): Batches<PlainKey> {
+  for (const step of readPlainKey(copy, key)) {
     store.replica.listedBytes += copy.replica.listedBytes;
     copy.replica.listedBytes = 0;
-    yield step.value;
+    yield step;
   }
 }
 

@@ -3,9 +3,8 @@
  * `{"key":"calls","type":"counter","value":3}`. An export shows one moment, in the order of the keys. Exports and
  * imports work in slices of a few milliseconds, and only as fast as the client reads or writes.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
-import { LATER, type Steps } from '../../base/steps.js';
+import { LATER } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { checkIntegers } from '../../store/export/json-encoder.js';
 import { stringify } from '../../store/export/json-value.js';
@@ -13,11 +12,11 @@ import type { ImportSummary } from '../../store/export/key-import.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 import { linesIn } from './lines.js';
+import { Turn } from './turn.js';
 
 const KEYS_AT_ONCE = 1000;
 /** Lines are sent together until they have this many characters. */
 const CHUNK_CHARACTERS = 1 << 16;
-const TURN_MS = 4;
 
 export interface ImportOptions {
   /** Whether keys that exist are replaced. */
@@ -43,28 +42,6 @@ export class ImportMemory {
   }
 }
 
-/** Interrupts work after some milliseconds, so that the node serves clients in between. */
-class Turn {
-  #began = performance.now();
-
-  async pause(): Promise<void> {
-    await nextTurn();
-    this.#began = performance.now();
-  }
-
-  async pauseIfDue(): Promise<void> {
-    if (performance.now() - this.#began >= TURN_MS) await this.pause();
-  }
-
-  async run<T>(steps: Steps<T>): Promise<T> {
-    for (;;) {
-      const step = steps.next();
-      if (step.done === true) return step.value;
-      await (step.value === LATER ? this.pause() : this.pauseIfDue());
-    }
-  }
-}
-
 /** Returns the keys that begin with `prefix`. Errors: SNAPSHOT_CLOSED if the node runs out of memory meanwhile. */
 export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator<Uint8Array, void, undefined> {
   const view = store.snapshotView();
@@ -78,8 +55,9 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
       keys = await turn.run(view.keysInSteps(prefix, lastKey, KEYS_AT_ONCE));
       for (const key of keys) {
         const access = await turn.run(view.accessInSteps(key));
-        for (const part of await turn.run(readPlainKey(access, key))) {
-          text += `${stringify(part)}\n`;
+        for (const parts of readPlainKey(access, key)) {
+          if (parts === LATER) await turn.pause();
+          else for (const part of parts ?? []) text += `${stringify(part)}\n`;
           if (text.length >= CHUNK_CHARACTERS) {
             yield encoder.encode(text);
             text = '';

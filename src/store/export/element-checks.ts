@@ -8,6 +8,7 @@
  */
 import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
+import { DEFAULT_LOG_CAP } from '../../base/limits.js';
 import { FIRST_ID, isAfter } from '../../crdt/stream-id.js';
 import { checkId, laterOf } from '../handles/stream-cells.js';
 import type { ElementCheck } from './key-format.js';
@@ -56,4 +57,14 @@ function addTo(sums: Map<unknown, number>, name: unknown, n: unknown): void {
   if (!Number.isSafeInteger(sum))
     throw new MerganserError('COUNTER_OVERFLOW', `the sum for ${describeValue(name)} would leave the safe integers`);
   sums.set(name, sum);
+}
+
+/** For a log without `cap`, which would drop the entries beyond the default. Errors: BAD_ARGUMENT. */
+export function defaultCap(): ElementCheck {
+  let entries = 0;
+  return () => {
+    if (++entries <= DEFAULT_LOG_CAP) return;
+    const remedy = 'add "cap", the number of entries to keep';
+    throw new MerganserError('BAD_ARGUMENT', `a log without "cap" keeps ${DEFAULT_LOG_CAP} entries; ${remedy}`);
+  };
 }

@@ -16,22 +16,18 @@ import {
 import { toBase64url } from '../../base/base64url.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
-import {
-  DEFAULT_KEEP_MS,
-  DEFAULT_LOG_CAP,
-  DEFAULT_TOP_ITEMS,
-  MAX_TOP_ITEMS,
-  MAX_TRANSACTION_WRITES,
-} from '../../base/limits.js';
-import { isSteps, listInSteps, mapInSteps, sortInSteps, type Steps } from '../../base/steps.js';
-import { compareText } from '../../base/text-order.js';
+import { DEFAULT_KEEP_MS, DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
+import { type Batches, ITEMS_PER_STEP, sortInSteps } from '../../base/steps.js';
 import { toStorable } from '../../base/value.js';
 import * as logs from '../../crdt/log.js';
+import * as maps from '../../crdt/map.js';
 import * as quantileSketches from '../../crdt/quantiles.js';
+import * as sets from '../../crdt/set.js';
 import { FIRST_ID, sortKeyOf } from '../../crdt/stream-id.js';
 import * as uniques from '../../crdt/unique.js';
 import * as windows from '../../crdt/window.js';
 import type { Access } from '../access.js';
+import { listedBytesOf } from '../handles/container.js';
 import type { Counter } from '../handles/counter.js';
 import type { Doc } from '../handles/doc.js';
 import type { List } from '../handles/list.js';
@@ -49,9 +45,10 @@ import type { Top } from '../handles/top.js';
 import { addEstimate, type Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
 import { scaleName } from '../scale-conflicts.js';
-import { ascendingIds, compatibleFields, safeBuckets } from './element-checks.js';
+import { ascendingIds, compatibleFields, defaultCap, safeBuckets } from './element-checks.js';
 import { bytesIn, fromJson, toLazyJson } from './json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
+import { sortedNames } from './sorted-names.js';
 
 /** The format of a type whose value is read and written at once. Without `write`, it cannot be imported. */
 export function wholeValue<Handle>(
@@ -77,6 +74,19 @@ function headOf(access: Access, tag: number, key: string): number {
   return access.replica.cells.head(access.readableCell(tag, key));
 }
 
+/** Converts each item of a long list when its batch is reached. */
+function* converted<T, Result>(batches: Batches<T>, convert: (item: T) => Result): Batches<Result> {
+  for (const batch of batches) yield typeof batch === 'object' ? batch.map((item) => convert(item)) : batch;
+}
+
+/** The elements of a set, or of a field that is a set, in order. */
+function sortedElements({ replica }: Access, set: number): Batches<string> {
+  return converted(sortedNames(replica, set), (name) => {
+    replica.listedBytes += listedBytesOf(name);
+    return name;
+  });
+}
+
 function differ(given: number | undefined, stored: number | undefined): boolean {
   return given !== undefined && stored !== undefined && given !== stored;
 }
@@ -100,9 +110,7 @@ export const registerFormat: KeyFormat<Register> = wholeValue(
 
 export const setFormat: KeyFormat<SetHandle> = {
   elements: LIST,
-  *read(set) {
-    return { value: yield* sortInSteps(yield* listInSteps(set.valuesInSteps()), compareText) };
-  },
+  read: ({ key }, access) => ({ value: sortedElements(access, access.readableCell(sets.set.tag, key)) }),
   write(set, { value }) {
     for (const element of listOf<string>(value)) set.add(element);
   },
@@ -110,9 +118,7 @@ export const setFormat: KeyFormat<SetHandle> = {
 
 export const listFormat: KeyFormat<List> = {
   elements: LIST,
-  *read(list) {
-    return { value: yield* mapInSteps(list.valuesInSteps(), toLazyJson) };
-  },
+  read: (list) => ({ value: converted(list.valuesInSteps(), toLazyJson) }),
   write(list, { value }) {
     for (const element of listOf(value)) list.append(fromJson(element));
   },
@@ -129,28 +135,8 @@ export const listFormat: KeyFormat<List> = {
  *   { group, id, consumer, … }   a pending entry of the group
  */
 export const streamFormat: KeyFormat<Stream> = {
-  elements: { ...LIST, newCheck: ascendingIds },
-  *read(stream) {
-    const value: unknown[] = yield* mapInSteps(stream.rangeInSteps(0, stream.size()), (entry) => [
-      entry.id,
-      toLazyJson(entry.value),
-    ]);
-    const { last, deleted, removed } = stream.history();
-    const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
-    // Without any element, an import would not create the stream.
-    if (!isImplied || value.length + stream.groups().length === 0) value.push({ last, deleted, removed });
-    for (const name of stream.groups()) {
-      const group = stream.group(name);
-      const after = yield* group.settledInSteps();
-      const progress = group.progress() as Progress;
-      const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, true);
-      value.push({ group: name, after, ...(read !== undefined && { read }) });
-      for (const { name: consumer, seenAt, activeAt } of group.consumers())
-        value.push({ group: name, consumer, seenAt, ...(activeAt !== undefined && { activeAt }) });
-      yield* mapInSteps(group.pendingInSteps(), (pending) => value.push({ group: name, ...pending }));
-    }
-    return { value };
-  },
+  elements: { ...LIST, newCheck: ({ key }) => ascendingIds(key) },
+  read: (stream) => ({ value: streamElements(stream) }),
   write(stream, { value }, access) {
     const entries = new ImportedEntries(access, stream.key);
     for (const element of listOf(value)) {
@@ -159,6 +145,24 @@ export const streamFormat: KeyFormat<Stream> = {
     }
   },
 };
+
+function* streamElements(stream: Stream): Batches<unknown> {
+  yield* converted(stream.rangeInSteps(0, stream.size()), ({ id, value }) => [id, toLazyJson(value)]);
+  const { last, deleted, removed } = stream.history();
+  const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
+  // Without any element, an import would not create the stream.
+  if (!isImplied || stream.size() + stream.groups().length === 0) yield [{ last, deleted, removed }];
+  for (const name of stream.groups()) {
+    const group = stream.group(name);
+    const after = yield* group.settledInSteps();
+    const progress = group.progress() as Progress;
+    const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, true);
+    yield [{ group: name, after, ...(read !== undefined && { read }) }];
+    for (const { name: consumer, seenAt, activeAt } of group.consumers())
+      yield [{ group: name, consumer, seenAt, ...(activeAt !== undefined && { activeAt }) }];
+    yield* converted(group.pendingInSteps(), (pending) => ({ group: name, ...pending }));
+  }
+}
 
 /** Writes entries while `Stream.add` refuses those of clients. `ascendingIds` has checked their order. */
 class ImportedEntries extends StreamCells {
@@ -195,23 +199,13 @@ export const logFormat: KeyFormat<Log> = {
   hasOtherSetting: ({ key, cap }, access) =>
     differ(cap, logs.capOf(access.replica.slots, anyHeadOf(access, logs.log.tag, key))),
   optionsFor: ({ cap }) => ({ cap }),
-  elements: LIST,
-  *read(log, access) {
+  elements: { ...LIST, newCheck: ({ cap }) => (cap === undefined ? defaultCap() : undefined) },
+  read(log, access) {
     const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;
-    const entries: [number, unknown][] = [];
-    for (const { at, value } of yield* listInSteps(log.lastInSteps(log.size()))) {
-      entries.push([at, toLazyJson(value)]);
-      yield;
-    }
-    return { cap, value: entries };
+    return { cap, value: converted(log.lastInSteps(log.size()), ({ at, value }) => [at, toLazyJson(value)]) };
   },
-  write(log, { value, cap }) {
-    const entries = pairsIn<number, unknown>(value);
-    if (cap === undefined && entries.length > DEFAULT_LOG_CAP) {
-      const remedy = `add "cap": ${entries.length}, the number of entries to keep`;
-      throw new MerganserError('BAD_ARGUMENT', `a log without "cap" keeps ${DEFAULT_LOG_CAP} entries; ${remedy}`);
-    }
-    for (const [at, entry] of entries) log.append(fromJson(entry), { at });
+  write(log, { value }) {
+    for (const [at, entry] of pairsIn<number, unknown>(value)) log.append(fromJson(entry), { at });
   },
 };
 
@@ -227,12 +221,13 @@ export const windowFormat: KeyFormat<Window> = {
     const { slots } = access.replica;
     const head = headOf(access, windows.window.tag, key);
     const sums = windows.buckets(slots, head, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY);
-    const value = yield* sortInSteps([...sums], ([a], [b]) => a - b);
+    const value = inBatches(yield* sortInSteps([...sums], ([a], [b]) => a - b));
     return { keep: windows.keepOf(slots, head) as number, value };
   },
   // Adds the sums without the handle, which would move them to its own buckets.
-  write({ key }, { value, keep = DEFAULT_KEEP_MS }, access) {
+  write({ key }, { value, keep: given }, access) {
     const { slots, self, clock } = access.replica;
+    const keep = given ?? windows.keepOf(slots, anyHeadOf(access, windows.window.tag, key)) ?? DEFAULT_KEEP_MS;
     const sums = pairsIn<number, number>(value);
     for (const [i, [start, n]] of sums.entries()) {
       checkSafeInteger('a start', start);
@@ -249,13 +244,16 @@ export const windowFormat: KeyFormat<Window> = {
   },
 };
 
+function* inBatches<T>(items: readonly T[]): Batches<T> {
+  for (let i = 0; i === 0 || i < items.length; i += ITEMS_PER_STEP) yield items.slice(i, i + ITEMS_PER_STEP);
+}
+
 /** A list of pairs: a member, and its score. */
 export const sortedFormat: KeyFormat<Sorted> = {
   elements: LIST,
-  *read(sorted) {
-    const members = yield* listInSteps(sorted.rangeInSteps(0, sorted.size()));
-    return { value: members.map(({ member, score }) => [member, score]) };
-  },
+  read: (sorted) => ({
+    value: converted(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [member, score]),
+  }),
   write(sorted, { value }) {
     for (const [member, score] of pairsIn<string, number>(value)) sorted.set(member, score);
   },
@@ -311,20 +309,40 @@ export const mapFormat: KeyFormat<MapHandle> = {
     writesFor: (field) => writesForField(field as Field),
     newCheck: (_, isReplacement) => (isReplacement ? compatibleFields() : undefined),
   },
-  *read(map) {
-    const fields: Field[] = [];
-    for (const [name, value] of yield* listInSteps(map.entriesInSteps())) {
-      const content = isSteps(value) ? yield* value as Steps<unknown> : value;
-      fields.push([name, { [map.type(name) as string]: toLazyJson(content) }]);
-      yield;
-    }
-    return { value: withSmallSets(yield* sortInSteps(fields, ([a], [b]) => compareText(a, b))) };
-  },
+  read: (map, access) => ({ value: sortedFields(map, access) }),
   write(map, { value }) {
     for (const [name, typed] of value as readonly Field[])
       for (const [type, content] of Object.entries(typed)) writeField(map, name, type, content);
   },
 };
+
+function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
+  const mapCell = access.readableCell(maps.map.tag, map.key);
+  for (const names of sortedNames(access.replica, mapCell)) {
+    if (typeof names !== 'object') yield names;
+    else
+      for (const name of names) {
+        const type = map.type(name) as string;
+        if (type === 'set')
+          yield* setField(name, sortedElements(access, access.elementCell(sets.set.tag, mapCell, name)));
+        else {
+          const value = map.getInSteps(name);
+          access.replica.listedBytes += listedBytesOf([name, value]);
+          yield [[name, { [type]: toLazyJson(value) }]];
+        }
+      }
+  }
+}
+
+/** A field that is a set, divided as by `withSmallSets`. */
+function* setField(name: string, elements: Batches<string>): Batches<Field> {
+  const set: string[] = [];
+  for (const batch of elements) {
+    if (typeof batch === 'object') set.push(...batch);
+    yield set.length > MAX_TRANSACTION_WRITES ? [[name, { set: set.splice(0, MAX_TRANSACTION_WRITES) }]] : undefined;
+  }
+  yield [[name, { set }]];
+}
 
 /** Errors: BAD_ARGUMENT. */
 function fieldsIn(value: unknown): readonly Field[] {

@@ -23,7 +23,7 @@ export interface PlainKey {
   readonly more?: boolean;
 }
 
-/** The value of a key, and its setting. The value of a type with elements is a list of them. */
+/** The value of a key, and its setting. The value of a type with elements is a list of them, as `Batches`. */
 export type Content = Omit<PlainKey, 'key' | 'type'>;
 
 export interface KeyFormat<Handle = unknown> {
@@ -53,9 +53,10 @@ export interface ElementFormat {
   writesFor(element: unknown): number;
   /**
    * Returns a check of the conditions between the elements of a key (element-checks.ts); undefined if none is needed.
+   * @param first the first object of the key
    * @param isReplacement whether the key exists. Otherwise a write may fail instead, because nothing is lost then
    */
-  newCheck?(key: string, isReplacement: boolean): ElementCheck | undefined;
+  newCheck?(first: PlainKey, isReplacement: boolean): ElementCheck | undefined;
 }
 
 /** Receives the elements of one key in order, and throws if one contradicts an earlier one. */

@@ -14,7 +14,7 @@ import { MerganserError } from '../../base/error.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { checkKnown } from '../../base/known-options.js';
 import { MAX_TRANSACTION_WRITES } from '../../base/limits.js';
-import { forEachInSteps, isSteps, type Steps } from '../../base/steps.js';
+import { type Batches, forEachInSteps, isSteps, LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import { dataTypeOf } from '../data-type.js';
 import { expiryTime } from '../expiry/key-expiry.js';
@@ -25,17 +25,30 @@ import type { ElementFormat, KeyFormat, PlainKey } from './key-format.js';
 /** The fields of every type. */
 const COMMON_FIELDS = { key: true, type: true, value: true, expireAt: true, more: true };
 
-/** The key as plain data, in several objects if it is large; none if it does not exist, or its type has no format. */
-export function* readPlainKey(access: Access, key: string): Steps<Iterable<PlainKey>> {
+/**
+ * The key as plain data, in several objects if it is large; none if it does not exist, or its type has no format. Only
+ * the elements of one object are decoded at a time, because those of a whole key may not fit into the heap.
+ * @param access of a snapshot, so that the key does not change during the pauses
+ */
+export function* readPlainKey(access: Access, key: string): Batches<PlainKey> {
   const type = access.typeOf(key);
-  if (type === undefined) return [];
+  if (type === undefined) return yield [];
   const dataType = dataTypeOf(type);
   const { format } = dataType;
-  if (format === undefined) return [];
+  if (format === undefined) return yield [];
   const time = expiryTime(access, type, key);
-  const content = format.read(dataType.open(access, key, {}), access);
-  const plain = { key, type, ...(isSteps(content) ? yield* content : content) };
-  return shownObjects(time === NEVER ? plain : { ...plain, expireAt: time }, format.elements);
+  const read = format.read(dataType.open(access, key, {}), access);
+  const content = isSteps(read) ? yield* read : read;
+  const plain = { key, type, ...content, ...(time !== NEVER && { expireAt: time }) };
+  const { elements } = format;
+  if (elements === undefined) return yield [plain];
+  const splitter = new KeySplitter(plain, elements);
+  const shown = (part: PlainKey): PlainKey => ({ ...part, value: elements.show(part.value as unknown[]) });
+  for (const batch of content.value as Batches<unknown>) {
+    if (typeof batch === 'object') for (const part of splitter.add(batch)) yield [shown(part)];
+    yield batch === LATER ? LATER : undefined;
+  }
+  return yield [shown(splitter.lastPart)];
 }
 
 /** Whether keys of the type can be imported. Errors: BAD_ARGUMENT for an unknown type. */
@@ -59,7 +72,7 @@ export function newCheckOfParts(first: PlainKey, isReplacement: boolean): (plain
   const { key, type } = first;
   const { setting, elements } = dataTypeOf(type).format as KeyFormat;
   const firstSetting = setting && first[setting];
-  const check = elements?.newCheck?.(key, isReplacement);
+  const check = elements?.newCheck?.(first, isReplacement);
   return function* checkPart(plain) {
     if (elements === undefined && plain.more === true)
       throw new MerganserError('BAD_ARGUMENT', `a ${type} takes one line, without "more"`);
@@ -74,19 +87,20 @@ export function newCheckOfParts(first: PlainKey, isReplacement: boolean): (plain
  * another form, also when a part is written; those of the writes.
  */
 export function* plainWrites(store: Store, access: Access, plain: PlainKey): Generator<() => void, void> {
-  const { type, key, value } = plain;
+  const { type, key } = plain;
   const format = dataTypeOf(type).format as KeyFormat;
   const { setting, elements } = format;
   checkKnown<object>(plain, { ...COMMON_FIELDS, ...(setting !== undefined && { [setting]: true }) }, 'field');
-  const parsed = elements === undefined ? plain : { ...plain, value: elements.parse(value) };
-  for (const part of splitKey(parsed, elements))
+  for (const part of splitKey(plain, elements))
     yield () => format.write?.(store.open(type, key, format.optionsFor?.(part)), part, access);
 }
 
-/** The objects of a key in the form that users see. */
-function* shownObjects(plain: PlainKey, elements: ElementFormat | undefined): Iterable<PlainKey> {
-  for (const part of splitKey(plain, elements))
-    yield elements === undefined ? part : { ...part, value: elements.show(part.value as unknown[]) };
+/** The parts of an imported object. Errors: BAD_ARGUMENT. */
+function* splitKey(plain: PlainKey, elements: ElementFormat | undefined): Generator<PlainKey, void> {
+  if (elements === undefined) return yield plain;
+  const splitter = new KeySplitter(plain, elements);
+  yield* splitter.add(elements.parse(plain.value));
+  return yield splitter.lastPart;
 }
 
 /** A longer element counts as several, so that a part has about a megabyte of JSON unless a single value is larger. */
@@ -95,19 +109,34 @@ const CHARACTERS_PER_WRITE = 1024;
 const NUMBER_CHARACTERS = 8;
 
 /** Splits a key into parts that can be written in one step each. */
-function* splitKey(plain: PlainKey, elements: ElementFormat | undefined): Generator<PlainKey, void> {
-  if (elements === undefined) return yield plain;
-  let part: unknown[] = [];
-  let size = 0;
-  for (const element of plain.value as readonly unknown[]) {
-    if (size >= MAX_TRANSACTION_WRITES) {
-      yield { ...plain, value: part, more: true };
-      [part, size] = [[], 0];
-    }
-    part.push(element);
-    size += Math.max(elements.writesFor(element), charactersIn(element) / CHARACTERS_PER_WRITE);
+class KeySplitter {
+  readonly #plain: PlainKey;
+  readonly #format: ElementFormat;
+  #elements: unknown[] = [];
+  /** The size of `#elements`, in writes. */
+  #size = 0;
+
+  constructor(plain: PlainKey, format: ElementFormat) {
+    this.#plain = plain;
+    this.#format = format;
   }
-  return yield { ...plain, value: part };
+
+  /** The part with the elements that `add` has not returned. */
+  get lastPart(): PlainKey {
+    return { ...this.#plain, value: this.#elements };
+  }
+
+  /** Takes the next elements, and returns the parts that are full. */
+  *add(elements: readonly unknown[]): Generator<PlainKey, void> {
+    for (const element of elements) {
+      if (this.#size >= MAX_TRANSACTION_WRITES) {
+        yield { ...this.lastPart, more: true };
+        [this.#elements, this.#size] = [[], 0];
+      }
+      this.#elements.push(element);
+      this.#size += Math.max(this.#format.writesFor(element), charactersIn(element) / CHARACTERS_PER_WRITE);
+    }
+  }
 }
 
 /** Approximate length of the value as JSON. */

@@ -146,7 +146,7 @@ export abstract class ContainerHandle extends Handle {
           const item = show(cell, i);
           if (item !== undefined) {
             batch.push(item);
-            bytes += ITEM_BYTES + lengthOf(item);
+            bytes += listedBytesOf(item);
           }
         }
         if (i % ITEMS_PER_STEP !== ITEMS_PER_STEP - 1 && bytes < MAX_VALUE_BYTES) continue;
@@ -199,6 +199,11 @@ export abstract class ContainerHandle extends Handle {
   protected isLive(cell: number): boolean {
     return this.access.replica.cells.hasFlag(cell, LIVE);
   }
+}
+
+/** The memory that a listed item adds to `Replica.listedBytes`. */
+export function listedBytesOf(item: unknown): number {
+  return ITEM_BYTES + lengthOf(item);
 }
 
 /**

@@ -11,6 +11,7 @@ import { SUBJECTS } from '../../../property-tests/store/methods.js';
 import { store } from '../../store/a-store.js';
 
 const NOW = 1_700_000_000_000;
+const LOG_ENTRIES = Array.from({ length: 60 }, () => [NOW, 1]);
 const MERGE = { replace: false, dryRun: false };
 
 async function exported(db: Engine, prefix = ''): Promise<string> {
@@ -127,7 +128,11 @@ it('an import names a wrong line, and changes nothing of its key', async () => {
     [`{"key":"k","type":"register","value":${'['.repeat(9000)}${']'.repeat(9000)}}`, 'is nested deeper than 64 levels'],
     [
       `{"key":"k","type":"log","value":${JSON.stringify(Array.from({ length: 101 }, () => [NOW, 1]))}}`,
-      'add "cap": 101',
+      'a log without "cap" keeps 100 entries; add "cap", the number',
+    ],
+    [
+      [true, false].map((more) => JSON.stringify({ key: 'k', type: 'log', value: LOG_ENTRIES, more })).join('\n'),
+      'line 3: a log without "cap"',
     ],
     ['{"key":"k","type":"set","value":["a"],"more":true}', 'line 2: the rest of "k" is missing'],
     ['{"key":"k","type":"set","value":["a"],"more":true}\n{"key":"l","type":"flag","value":true}', 'line 3: the rest'],
@@ -436,6 +441,39 @@ it('a key stays as it is if its replacement has another setting', async () => {
     await expect(importing).rejects.toMatchObject({ code: 'CONFIG_CONFLICT' });
   }
   expect(await exported(db)).toBe(before);
+});
+
+it('a window keeps its retention if its replacement names none', async () => {
+  const [db, keep] = [store(), 90 * 86_400_000];
+  db.window('window', { keep, bucket: 86_400_000 }).add();
+  const line = { key: 'window', type: 'window', value: [[NOW, 5]] };
+  await importKeys(db, bytesOf(JSON.stringify(line)), { ...MERGE, replace: true });
+  expect(JSON.parse(await exported(db))).toEqual({ ...line, keep });
+});
+
+it.each<[string, (db: Engine, name: string) => unknown]>([
+  ['list', (db, name) => db.list('k').append(name)],
+  ['stream', (db, name) => db.stream('k').add(name)],
+  ['sorted set', (db, name) => db.sorted('k').set(name, 1)],
+  ['set', (db, name) => db.set('k').add(name)],
+  ['map', (db, name) => db.map('k').set(name, 1)],
+  ['set in a map', (db, name) => db.map('k').add('tags', name)],
+])('the first line of a large %s is exported before the other elements are read', (_, add) => {
+  const db = store();
+  for (let i = 0; i < 3000; i++) add(db, `${i}`);
+  const copy = db.snapshotView().accessTo('k');
+  const listed: number[] = [];
+  for (const step of readPlainKey(copy, 'k')) if (Array.isArray(step)) listed.push(copy.replica.listedBytes);
+  expect(listed.map((bytes) => bytes < copy.replica.listedBytes)).toEqual([true, expect.any(Boolean), false]);
+});
+
+it('a set that is sorted in several runs is exported in order', async () => {
+  const db = store();
+  const names = Array.from({ length: 20_000 }, (_, i) => `${(i * 7919) % 20_000}`);
+  for (const name of names) db.set('k').add(name);
+  db.set('k').delete(names.pop() as string);
+  const lines = (await exported(db)).trimEnd().split('\n');
+  expect(lines.flatMap((line) => JSON.parse(line).value)).toEqual(names.toSorted());
 });
 
 it('a stream without entries and groups can be exported and imported', async () => {

@@ -1,0 +1,66 @@
+/**
+ * Lists the elements of a set, or the fields of a map, in the order of their names. The names of a large key may not
+ * fit into the heap together. So the cells are sorted in *runs* of some thousands, and the runs are then merged.
+ *
+ * Source: external merge sort (Knuth, The Art of Computer Programming, volume 3, section 5.4).
+ * Cost: 8 bytes per element, the names of one run, and one name of each other run.
+ */
+import { type Batches, forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
+import { compareText } from '../../base/text-order.js';
+import { type Cells, LIVE } from '../cells.js';
+import type { CellNumbers } from '../indexes/containers.js';
+import type { Replica } from '../replica.js';
+
+const RUN_CELLS = 8192;
+
+/** Sorted cells. The merge has reached the one at the position `at`, which has this name. */
+interface Run {
+  readonly cells: Int32Array;
+  at: number;
+  name: string;
+}
+
+/** The names of the live children of a container, each once. The replica must not change, like that of a snapshot. */
+export function* sortedNames({ cells, containers }: Replica, container: number): Batches<string> {
+  const children = containers.children(container);
+  const runs: Run[] = [];
+  for (let from = 0; from < children.length; from += RUN_CELLS) {
+    const sorted = yield* sortedLiveCells(cells, children.slice(from, from + RUN_CELLS));
+    advance(cells, { cells: sorted, at: -1, name: '' }, runs);
+  }
+  let batch: string[] = [];
+  let previous: string | undefined;
+  for (let run = runs.pop(); run !== undefined; run = runs.pop()) {
+    // A field that regions have created as several types has a cell for each.
+    if (run.name !== previous) batch.push(run.name);
+    previous = run.name;
+    advance(cells, run, runs);
+    if (batch.length < ITEMS_PER_STEP) continue;
+    yield batch;
+    batch = [];
+  }
+  yield batch;
+}
+
+function* sortedLiveCells(cells: Cells, unsorted: CellNumbers): Steps<Int32Array> {
+  const named: { readonly cell: number; readonly name: string }[] = [];
+  yield* forEachInSteps(unsorted, (cell) => {
+    if (cells.hasFlag(cell, LIVE)) named.push({ cell, name: cells.name(cell) });
+  });
+  yield* sortInSteps(named, (a, b) => compareText(a.name, b.name));
+  return new Int32Array(named.map(({ cell }) => cell));
+}
+
+/** Moves a run to its next cell, if it has one, and inserts it into `runs`, which has the smallest name last. */
+function advance(cells: Cells, run: Run, runs: Run[]): void {
+  const cell = run.cells[++run.at];
+  if (cell === undefined) return;
+  run.name = cells.name(cell);
+  let [low, high] = [0, runs.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (compareText((runs[middle] as Run).name, run.name) > 0) low = middle + 1;
+    else high = middle;
+  }
+  runs.splice(low, 0, run);
+}
