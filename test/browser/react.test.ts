@@ -268,14 +268,14 @@ it('the last argument of each hook is the options of its subscription', async ()
 });
 
 it('a change of one document of a query draws only its own row again', async () => {
-  const rows = db.collection('rows');
+  const rows = db.collection('lines');
   await Promise.all([rows.set('a', { n: 1, tags: ['x'] }), rows.set('b', { n: 2, tags: ['y'] })]);
   const page = await pageWith(`
     import { memo, useRef } from 'react';
     import { createRoot } from 'react-dom/client';
     import { createClient } from 'merganser/client';
     import { useQuery } from 'merganser/react';
-    const rows = createClient('${String(node.url)}').collection('rows');
+    const rows = createClient('${String(node.url)}').collection('lines');
     const Row = memo(({ doc }) => <li>{doc.n}, drawn {++useRef(0).current}</li>);
     const App = () => useQuery(rows, { order: 'n' })?.map(({ id, doc }) => <Row key={id} doc={doc} />);
     createRoot(document.getElementById('root')).render(<App />);`);
