@@ -117,11 +117,10 @@ export class Admission {
     const handshake = this.#handshakes.of(link);
     const { hello, hasProved } = handshake;
     if (hello === undefined || hasProved) return undefined;
-    const { ownIncarnation, nameOwnership, savedMembers } = this.#membership;
+    const { ownIncarnation, nameOwnership } = this.#membership;
     ownIncarnation.checkMayLink(hello);
     // Can change the incarnation of this process, which closes all its links.
     ownIncarnation.renumberIfSuperseded(link, hello, now);
-    savedMembers.restoreEnd(hello, now);
     const mayTakePart = nameOwnership.decideConnection(link, hello, now) === 'admit';
     if (!mayTakePart) return undefined;
     const signature = this.#options.identity.sign(proofText(hello.challenge, hello.key));

@@ -330,7 +330,6 @@ export class Membership {
    * @param forgottenByPeer as in `Forgetting.excludes`
    */
   #acceptRow(received: MemberRow, from: Link, now: number, forgottenByPeer = 0): void {
-    this.savedMembers.restoreEnd(received, now);
     const known = this.table.get(received.node);
     this.#verifySignature(received, known);
     // The state `evicted` is a mark that other nodes add to a row, without a signature. Only a trusted peer may do so.

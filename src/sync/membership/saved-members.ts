@@ -17,14 +17,7 @@
  * tombstone since. Only a full frame of `b` that lacks the key can delete it at `a` again.
  */
 import { MerganserError } from '../../base/error.js';
-import {
-  hasLeftOrWasEvicted,
-  type IncarnationId,
-  type MemberRow,
-  type MemberTable,
-  withMark,
-  withoutMark,
-} from './member-table.js';
+import { hasLeftOrWasEvicted, type MemberRow, type MemberTable, withMark, withoutMark } from './member-table.js';
 import { isLinked, type Member, newMember } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
@@ -169,16 +162,6 @@ export class SavedMembers {
       this.#add(hasLeftOrWasEvicted(row) ? row : withoutMark(row), now);
     }
     return true;
-  }
-
-  /**
-   * Adds the saved row of a node to the member table if it shows that this process has left or was evicted. Must be
-   * called before the process enters the table, because a peer that has missed the end still reports it as a member.
-   */
-  restoreEnd({ node, incarnation }: IncarnationId, now: number): void {
-    if (this.#table.get(node) !== undefined) return;
-    const row = this.#validRows.find((saved) => saved.node === node);
-    if (row !== undefined && hasLeftOrWasEvicted(row) && row.incarnation >= incarnation) this.#add(row, now);
   }
 
   /** Adds a node to the member table if it is `unmet`, so that it can be evicted. Errors: MEMBER_ALIVE. */

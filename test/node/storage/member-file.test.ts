@@ -96,34 +96,18 @@ it('lets an operator evict a saved member without force once it is down, and sav
   expect(restarted.savedMembers.tableToSave).toMatchObject({ complete: false, rows: [{ state: 'evicted' }] });
 });
 
-/** `b` has evicted `c` while `a` was cut off, and has restarted with its saved members. It has no link yet. */
-function restartAfterEviction(): Record<'a' | 'b' | 'c', LabNode> & { lab: Lab } {
+it('does not evict a running node because of a saved eviction, since it may have writes that no other node has', () => {
   const { lab, a, b } = pair();
-  const c = lab.start('c');
-  lab.link(c, a);
-  lab.run(100);
   lab.cut(a, b);
-  lab.cut(a, c);
-  b.replicator.membership.evict('c', true, lab.now);
-  lab.kill(b);
-  const again = lab.start('b', { incarnation: 900, joining: true, isFirst: () => false });
-  again.replicator.membership.savedMembers.load(b.replicator.membership.savedMembers.tableToSave);
-  return { lab, a, b: again, c };
-}
-
-it('passes a saved eviction on to a member that has missed it', () => {
-  const { lab, a, b } = restartAfterEviction();
-  lab.link(b, a);
+  a.replicator.membership.evict('b', true, lab.now);
+  b.replicator.membership.evict('a', true, lab.now);
+  b.store.register('only b').set(1);
+  lab.kill(a);
+  const again = lab.start('a', { incarnation: 900, joining: true, isFirst: () => false });
+  again.replicator.membership.savedMembers.load(a.replicator.membership.savedMembers.tableToSave);
+  lab.link(again, b);
   lab.run(3000);
-  expect([a, b].map(({ replicator }) => replicator.membership.table.get('c')?.state)).toEqual(['evicted', 'evicted']);
-  expect(b.replicator.membership.own.complete).toBe(true);
-});
-
-it('refuses a running process whose eviction is saved', () => {
-  const { lab, b, c } = restartAfterEviction();
-  lab.link(c, b);
-  lab.run(100);
-  expect(b.closed).toMatchObject([{ code: 'EVICTED' }]);
+  expect([b.store.isFenced, again.store.register('only b').get()]).toEqual([false, 1]);
 });
 
 it('lets a restarted node wait for a member that is older than the forgotten ones', () => {
