@@ -233,7 +233,8 @@ export class Session implements NodeMessageHandler {
     if (this.#closeError !== undefined) throw this.#closeError.withNewStack();
     const subscription = this.#subscriptions.open(target, operation, (this.#lastSequence += 1), (value) => {
       const refusal = this.#writes.refusalOf(target);
-      if (refusal === undefined) return listener(value);
+      // Other refusals do not concern a subscription, such as that of a token that may only read.
+      if (refusal?.code !== 'CONFIG_CONFLICT') return listener(value);
       end();
       // Reported like an exception of the listener.
       throw refusal;

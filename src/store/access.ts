@@ -326,6 +326,10 @@ export class Access {
     this.#watch.notify();
   }
 
+  get hasNotifiedWatchers(): boolean {
+    return this.#watch.isUpToDate;
+  }
+
   /** The hybrid clock in milliseconds since 1970; each call returns a larger value. */
   now(): number {
     return toMilliseconds(this.replica.clock.next());

@@ -505,6 +505,11 @@ export class Engine extends Store {
     }
   }
 
+  /** Whether the watchers of keys were called for all writes so far. */
+  get hasNotifiedKeyWatchers(): boolean {
+    return this.#access.hasNotifiedWatchers;
+  }
+
   /** Called once when there are new changes to send or deliver. */
   set onDirty(callback: (() => void) | undefined) {
     this.replica.changes.onFirstChange = callback;

@@ -53,6 +53,11 @@ export class Watch {
     };
   }
 
+  /** Whether nothing was written since the last call of `notify`. */
+  get isUpToDate(): boolean {
+    return this.#replica.changes.seal() === this.#deliveredUpTo;
+  }
+
   /** Calls the watchers of all keys that changed since the last call. Errors: the first error of a watcher. */
   notify(): void {
     const { actors, changes } = this.#replica;

@@ -12,6 +12,7 @@ import { engineOf } from '../../src/store/engine.js';
 import { Rights } from '../../src/store/escrow/rights.js';
 import { forgetExpired } from '../../src/node/clients/result-window.js';
 import { TurnShare } from '../../src/node/clients/turn-share.js';
+import { aToken, SECRET } from '../node/access/credentials.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { operation, RawClient } from '../node/raw-client.js';
 import { aClientAt, Wire } from './wire.js';
@@ -149,6 +150,20 @@ describe('a collection of the SDK', () => {
       expect(seen.splice(0)).toEqual([code('CONFIG_CONFLICT'), code('CONFIG_CONFLICT')]);
       expect(db.status().subscriptions).toBe(0);
     }
+  });
+
+  it('subscribes although its token may not declare the policy', async () => {
+    const node = await aNode({ secret: SECRET });
+    node.store.collection('calls', { indexes: ['state'] }).set('a', { state: 'up' });
+    const db = createClient(urlOf(node), { token: await aToken(node, 'reader', ['read:*']) });
+    atTheEnd(() => db.close());
+    const seen: unknown[] = [];
+    db.on('error', (error) => seen.push(error));
+    const calls = db.collection('calls', { indexes: ['state'] });
+    calls.subscribe((entries) => seen.push(entries));
+    calls.subscribeDocument((doc) => seen.push(doc), 'a');
+    await vi.waitFor(() => expect(seen).toHaveLength(2));
+    expect(seen).toEqual([[{ id: 'a', doc: { state: 'up' } }], { state: 'up' }]);
   });
 
   it('reports a change between an array, an object and bytes with the same entries', async () => {

@@ -9,7 +9,7 @@
  * Invariant: a change only marks the subscribers, and each one reads the value when its socket has room. Nothing is
  * queued in between, so a slow reader costs one mark and skips intermediate values. A value that takes long to read is
  * read again only after a pause of the same length, so that a large value that changes constantly leaves time for
- * other clients.
+ * other clients. Only a new subscriber does not wait for the end of this pause.
  */
 import { Writer } from '../../base/bytes.js';
 import { EncodedValue } from '../../base/encoded-value.js';
@@ -69,6 +69,9 @@ export class Topic {
   /** The position of the changes feed at the start of the last read. */
   #readAt = 0;
   #isReading = false;
+  /** The number of reads that have begun, and the number of the last complete one. */
+  #reads = 0;
+  #lastCompleteRead = 0;
   /** The end of the pause after a long read, by `performance.now`. Subscribers learn of changes only after it. */
   #pausedUntil = 0;
   /** Cancels the report of a change that waits for the end of the pause. */
@@ -91,23 +94,32 @@ export class Topic {
 
   /**
    * Lets the next read include all writes so far. The store reports changes only at the end of a step, and a new
-   * subscriber must not receive a value that lacks its own acknowledged write.
+   * subscriber must not receive a value that lacks its own acknowledged write. So a key is read again if any key was
+   * written earlier in this step.
    */
   catchUp(): void {
-    const { changes, overlay } = this.#host.store.replica;
-    if (overlay === undefined && changes.seal() === this.#readAt) return;
+    const { store } = this.#host;
+    const { changes, overlay } = store.replica;
+    // If all writes are reported, those that concern this topic have marked it as stale.
+    const areAllReported = (): boolean =>
+      !this.#errorMayDisappear && (this.#follower?.catchUp() ?? store.hasNotifiedKeyWatchers);
+    if (overlay === undefined && (changes.seal() === this.#readAt || areAllReported())) return;
     this.#isStale = true;
     this.#mayFindNews = true;
   }
 
   /** Returns the encoded value, or the error of reading it. Returns the same object until the value has changed. */
   *read(): Steps<Pieces | MerganserError> {
+    // A read that begins after this call is recent enough, because the subscriber is notified of later changes.
+    const earlierReads = this.#reads;
+    const isAnswered = (): boolean => this.#lastCompleteRead > earlierReads;
     // Another subscriber is reading the value.
-    while (this.#isReading) yield LATER;
+    while (this.#isReading && !isAnswered()) yield LATER;
     const last = this.#lastAnswer;
-    if (last !== undefined && !this.#isStale) return last;
+    if (last !== undefined && (!this.#isStale || isAnswered())) return last;
     this.#isStale = false;
     this.#isReading = true;
+    this.#reads++;
     this.#readAt = this.#host.store.replica.changes.seal();
     const mayFindNews = this.#mayFindNews;
     this.#mayFindNews = false;
@@ -116,6 +128,7 @@ export class Topic {
     try {
       const next = yield* this.#readAnew();
       isComplete = true;
+      this.#lastCompleteRead = this.#reads;
       const now = performance.now();
       const readMs = now - began;
       if (readMs > LONG_READ_MS) this.#pausedUntil = now + readMs;
@@ -135,9 +148,13 @@ export class Topic {
     const { wall } = this.#host.store.replica.clock;
     const isAnotherDay =
       this.#currentDay !== undefined && (wall < this.#currentDay.from || wall >= this.#currentDay.to);
-    // VALUE_TOO_LARGE is not tried again here: only a write makes the value smaller, and encoding takes long.
-    const errorMayDisappear = this.#lastAnswer instanceof MerganserError && this.#lastAnswer.code !== 'VALUE_TOO_LARGE';
-    if (isAnotherDay || errorMayDisappear) this.#changed();
+    if (isAnotherDay || this.#errorMayDisappear) this.#changed();
+  }
+
+  /** Whether the last read has failed for a cause that can disappear without a notification. */
+  get #errorMayDisappear(): boolean {
+    // VALUE_TOO_LARGE is not tried again: only a write makes the value smaller, and encoding takes long.
+    return this.#lastAnswer instanceof MerganserError && this.#lastAnswer.code !== 'VALUE_TOO_LARGE';
   }
 
   *#readAnew(): Steps<Pieces | MerganserError> {

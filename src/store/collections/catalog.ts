@@ -251,7 +251,8 @@ export class Catalog {
     const collection = this.#use(name);
     // Earlier changes would cause a needless second read.
     if (!this.isBehind) this.run(CELLS_PER_QUERY);
-    return (collection.followers ??= new Followers(this.documents)).add(query, changed);
+    collection.followers ??= new Followers(this.documents, () => !this.#examineChanges(CELLS_PER_STEP));
+    return collection.followers.add(query, changed);
   }
 
   #liveQueriesOf(collection: ListedCollection): LiveQueries {
@@ -271,8 +272,8 @@ export class Catalog {
     const collections = this.#collections.where(({ hasLiveQueries }) => hasLiveQueries);
     if (collections.length === 0) return;
     // Live queries must not fall further and further behind if each step writes more than `run` usually examines.
-    const growth = this.#backlogAtNotify > CELLS_PER_QUERY ? this.#changedCells.left - this.#backlogAtNotify : 0;
-    this.run(CELLS_PER_STEP + Math.max(0, growth));
+    if (this.#backlogAtNotify > CELLS_PER_QUERY) this.#reduceBacklogTo(this.#backlogAtNotify);
+    this.run();
     this.#backlogAtNotify = this.#changedCells.left;
     // A report to a watcher examines all changes first, so it waits while that would take long.
     const mayReport = !this.isBehind;
@@ -287,6 +288,11 @@ export class Catalog {
     // After the watchers, whose reports examine changes of all collections, for which no further step would come.
     for (const { followers } of collections) followers?.notify();
     if (errors.length > 0) throw errors[0];
+  }
+
+  /** Takes several rounds for large values, because `#examineChanges` counts each of them as several cells. */
+  #reduceBacklogTo(cells: number): void {
+    while (this.#changedCells.left > cells) if (!this.#examineChanges(this.#changedCells.left - cells)) return;
   }
 
   // Work that is left.

@@ -43,7 +43,7 @@ import { utf8 } from '../../base/text.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { type Catalog, catalogOf } from './catalog.js';
 import { type FieldName, isPath } from './field.js';
-import { type Follower, MAX_TRACKED } from './followers.js';
+import type { Follower } from './followers.js';
 import { idInParts, newIdOf } from './key-parts.js';
 import {
   checkPolicy,
@@ -99,6 +99,8 @@ const OPTIONS = { indexes: true, ttl: true, backing: true, schema: true };
 const TAKE_OPTIONS = { set: true, atLeastOnce: true };
 /** A query pauses after reading this many fields of its result. */
 const FIELDS_PER_STEP = 512;
+/** A live count tracks at most this many documents, which a search finds without a pause. */
+const MAX_TRACKED_BY_COUNT = 500;
 /** A new id ends with a hash of the writer, in base 36. */
 const ID_SEED = 0x1d;
 const RADIX = 36;
@@ -358,12 +360,13 @@ export class Collection<T extends object = AnyDocument> {
   /** A follower needs the documents themselves to notice that one leaves, unless they are too many to track. */
   *#countAndTrack(query: CheckedQuery, follower: Follower): Steps<number> {
     const count = follower.followsAll() ? yield* this.#count(query) : 0;
-    if (count > MAX_TRACKED) return count;
-    const search = this.#whenComplete(() => this.#searchFor({ ...query, limit: MAX_TRACKED + 1 }).findInSteps());
+    const max = MAX_TRACKED_BY_COUNT;
+    if (count > max) return count;
+    const search = this.#whenComplete(() => this.#searchFor({ ...query, limit: max + 1 }).findInSteps());
     const length = yield* follower.track(function* (found): Steps<number> {
       return found.push(...(yield* search));
-    });
-    return length > MAX_TRACKED ? yield* this.#count(query) : length;
+    }, max);
+    return length > max ? yield* this.#count(query) : length;
   }
 
   /**

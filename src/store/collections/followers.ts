@@ -4,7 +4,7 @@
  * A follower never searches itself, because another search at another time can find other documents.
  *
  * A follower is notified if a document changes that the last read has found, or that fulfils its conditions now.
- * Before the first read, after a read that has failed, and while the result has more than MAX_TRACKED documents, it is
+ * Before the first read, after a read that has failed, and while the result has too many documents to track, it is
  * notified of every change in the collection.
  *
  * Example: a read of `state` = "queued" finds the document `a`, which was created a moment ago. Then `a` gets another
@@ -18,7 +18,7 @@ import type { CheckedQuery } from './query.js';
 import { compareValues } from './value-order.js';
 
 /** Tracking this many documents takes about a millisecond. */
-export const MAX_TRACKED = 4096;
+const MAX_TRACKED = 4096;
 
 /** A read in steps, which adds the documents that it finds to `found`, in the order of the query. */
 type Read<Y, R> = (found: number[]) => Generator<Y, R, undefined>;
@@ -26,8 +26,10 @@ type Read<Y, R> = (found: number[]) => Generator<Y, R, undefined>;
 export interface Follower {
   /** Whether every change in the collection notifies it. */
   readonly followsAll: () => boolean;
-  /** Runs a read of the result, and follows the documents that it finds. */
-  readonly track: <Y, R>(read: Read<Y, R>) => Generator<Y, R, undefined>;
+  /** Runs a read of the result, and follows the documents that it finds; all documents if it finds more than `max`. */
+  readonly track: <Y, R>(read: Read<Y, R>, max?: number) => Generator<Y, R, undefined>;
+  /** Notifies the followers of the collection now. Returns false if there were too many changes to examine all. */
+  readonly catchUp: () => boolean;
   readonly end: () => void;
 }
 
@@ -43,6 +45,7 @@ interface Followed {
 
 export class Followers {
   readonly #documents: Documents;
+  readonly #noteChanges: () => boolean;
   readonly #anchors: Anchors<Followed>;
   readonly #byDocument = new Map<number, Set<Followed>>();
   readonly #followingAll = new Set<Followed>();
@@ -57,8 +60,10 @@ export class Followers {
   #reads = 0;
   readonly #changedDuringReads = new Map<number, number>();
 
-  constructor(documents: Documents) {
+  /** @param noteChanges calls `note` for some of the changes that are not noted yet; returns whether that were all */
+  constructor(documents: Documents, noteChanges: () => boolean) {
     this.#documents = documents;
+    this.#noteChanges = noteChanges;
     this.#anchors = new Anchors(documents);
   }
 
@@ -73,7 +78,12 @@ export class Followers {
     this.#followingAll.add(followed);
     return {
       followsAll: () => this.#followingAll.has(followed),
-      track: (read) => this.#track(followed, read),
+      track: (read, max = MAX_TRACKED) => this.#track(followed, read, max),
+      catchUp: () => {
+        const areAllNoted = this.#noteChanges();
+        this.notify();
+        return areAllNoted;
+      },
       end: () => {
         followed.hasEnded = true;
         removeAnchor();
@@ -131,7 +141,7 @@ export class Followers {
     return order.isDescending ? difference >= 0 : difference <= 0;
   }
 
-  *#track<Y, R>(followed: Followed, read: Read<Y, R>): Generator<Y, R, undefined> {
+  *#track<Y, R>(followed: Followed, read: Read<Y, R>, max: number): Generator<Y, R, undefined> {
     const round = this.#round;
     const found: number[] = [];
     let isTracked = false;
@@ -139,7 +149,7 @@ export class Followers {
     this.#reads++;
     try {
       const result = yield* read(found);
-      isTracked = found.length <= MAX_TRACKED;
+      isTracked = found.length <= max;
       return result;
     } finally {
       if (!followed.hasEnded) this.#follow(followed, isTracked ? found : undefined, round);

@@ -6,7 +6,7 @@ import { Target } from '../../../src/node/clients/target.js';
 import { type Topic, Topics } from '../../../src/node/clients/topics.js';
 import { InternalErrors } from '../../../src/node/internal-errors.js';
 import { silentLog } from '../../../src/node/log.js';
-import { finish } from '../../../src/base/steps.js';
+import { finish, type Steps } from '../../../src/base/steps.js';
 import { Op } from '../../../src/protocol/methods.js';
 import type { HandleOptions } from '../../../src/protocol/key-target.js';
 import { blankOperation, type Operation } from '../../../src/protocol/operands.js';
@@ -126,6 +126,52 @@ describe.each([
     expect(subscribe()()).toEqual(result());
     store.notifyWatchers();
     expect(first()).toEqual(result());
+  });
+});
+
+describe('a new subscriber of a large value', () => {
+  function setUp(type: 'set' | 'query'): { store: Engine; open: () => Topic } {
+    const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
+    const topics = new Topics({ store, internalErrors: new InternalErrors(silentLog), timers: new ManualTimers() });
+    for (let n = 0; n < 3000; n++)
+      if (type === 'set') store.set('s').add(`${n}`);
+      else store.collection('c').set(`${n}`, { n });
+    const [target, operation] =
+      type === 'set'
+        ? [new Target('set', 's', {}), operationOf(Op.set.values, [])]
+        : [new Target('register', ' ', {}), operationOf(Op.store.find, [{ name: 'c', query: {} }])];
+    return { store, open: () => topics.open(target, operation) };
+  }
+
+  it.each(['set', 'query'] as const)('causes no read of a %s because another key was written', (type) => {
+    const { store, open } = setUp(type);
+    expect([...open().read()]).not.toEqual([]);
+    store.counter('other').increment(1);
+    if (type === 'set') store.notifyWatchers();
+    expect([...open().read()]).toEqual([]);
+  });
+
+  it('waits for no read that later subscribers have caused', () => {
+    const { store, open } = setUp('set');
+    const [first, second, third] = [0, 1, 2].map((n) => {
+      store.set('s').add(`new ${n}`);
+      const read = open().read();
+      read.next();
+      return read;
+    }) as [Steps<unknown>, Steps<unknown>, Steps<unknown>];
+    finish(first);
+    second.next();
+    store.set('s').add('later');
+    const topic = open();
+    const changed = vi.fn<() => void>();
+    topic.add({ changed });
+    const value = finish(second);
+    changed.mockClear();
+    const fourth = topic.read();
+    fourth.next();
+    expect(third.next()).toEqual({ done: true, value });
+    expect(finish(fourth)).not.toBe(value);
+    expect(changed).toHaveBeenCalled();
   });
 });
 

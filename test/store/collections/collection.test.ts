@@ -445,6 +445,25 @@ describe('a followed query', () => {
     expect(isFirstReported()).toBe(true);
   });
 
+  it('takes a large count from the index, and is reported if any of its documents leaves', () => {
+    const db = store();
+    const jobs = db.collection('jobs', { indexes: ['state'] });
+    const query = { state: 'queued' };
+    const changed = vi.fn<() => void>();
+    const follower = jobs.follow(query, changed);
+    expect(finish(jobs.countInSteps(query, follower))).toBe(0);
+    for (let n = 0; n < 1000; n++) jobs.set(`${n}`, query);
+    expect(finish(jobs.countInSteps(query, follower))).toBe(1000);
+    db.notifyWatchers();
+    for (const [i, id] of ['0', '700', '999'].entries()) {
+      jobs.delete(id);
+      changed.mockClear();
+      db.notifyWatchers();
+      expect(changed).toHaveBeenCalledOnce();
+      expect(jobs.countInSteps(query, follower).next()).toEqual({ done: true, value: 999 - i });
+    }
+  });
+
   it('is reported if a document changes in a pause, after the read has found it', () => {
     const db = store();
     const collection = calls(db);
@@ -584,6 +603,19 @@ describe('a live query', () => {
     });
     for (let turn = 0; turn < 40; turn++) db.notifyWatchers();
     expect(sizes).toEqual([0, size]);
+  });
+
+  it('is reported although each turn writes many indexed arrays', () => {
+    const db = store();
+    const posts = db.collection('posts', { indexes: ['tags[]'] });
+    const changed = vi.fn<() => void>();
+    posts.watch({ state: 'draft' }, changed);
+    let id = 0;
+    for (const writes of [34_000, 2000, 2000]) {
+      for (let n = 0; n < writes; n++) posts.set(`${id++}`, { tags: [1] });
+      db.notifyWatchers();
+    }
+    expect(changed).toHaveBeenCalledOnce();
   });
 
   it('is not tested against a document only because they share a condition with many queries', () => {
