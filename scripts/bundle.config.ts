@@ -27,7 +27,10 @@ function group(name: string, paths: RegExp): { name: string; test: (id: string) 
 
 const GROUPS = [
   // Clients and commands need these modules too, and must not load the engine for them.
-  group('base', /^(?:base\/.*|crdt\/(?:crdt|schema|settings)|store\/collections\/schema)\.js$/),
+  group(
+    'base',
+    /^(?:base\/.*|crdt\/(?:crdt|escrow-parts|schema|settings)|store\/collections\/(?:key-parts|schema))\.js$/,
+  ),
   // The hot paths of a node, which are fastest within one file.
   group('engine', /^(?:crdt|store|sync)\//),
 ];

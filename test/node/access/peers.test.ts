@@ -74,7 +74,7 @@ describe('a node with a secret', () => {
     await eu.reloadCredentials();
     const us = await createNode(options);
     atTheEnd(() => us.close());
-    await vi.waitFor(() => expect(us.status().problems.join()).toMatch(/eu-1 in eu has no link to .*WRONG_SECRET/));
+    await vi.waitFor(() => expect(us.status().problems.join()).toMatch(/eu-1 in eu is down: WRONG_SECRET/));
   });
 
   it('warns about a secret file that all users may read, and names a file that is not valid', async () => {
