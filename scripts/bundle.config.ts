@@ -25,12 +25,19 @@ function group(name: string, paths: RegExp): { name: string; test: (id: string) 
   return { name, test: (id) => paths.test(relative('dist', id).replaceAll(sep, '/')) };
 }
 
+/** Modules of the engine's layers that clients and commands need too. They must not load the whole engine for them. */
+const SHARED = [
+  'crdt/crdt',
+  'crdt/escrow-parts',
+  'crdt/schema',
+  'crdt/settings',
+  'store/collections/key-parts',
+  'store/collections/schema',
+  'sync/scrub/name-list',
+];
+
 const GROUPS = [
-  // Clients and commands need these modules too, and must not load the engine for them.
-  group(
-    'base',
-    /^(?:base\/.*|crdt\/(?:crdt|escrow-parts|schema|settings)|store\/collections\/(?:key-parts|schema))\.js$/,
-  ),
+  group('base', new RegExp(`^(?:base/.*|${SHARED.join('|')})\\.js$`)),
   // The hot paths of a node, which are fastest within one file.
   group('engine', /^(?:crdt|store|sync)\//),
 ];

@@ -7,7 +7,7 @@ import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
 import type { DetailedStatus, NodeStatus } from '../node/status.js';
 import { timeOfDay } from '../node/status-problems.js';
-import { listNames } from '../sync/scrub/scrub.js';
+import { listNames } from '../sync/scrub/name-list.js';
 import { DEFAULT_ADDRESS, UNREACHABLE, readStatus } from './request.js';
 import { duration } from './duration.js';
 import { bytes, table } from './table.js';

@@ -1,7 +1,7 @@
 /** The problems that `status` reports to the operator, with their remedies. A node without any is healthy. */
 import { describeValue } from '../base/argument.js';
 import type { ObjectsStatus } from '../objects/status.js';
-import { listNames } from '../sync/scrub/scrub.js';
+import { listNames } from '../sync/scrub/name-list.js';
 import type { MemberStatus } from './cluster.js';
 import type { NodeParts } from './node-parts.js';
 import {

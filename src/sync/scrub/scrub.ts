@@ -24,7 +24,6 @@
  */
 import type { Reader } from '../../base/bytes.js';
 import { fromUtf8 } from '../../base/text.js';
-import { quoted } from '../../base/printable.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import { type CellPath, type ReadableName, readableNameOf } from '../../store/cell-path.js';
 import type { Replica } from '../../store/replica.js';
@@ -37,6 +36,7 @@ import type { Link } from '../link.js';
 import { checkOwnWrites } from '../replication/diverged-writes.js';
 import { type RepairMode, Requester } from './requester.js';
 import { Responder } from './responder.js';
+import { listNames } from './name-list.js';
 
 /** Speed of comparisons in the background. */
 const CELLS_PER_MS = 10;
@@ -48,8 +48,6 @@ const TIMEOUT_MS = 60_000;
 const IDLE_FACTOR = 10;
 /** After a difference or a failed attempt, the next comparison follows this many times sooner. */
 const RETRY_FACTOR = 4;
-/** Number of cell names in a message for people. */
-const NAMES_IN_MESSAGE = 10;
 /** Number of differing cells whose names are kept for `status`. */
 const KEPT_NAMES = 100;
 const BUSY = 'it is being compared with another node';
@@ -287,14 +285,6 @@ function stateOf(member: Member, verdict: Verdict | undefined, vv: VersionVector
 function modeOf(request: RequestedComparison | undefined): RepairMode {
   if (request === undefined) return 'repair';
   return request.repair ? 'guess' : 'report';
-}
-
-/** Formats the first names for people. */
-export function listNames(differing: readonly ReadableName[], count: number): string {
-  const names = differing.slice(0, NAMES_IN_MESSAGE).map(({ type, key, element }) => {
-    return `${type} ${quoted(key)}${element === undefined ? '' : ` element ${quoted(element)}`}`;
-  });
-  return names.join(', ') + (count > names.length ? ` and ${count - names.length} more` : '');
 }
 
 /** Decodes a name; one that is not valid text is shown as numbers. */
