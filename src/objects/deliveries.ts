@@ -1,8 +1,10 @@
 /**
- * Tells when records can be forgotten that exist only for the sake of nodes that are cut off: once all members have
- * received them, and this node has received what the members wrote before that.
+ * Decides when the tombstone of a deleted object or document can be dropped. A tombstone protects against the old
+ * writes of a disconnected node. It is needed until all members have received it, and this node has received their
+ * earlier writes.
  *
- * The records wait in batches, so the cost does not depend on their number. While a member is down, they collect here.
+ * The tombstones, called *records* here, wait in batches, so the cost does not depend on their number. They accumulate
+ * while a member is down.
  */
 
 /** What a node knows about the replication of its records. */

@@ -1,7 +1,7 @@
 /** Converts the errors of backing stores into a `MerganserError` with the code BACKING_STORE_FAILED. */
 import { MerganserError } from '../../base/error.js';
 
-/** The store answers, but will never describe this object: it is damaged, or the node lacks a key or the permission. */
+/** The metadata of one object cannot be read: the object is damaged, or the node lacks its key or the permission. */
 export class UnreadableObjectError extends MerganserError {
   constructor(reason: string) {
     super('BACKING_STORE_FAILED', `an object in the backing store cannot be read: ${reason}`);

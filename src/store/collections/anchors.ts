@@ -1,7 +1,7 @@
 /**
  * Finds the live queries that a document can match, without testing all of them. Each query is indexed by one of its
- * conditions, its *anchor*: an equality if there is one. Of several, it is the one that the fewest queries have as
- * their anchor so far.
+ * conditions, its *anchor*: an equality if the query has one. Among several equalities, the anchor is the one that
+ * the fewest other queries use as their anchor.
  *
  * Example: 10,000 queries have the conditions `state` = "queued" and `agent` = a name. The first one gets `state` as
  * its anchor, all others `agent`. So a queued document is tested against at most two of them.
