@@ -9,8 +9,8 @@
  * The version vector `ghostFloor` covers the removals of all dropped ghosts. A peer whose vector does not cover the
  * floor may have missed some of these removals, and receives a full frame with all cells.
  *
- * Invariant: a cell is not dropped while an arriving frame or an open snapshot refers to it by its number, or while
- * it has watchers.
+ * Invariant: a cell is not dropped while an open snapshot, or a frame that is still being received or sent, refers to
+ * it by its number, or while it has watchers.
  * Cost: one number per ghost; `collect` examines each ghost once per round.
  */
 import { hasDotsBeyond, joinDotsInto } from '../crdt/chain.js';
@@ -37,6 +37,7 @@ interface ReplicaParts {
   readonly overlay: { resolve(cell: number): void } | undefined;
   type(cell: number): Crdt;
   reindex(cell: number): void;
+  isInTransfer(cell: number): boolean;
   /** `isArriving`: whether a frame that is still arriving refers to the cell. */
   readonly merger: { isArriving(cell: number): boolean };
 }
@@ -100,9 +101,10 @@ export class Ghosts {
     return head === NO_SLOT ? containers.size(cell) === 0 : this.#replica.type(cell).isGhost(slots, head);
   }
 
-  /** Whether a snapshot or an arriving frame refers to the cell by its number. */
+  /** Whether a snapshot or an unfinished frame refers to the cell by its number. */
   #isReferenced(cell: number): boolean {
-    return this.#replica.beforeImages.isReferenced(cell) || this.#replica.merger.isArriving(cell);
+    const replica = this.#replica;
+    return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
   }
 
   /** Whether `acknowledged` covers every dot of the cell. */

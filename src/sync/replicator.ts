@@ -120,9 +120,9 @@ export class Replicator {
     };
     replica.onDrop.add((dropped) => {
       this.receiver.noteDropped(dropped);
-      // This callback has no `now`. Cells are dropped during `collectGhosts`, so the start of its round serves instead.
-      sender.noteDropped(dropped, this.#ghostCollection.roundStartedAt);
+      sender.noteDropped(dropped);
     });
+    replica.isInTransfer = (cell) => sender.isInTransfer(cell);
   }
 
   // Inputs from the driver.

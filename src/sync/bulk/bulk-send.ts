@@ -31,8 +31,8 @@
  *
  *   - The peer receives changes from elsewhere, so the base rises. A cell that was sent must still be sent again after
  *     a change that the peer already has: its staged state is older, and merging that would undo the change.
- *   - A cell that was sent is removed, and its tombstone is dropped. Its staged state is then outdated. That is
- *     harmless if the peer has the removal. Otherwise the transfer restarts (`hasSent`).
+ *   - A cell that was sent is removed. Its tombstone stays until COMMIT (`hasSent`). If it were dropped and the key
+ *     written again, the new cell would count as never sent, and the older staged state would undo that write.
  *   - The link is lost. The cells of unconfirmed chunks are then sent again over the next link, in their current
  *     state (`resume`).
  *
@@ -301,10 +301,8 @@ export class BulkSend {
     return true;
   }
 
-  /** Whether any of these cells, which are about to be dropped, was sent. */
-  hasSent(dropped: ReadonlySet<number>): boolean {
-    for (const cell of dropped) if (this.#sent.has(cell)) return true;
-    return false;
+  hasSent(cell: number): boolean {
+    return this.#sent.has(cell);
   }
 }
 

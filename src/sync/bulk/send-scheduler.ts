@@ -1,6 +1,6 @@
 /**
- * Schedules the bulk transfers to all peers (bulk-send.ts): when one starts, how much it sends per step, how long it is
- * kept after its link was lost, and when it must restart.
+ * Schedules the bulk transfers to all peers (bulk-send.ts): when one starts, how much it sends per step, and how long
+ * it is kept after its link was lost.
  *
  * Each step encodes chunks for one peer, with a bounded number of cells, so that the event loop is never blocked for
  * long; peers are served round-robin. The transfer to a peer passes through these states:
@@ -234,24 +234,26 @@ export class SendScheduler {
     for (const [node, { expiresAt }] of this.#interrupted) if (expiresAt < now) this.#interrupted.delete(node);
   }
 
+  /** Whether a current transfer has sent the cell, whose tombstone must then be kept. */
+  isInTransfer(cell: number): boolean {
+    for (const link of this.#links.all()) if (this.current(link)?.hasSent(cell) === true) return true;
+    return false;
+  }
+
   /**
-   * Handles cells whose tombstones were dropped here. A transfer that has sent such a cell can no longer send its
-   * removal, so it cannot be resumed. Returns the peers that may lack the removal, and need a new transfer.
+   * Handles cells whose tombstones were dropped here. An interrupted or committed transfer that has sent such a cell
+   * can no longer send it again, so it cannot be resumed.
    */
-  noteDropped(dropped: ReadonlySet<number>): Link[] {
-    for (const [node, { transfer }] of this.#interrupted) if (transfer.hasSent(dropped)) this.#interrupted.delete(node);
-    const restarting: Link[] = [];
+  noteDropped(dropped: ReadonlySet<number>): void {
+    const hasSentAny = (transfer: BulkSend): boolean => [...dropped].some((cell) => transfer.hasSent(cell));
+    for (const [node, { transfer }] of this.#interrupted) if (hasSentAny(transfer)) this.#interrupted.delete(node);
     for (const link of this.#links.all()) {
       const transfers = this.#transfers.of(link);
       const { current, committed } = transfers;
-      if (committed?.transfer.hasSent(dropped) === true) transfers.committed = undefined;
-      if (current === undefined) continue;
-      const mayLackRemoval = !link.admittedMember.acknowledged.covers(this.#replica.ghostFloor);
-      if (mayLackRemoval && current.hasSent(dropped)) restarting.push(link);
+      if (committed !== undefined && hasSentAny(committed.transfer)) transfers.committed = undefined;
       // The numbers of dropped cells are reused, so the next cell with such a number must be sent with its key.
-      for (const cell of dropped) current.definedCells.delete(cell);
+      if (current !== undefined) for (const cell of dropped) current.definedCells.delete(cell);
     }
-    return restarting;
   }
 
   /** Transfers pause while large frames are being merged, because the changes feed is incomplete until then. */

@@ -24,7 +24,7 @@ export class GhostCollection {
   readonly #membership: Membership;
   readonly #options: GhostCollectionOptions;
   /** When the present round of inspections began. */
-  roundStartedAt = 0;
+  #roundStartedAt = 0;
   /** Number of ghosts left to inspect in this round. */
   #leftToInspect = 0;
 
@@ -39,8 +39,8 @@ export class GhostCollection {
     const replica = this.#replica;
     const { heartbeatMs, maxGhosts } = this.#options;
     if (this.#leftToInspect <= 0) {
-      if (replica.ghosts.count === 0 || now - this.roundStartedAt < heartbeatMs) return;
-      this.roundStartedAt = now;
+      if (replica.ghosts.count === 0 || now - this.#roundStartedAt < heartbeatMs) return;
+      this.#roundStartedAt = now;
       this.#leftToInspect = replica.ghosts.count;
     }
     const { members, savedMembers } = this.#membership;

@@ -180,14 +180,15 @@ export class Sender {
     this.#bulk.expire(now);
   }
 
+  /** Whether a bulk transfer in progress has sent the cell. */
+  isInTransfer(cell: number): boolean {
+    return this.#bulk.isInTransfer(cell);
+  }
+
   /** Handles cells whose tombstones were dropped here. Their numbers will be given to other cells. */
-  noteDropped(dropped: ReadonlySet<number>, now: number): void {
-    const restarting = this.#bulk.noteDropped(dropped);
+  noteDropped(dropped: ReadonlySet<number>): void {
+    this.#bulk.noteDropped(dropped);
     for (const { definedCells } of this.#streams.values()) for (const cell of dropped) definedCells.delete(cell);
-    for (const link of restarting) {
-      const stream = this.#stream(link);
-      this.#beginEpoch(link, stream, link.admittedMember.acknowledged, stream.epoch + 1, now);
-    }
   }
 
   /** Excludes a stall of this process from all waiting times. */

@@ -134,6 +134,32 @@ describe('a bulk transfer', () => {
     expect(a.store.set('agents').has('e3')).toBe(true);
   });
 
+  it('keeps a write to a cell that was removed when the transfer sent it', () => {
+    const options = { ...SMALL, maxInFlightBytes: 2000, heartbeatMs: 50 };
+    const { lab, a, b } = apart(0, options);
+    const c = lab.start('c', options);
+    lab.link(a, b);
+    lab.link(a, c);
+    lab.link(b, c);
+    lab.run(500);
+    // The transfer to `b` stalls after its first chunks. `c` forwards the removal, so all members have it.
+    lab.hold(a, b, true);
+    a.store.set('agents').add('ann');
+    a.store.set('agents').delete('ann');
+    for (let i = 0; i < 500; i++) a.store.increment(`k${i}`);
+    lab.run(2000);
+    // If `a` had dropped the two cells, these would take their numbers.
+    b.store.set('guests').add('bob');
+    b.store.set('agents').add('ann');
+    lab.run(200);
+    lab.hold(a, b, false);
+    lab.run(3000);
+    expect([a, b, c].map(({ store }) => store.set('agents').has('ann'))).toEqual([true, true, true]);
+    a.store.set('agents').delete('ann');
+    lab.run(1000);
+    expect([same(a, b, c), a.store.replica.ghosts.count]).toEqual([true, 0]);
+  });
+
   it('ends under a continuous write load', () => {
     const { lab, a, b } = apart(500);
     lab.link(a, b);
