@@ -15,7 +15,7 @@ import type { Context } from './command.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 
-/** Returns false if the target exists and must not be replaced; then nothing has changed. Errors: as `contentOf`. */
+/** Returns false if the target exists and must not be replaced; then nothing has changed. Errors: as `sourceOf`. */
 export function copyKey(
   { store, server, client }: Context,
   from: string,
@@ -23,7 +23,7 @@ export function copyKey(
   replaces: boolean,
 ): Steps<boolean> {
   function* copy(): Steps<boolean> {
-    return yield* writeContent(store, to, yield* contentOf(store, from), replaces);
+    return yield* writeContent(store, to, yield* sourceOf(store, from), replaces);
   }
   return server.heldKeys.hold(client, (key) => key === to, copy());
 }
@@ -47,8 +47,8 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
 }
 
 /**
- * Must be called before a command writes content to a key. The command would wait for an import of that key, however
- * slow its upload is, and other clients would wait for the held keys. Errors: KEY_IN_IMPORT.
+ * Must be called before a command copies content from or to a key. The command would wait for an import of that key,
+ * however slow its upload is, and other clients would wait for the held keys. Errors: KEY_IN_IMPORT.
  */
 export function refuseKeyInImport(store: Engine, key: string): void {
   if (store.replica.keysInImport.has(key))
@@ -58,6 +58,12 @@ export function refuseKeyInImport(store: Engine, key: string): void {
 /** The error for a key whose type cannot be imported, such as a gauge or a bounded counter. */
 export function notCopyable(type: string): RedisError {
   return new RedisError(`ERR a key of the type ${type} cannot be copied or moved`);
+}
+
+/** Like `contentOf`, but waits while an import has written only a part of the key. */
+export function* sourceOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
+  while (store.replica.keysInImport.has(key)) yield LATER;
+  return yield* contentOf(store, key);
 }
 
 /**
@@ -98,8 +104,6 @@ export function* writeContent(
   content: readonly PlainKey[],
   replaces: boolean,
 ): Steps<boolean> {
-  yield* store.removeExpiredInSteps(key) ?? [];
-
   const isTrial = false;
   const keyImport = store.importKeys(replaces, isTrial);
   let isUnfinished = true;

@@ -42,10 +42,16 @@ export class ImportMemory {
   }
 }
 
-/** Returns the keys that begin with `prefix`. Errors: SNAPSHOT_CLOSED if the node runs out of memory meanwhile. */
+/**
+ * Returns the keys that begin with `prefix`, without the new keys that this node is still importing. Errors:
+ * SNAPSHOT_CLOSED if the node runs out of memory meanwhile.
+ */
 export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator<Uint8Array, void, undefined> {
-  const view = store.snapshotView();
   const turn = new Turn();
+  // During its replacement, a key has neither the old content nor the new one.
+  while (store.replica.replacements.size > 0) await turn.pause();
+  const incomplete = new Set(store.replica.keysInImport);
+  const view = store.snapshotView();
   const encoder = new TextEncoder();
   let text = '';
   try {
@@ -54,6 +60,7 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
       const lastKey = keys.at(-1) ?? '';
       keys = await turn.run(view.keysInSteps(prefix, lastKey, KEYS_AT_ONCE));
       for (const key of keys) {
+        if (incomplete.has(key)) continue;
         const access = await turn.run(view.accessInSteps(key));
         for (const parts of readPlainKey(access, key)) {
           if (parts === LATER) await turn.pause();

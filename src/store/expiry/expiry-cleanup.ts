@@ -127,7 +127,10 @@ export class ExpiryCleanup {
     return cells.hasFlag(expiryCell, EXPIRED);
   }
 
-  /** Removes the time NEVER of a key that no longer exists. That needs no horizon: no time means the same. */
+  /**
+   * Removes the time NEVER of a key that no longer exists, as a deletion would have done. So it needs no horizon,
+   * although a time that another region has set concurrently then applies, which NEVER would have overridden.
+   */
   #removeIfKeyIsGone(expiryCell: number): void {
     const { cells, slots } = this.#replica;
     if (!cells.exists(expiryCell) || this.#isRegister(expiryCell) || this.#access.isFenced) return;

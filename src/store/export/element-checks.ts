@@ -59,12 +59,18 @@ function addTo(sums: Map<unknown, number>, name: unknown, n: unknown): void {
   sums.set(name, sum);
 }
 
-/** For a log without `cap`, which would drop the entries beyond the default. Errors: BAD_ARGUMENT. */
-export function defaultCap(): ElementCheck {
+/**
+ * For lines without `cap`: the log would drop the entries beyond its stored cap, or beyond the default if it has none.
+ * Errors of the check: BAD_ARGUMENT.
+ */
+export function withinCap(key: string, storedCap: number | undefined): ElementCheck {
   let entries = 0;
   return () => {
-    if (++entries <= DEFAULT_LOG_CAP) return;
-    const remedy = 'add "cap", the number of entries to keep';
-    throw new MerganserError('BAD_ARGUMENT', `a log without "cap" keeps ${DEFAULT_LOG_CAP} entries; ${remedy}`);
+    if (++entries <= (storedCap ?? DEFAULT_LOG_CAP)) return;
+    const message =
+      storedCap === undefined
+        ? `a log without "cap" keeps ${DEFAULT_LOG_CAP} entries; add "cap", the number of entries to keep`
+        : `${describeValue(key)} keeps ${storedCap} entries; add "cap":${storedCap} to drop the oldest`;
+    throw new MerganserError('BAD_ARGUMENT', message);
   };
 }

@@ -45,7 +45,7 @@ import type { Top } from '../handles/top.js';
 import { addEstimate, type Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
 import { scaleName } from '../scale-conflicts.js';
-import { ascendingIds, compatibleFields, defaultCap, safeBuckets } from './element-checks.js';
+import { ascendingIds, compatibleFields, safeBuckets, withinCap } from './element-checks.js';
 import { bytesIn, fromJson, toLazyJson } from './json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
@@ -193,13 +193,20 @@ function writeStreamMetadata(stream: Stream, element: unknown): void {
   else group.setConsumer(rest.consumer as string, rest.seenAt as number, rest.activeAt as number | undefined);
 }
 
+/** The cap that a log has or had. */
+function storedCap(access: Access, key: string): number | undefined {
+  return logs.capOf(access.replica.slots, anyHeadOf(access, logs.log.tag, key));
+}
+
 /** A list of pairs: the time of an entry, and its value. */
 export const logFormat: KeyFormat<Log> = {
   setting: 'cap',
-  hasOtherSetting: ({ key, cap }, access) =>
-    differ(cap, logs.capOf(access.replica.slots, anyHeadOf(access, logs.log.tag, key))),
+  hasOtherSetting: ({ key, cap }, access) => differ(cap, storedCap(access, key)),
   optionsFor: ({ cap }) => ({ cap }),
-  elements: { ...LIST, newCheck: ({ cap }) => (cap === undefined ? defaultCap() : undefined) },
+  elements: {
+    ...LIST,
+    newCheck: ({ key, cap }, _, access) => (cap === undefined ? withinCap(key, storedCap(access, key)) : undefined),
+  },
   read(log, access) {
     const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;
     return { cap, value: converted(log.lastInSteps(log.size()), ({ at, value }) => [at, toLazyJson(value)]) };

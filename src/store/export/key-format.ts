@@ -56,7 +56,7 @@ export interface ElementFormat {
    * @param first the first object of the key
    * @param isReplacement whether the key exists. Otherwise a write may fail instead, because nothing is lost then
    */
-  newCheck?(first: PlainKey, isReplacement: boolean): ElementCheck | undefined;
+  newCheck?(first: PlainKey, isReplacement: boolean, access: Access): ElementCheck | undefined;
 }
 
 /** Receives the elements of one key in order, and throws if one contradicts an earlier one. */

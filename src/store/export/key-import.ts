@@ -17,12 +17,14 @@ import { checkExpiryTime, NEVER } from '../../base/expiry-time.js';
 import { MAX_TRANSACTION_CHANGES, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
 import { finish, LATER, type Steps } from '../../base/steps.js';
 import type { TypeName } from '../../crdt/crdt.js';
+import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { checkCapacity } from '../capacity.js';
 import { isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
 import { ContainerHandle } from '../handles/container.js';
 import { checkSetting, isImportable, newCheckOfParts, plainWrites } from './plain-key.js';
 import type { PlainKey } from './key-format.js';
+import { scaleName } from '../scale-conflicts.js';
 import type { Store } from '../store.js';
 
 /**
@@ -36,6 +38,7 @@ export type ImportSummary = Readonly<Record<Outcome, number>>;
 
 interface StoreWithSteps extends Store {
   deleteInSteps(key: string): Steps<void>;
+  removeBeforeCreation(keys: readonly string[]): Steps<void> | undefined;
 }
 
 /** Thrown to roll back a write that was only made to check the data. */
@@ -117,9 +120,10 @@ export class KeyImport {
       const isReplacement = isTaken();
       // An existing key is replaced only after all of the new one has arrived and was checked.
       this.#replacement = isReplacement ? [] : undefined;
-      this.#checkPart = newCheckOfParts(plain, isReplacement);
+      this.#checkPart = newCheckOfParts(this.#access, plain, isReplacement);
       yield* this.#check(plain);
-      // A client or another import may have created the key during a pause of the check.
+      if (!isReplacement && !this.#isTrial) yield* this.#store.removeBeforeCreation([key]) ?? [];
+      // A client or another import may have created the key during a pause.
       if (isReplacement || !isTaken()) return outcome;
     }
   }
@@ -155,7 +159,7 @@ export class KeyImport {
   /** Checks an object: writes it to a key that does not exist, and undoes that. */
   *#tryWriting(plain: PlainKey): Steps<void> {
     let key = 'trial';
-    while (this.#store.type(key) !== undefined) key += '.';
+    while (this.#isUsed(key)) key += '.';
     for (const write of plainWrites(this.#store, this.#access, { ...plain, key })) {
       try {
         this.#store.transaction(() => {
@@ -167,6 +171,14 @@ export class KeyImport {
       }
       yield;
     }
+  }
+
+  /** Whether a key exists, or a deleted or expired one has left state under its name, such as a `cap`. */
+  #isUsed(key: string): boolean {
+    const { cells } = this.#access.replica;
+    // Earlier trials leave cells without state.
+    const hasState = (name: string): boolean => cells.cellsOfKey(name).some((cell) => cells.head(cell) !== NO_SLOT);
+    return this.#store.type(key) !== undefined || hasState(key) || hasState(scaleName(key));
   }
 
   /** Creates a key, or adds a part to it. */
@@ -194,6 +206,8 @@ export class KeyImport {
     const last = objects.at(-1) as PlainKey;
     const { key } = last;
     const store = this.#store;
+    // The old key may have expired while the objects arrived.
+    yield* store.removeBeforeCreation([key]) ?? [];
     yield* this.#waitForOthers(key);
     const writes = objects.flatMap((plain) => [...plainWrites(store, this.#access, plain)]);
     if (writes.length > 1 || this.#isLarge(key)) return yield* this.#replaceInSteps(last, writes);

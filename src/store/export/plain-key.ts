@@ -68,11 +68,15 @@ export function checkSetting(access: Access, plain: PlainKey): void {
  * Returns a function that receives each object of a key, beginning with `first`, and checks that it fits the earlier
  * ones. Its errors: BAD_ARGUMENT; those in element-checks.ts.
  */
-export function newCheckOfParts(first: PlainKey, isReplacement: boolean): (plain: PlainKey) => Steps<void> {
+export function newCheckOfParts(
+  access: Access,
+  first: PlainKey,
+  isReplacement: boolean,
+): (plain: PlainKey) => Steps<void> {
   const { key, type } = first;
   const { setting, elements } = dataTypeOf(type).format as KeyFormat;
   const firstSetting = setting && first[setting];
-  const check = elements?.newCheck?.(first, isReplacement);
+  const check = elements?.newCheck?.(first, isReplacement, access);
   return function* checkPart(plain) {
     if (elements === undefined && plain.more === true)
       throw new MerganserError('BAD_ARGUMENT', `a ${type} takes one line, without "more"`);

@@ -62,3 +62,21 @@ it.each([2, 1000])('a write of the SDK that creates no key leaves the %i fields 
   };
   expect(await writers(Object.entries(requests))).toEqual(['set']);
 });
+
+it('a copy that is refused, or a RESTORE that creates no key, leaves the fields of an expired one', async () => {
+  const { url, store, writers } = await withHiddenMap(2);
+  const client = await RawClient.open(url);
+  store.log('k', { cap: 5 }).append(1);
+  store.delete('k');
+  store.log('log', { cap: 6 }).append(1);
+  await client.call('SET', 'text', 'a');
+  const restore = "return redis.call('RESTORE', 'k', 1, redis.call('DUMP', 'text'), 'ABSTTL')";
+  const requests = {
+    'refused COPY': () => client.call('COPY', 'log', 'k'),
+    'refused RENAME': () => client.call('RENAME', 'log', 'k'),
+    'RESTORE of an expired key': async () => expect.soft(await client.call('EVAL', restore, '0')).toBe('OK'),
+    COPY: () => client.call('COPY', 'text', 'k'),
+  };
+  expect(await writers(Object.entries(requests))).toEqual(['COPY']);
+  expect([await client.call('GET', 'k'), store.ttl('k')]).toEqual(['a', Infinity]);
+});

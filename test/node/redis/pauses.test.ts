@@ -171,6 +171,31 @@ it('copies refuse a key that an import is writing, because other clients would w
   expect([await call('SCARD k'), await call('RENAME a k')]).toEqual([2, 'OK']);
 });
 
+it('copies refuse a source of which an import has written only a part', async () => {
+  finish(
+    engineOf(store)
+      .importKeys(false, false)
+      .add({ key: 'k', type: 'set', value: ['first'], more: true }),
+  );
+  for (const command of ['DUMP k', 'COPY k a', 'RENAME k b', 'MOVE k 1'])
+    expect.soft(String(await call(command)), command).toMatch('KEY_IN_IMPORT');
+  expect(store.keys()).toEqual(['k']);
+});
+
+it('SWAPDB waits for a source that an import begins to replace meanwhile', async () => {
+  await call('SET a 1');
+  for (let i = 0; i < 1200; i++) store.set('k').add(`${i}`);
+  const steps = engineOf(store)
+    .importKeys(true, false)
+    .add({ key: 'k', type: 'set', value: ['new'] });
+  afterCopyTo(`${markOf(1)}a`, () => {
+    while (store.set('k').size() === 1200) steps.next();
+    setImmediate(() => finish(steps));
+  });
+  await call('SWAPDB 0 1');
+  expect(store.set(`${markOf(1)}k`).values()).toEqual(['new']);
+});
+
 /** Begins a command, and pauses it when `isTime`. Returns a function that continues it, and returns its reply. */
 async function pausedWhen(sender: RawClient, command: string, isTime: () => boolean): Promise<() => Promise<Reply>> {
   const paused = new Promise<() => void>((resolve) => {

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { finish } from '../../../src/base/steps.js';
 import { TYPE_NAMES } from '../../../src/crdt/schema.js';
+import { set } from '../../../src/crdt/set.js';
 import { exportKeys, ImportMemory, importKeys } from '../../../src/node/storage/export.js';
 import type { Engine } from '../../../src/store/engine.js';
 import type { PlainKey } from '../../../src/store/export/key-format.js';
@@ -112,7 +113,7 @@ it('an import leaves keys that exist as they are, or replaces them', async () =>
 it('an import names a wrong line, and changes nothing of its key', async () => {
   const db = store();
   const first = '{"key":"first","type":"flag","value":true}\n';
-  const wrong: [string, string][] = [
+  const wrong: [string, string | RegExp][] = [
     ['{"key":', 'line 2: Unexpected end of JSON input; each line must be a JSON object'],
     ['5', 'line 2: a line must be an object'],
     ['null', 'line 2: a line must be an object'],
@@ -128,11 +129,12 @@ it('an import names a wrong line, and changes nothing of its key', async () => {
     [`{"key":"k","type":"register","value":${'['.repeat(9000)}${']'.repeat(9000)}}`, 'is nested deeper than 64 levels'],
     [
       `{"key":"k","type":"log","value":${JSON.stringify(Array.from({ length: 101 }, () => [NOW, 1]))}}`,
-      'a log without "cap" keeps 100 entries; add "cap", the number',
+      /line 2: .* keeps 100 entries; .*add "cap"/,
     ],
     [
       [true, false].map((more) => JSON.stringify({ key: 'k', type: 'log', value: LOG_ENTRIES, more })).join('\n'),
-      'line 3: a log without "cap"',
+      // The first line stores the default cap, which the messages of later attempts name.
+      /line 3: .* keeps 100 entries; .*add "cap"/,
     ],
     ['{"key":"k","type":"set","value":["a"],"more":true}', 'line 2: the rest of "k" is missing'],
     ['{"key":"k","type":"set","value":["a"],"more":true}\n{"key":"l","type":"flag","value":true}', 'line 3: the rest'],
@@ -567,4 +569,66 @@ it('an import refuses a later line that omits the setting of the first', () => {
   const keyImport = store().importKeys(false, false);
   finish(keyImport.add({ key: 'k', type: 'window', keep: 90 * 86_400_000, value: [[NOW, 5]], more: true }));
   expect(() => finish(keyImport.add({ key: 'k', type: 'window', value: [[NOW, 7]] }))).toThrow('differ in "keep"');
+});
+
+it('an export waits for a key that is being replaced, and omits a new key that is being imported', async () => {
+  const db = store();
+  for (let i = 0; i < 2500; i++) db.set('k').add(`${i}`);
+  finish(db.importKeys(false, false).add({ key: 'new', type: 'set', value: ['first'], more: true }));
+  const replacement = { key: 'k', type: 'set', value: ['new'] };
+  const steps = db.importKeys(true, false).add(replacement);
+  while (db.set('k').size() === 2500) steps.next();
+  const exporting = exported(db);
+  finish(steps);
+  expect(await exporting).toBe(`${JSON.stringify(replacement)}\n`);
+});
+
+it.each(['before', 'during'])('an import removes a large key in steps that expires %s it', (time) => {
+  const db = store();
+  for (let i = 0; i < 3000; i++) db.set('k').add(`${i}`);
+  const stored = (): number => db.replica.containers.live(db.replica.cells.findKey(set.tag, 'k'));
+  const keyImport = db.importKeys(true, false);
+  const line = { key: 'k', type: 'set', value: ['new'] };
+  if (time === 'during') finish(keyImport.add({ ...line, more: true }));
+  db.expireAt('k', NOW - 1);
+  finish(db.importKeys(true, true).add(line));
+  const sizes = [stored()];
+  for (const _ of keyImport.add(line)) sizes.push(stored());
+  expect([sizes[0], sizes.some((size) => size > 1 && size < 3000)]).toEqual([3000, true]);
+  expect([db.set('k').values(), db.ttl('k')]).toEqual([['new'], Infinity]);
+});
+
+it.each([10, 1000])('lines without a cap may have as many entries as the log keeps: %i', async (cap) => {
+  const db = store();
+  db.log('k', { cap }).append('old');
+  const replaceWith = (length: number): Promise<unknown> => {
+    const line = JSON.stringify({ key: 'k', type: 'log', value: Array.from({ length }, () => [NOW, 1]) });
+    return importKeys(db, bytesOf(line), { ...MERGE, replace: true });
+  };
+  await expect(replaceWith(cap + 1)).rejects.toThrow(`"k" keeps ${cap} entries`);
+  expect(db.log('k').size()).toBe(1);
+  await replaceWith(cap);
+  expect(db.log('k').size()).toBe(cap);
+});
+
+it.each<[string, (db: Engine) => void, object]>([
+  ['log', (db) => db.log('trial', { cap: 7 }).append(1), { cap: 5, value: [[NOW, 1]] }],
+  ['counter', (db) => db.counter('trial', { scale: 1 }).increment(1), { scale: 2, value: 1.25 }],
+])('a dry run does not depend on the setting of a deleted %s named "trial"', async (type, create, content) => {
+  const db = store();
+  create(db);
+  db.delete('trial');
+  const line = JSON.stringify({ key: 'k', type, ...content });
+  expect(await importKeys(db, bytesOf(line), { ...MERGE, dryRun: true })).toMatchObject({ imported: 1 });
+});
+
+it('dry runs reuse the name under which earlier ones have tried their writes', async () => {
+  const [db, other] = [store(), store('b')];
+  fill(db);
+  const text = await exported(db);
+  const cellsAfterDryRun = async (): Promise<number> => {
+    await importKeys(other, bytesOf(text), { ...MERGE, dryRun: true });
+    return other.replica.cells.cellsOfKey('trial.').length;
+  };
+  expect([await cellsAfterDryRun(), await cellsAfterDryRun()]).toEqual([0, 0]);
 });

@@ -14,6 +14,7 @@ export const DUMP: Commands = {
     keys: ONE_KEY,
     effects: ['read'],
     *run(context, request) {
+      refuseKeyInImport(context.store, request.key(1));
       const content = yield* readContent(context, request.key(1));
       const { reply } = context;
       if (content === undefined) reply.null();
@@ -41,8 +42,10 @@ export const DUMP: Commands = {
       const expiringParts = expireAt === undefined ? parts : parts.map((part) => ({ ...part, expireAt }));
       const hasExpired = expireAt !== undefined && expireAt <= Date.now();
       const write = writeContent(store, key, expiringParts, replaces);
-      if (hasExpired) yield* strings.deleteInSteps(key);
-      else if (!(yield* server.heldKeys.hold(client, (held) => held === key, write))) throw new RedisError(BUSY_KEY);
+      if (hasExpired) {
+        // Like DEL, this leaves an expired key, which another region may have extended.
+        if (store.type(key) !== undefined) yield* strings.deleteInSteps(key);
+      } else if (!(yield* server.heldKeys.hold(client, (held) => held === key, write))) throw new RedisError(BUSY_KEY);
       reply.ok();
     },
   },

@@ -109,7 +109,7 @@ export const KEYS: Commands = {
       if (from === to) throw new RedisError(SAME_KEY);
       client.permissions.check('write', to);
       if (replaces) client.permissions.check('delete', to);
-      refuseKeyInImport(store, to);
+      for (const key of [from, to]) refuseKeyInImport(store, key);
       const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
       reply.oneOrZero(isPossible && (yield* copyKey(context, from, to, replaces)));
     },
@@ -164,8 +164,8 @@ function countExisting({ store, reply }: Context, request: Request): void {
 
 /** Returns false if the target exists and must not be replaced. Errors: ERR without a source, KEY_IN_IMPORT. */
 function* move(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
+  for (const key of [from, to]) refuseKeyInImport(context.store, key);
   if (context.store.type(from) === undefined) throw new RedisError(NO_KEY);
-  refuseKeyInImport(context.store, to);
   return from === to || (yield* moveKey(context, from, to, replaces));
 }
 
