@@ -34,7 +34,7 @@ const SDK_OPERANDS: readonly [name: RegExp, ...operands: unknown[]][] = [
 ];
 const COLLECTION_OPERANDS: typeof SDK_OPERANDS = [
   [/^(set|update)$/, 'k', { a: 1 }],
-  [/^(add|find|take|count|explain|configure)$/, {}],
+  [/^(add|find|findUnique|take|count|explain|configure)$/, {}],
   [/^keys$/, 'k', {}],
   [/^watch$/, {}, listener],
   [/^subscribe$/, listener, {}],
@@ -139,6 +139,8 @@ it('of collections and their snapshots', async () => {
   const sdkSnapshot = await db.snapshot();
   for (const call of [
     () => calls.find({}, options),
+    () => calls.findUnique({}, options),
+    () => snapshot.findUnique({}, options),
     () => calls.count({}, options),
     () => calls.explain({}, options),
     () => calls.configure({}, options),

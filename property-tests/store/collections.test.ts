@@ -1,18 +1,21 @@
 /**
  * Compares queries with a plain scan over all documents, on three regions that write concurrently. Documents change
  * through the collection and as maps; they expire, are rolled back, collide with keys of other types and are released
- * after their deletion. Indexes come and go meanwhile. Snapshots keep showing what they showed first.
+ * after their deletion. Indexes come and go meanwhile. Snapshots keep showing what they showed first. A unique index
+ * refuses exactly the writes that the scan shows to add a duplicate.
  */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { listAll } from '../../src/base/steps.js';
 import type { AnyDocument, Collection } from '../../src/store/collections/collection.js';
-import type { Query } from '../../src/store/collections/query.js';
+import type { CollectionPolicy } from '../../src/store/collections/policy.js';
+import type { Query, Scalar } from '../../src/store/collections/query.js';
 import type { SnapshotCollection } from '../../src/store/collections/snapshot-collection.js';
 import { MerganserError } from '../../src/base/error.js';
 import type { Engine } from '../../src/store/engine.js';
 import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
+import { code } from '../../test/error-code.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';
 import { runs } from '../runs.js';
 
@@ -31,6 +34,8 @@ const INDEXES = [
   ['tags[]', 'at'],
   ['state', 'at', 'place.city'],
 ];
+
+const UNIQUE = ['state', 'at', 'tags[]', 'place.city', ['status', 'state'], ['tags[]', 'at']];
 
 type Test = (value: unknown) => boolean;
 
@@ -144,8 +149,8 @@ class World {
     const map = store.map(`c:${id}`);
     const actions: (() => unknown)[] = [
       () => collection.set(id, this.#document(), random.chance(30) ? { ttl: random.pick([10, 200]) } : {}),
-      () => collection.set(id, this.#document()),
-      () => collection.update(id, this.#document()),
+      () => this.#write(store, 'set', id),
+      () => this.#write(store, 'update', id),
       () => collection.update(id, { [random.pick(FIELDS)]: undefined }),
       () => collection.delete(id),
       () => map.increment(random.pick(FIELDS), random.pick([-2, -1, 0, 1, 2, 2 ** 33])),
@@ -160,6 +165,44 @@ class World {
     random.pick(actions)();
   }
 
+  /**
+   * Writes a random document, and compares the verdict of the unique indexes with a scan. Random values seldom collide,
+   * so some come from another document, which this one may duplicate already.
+   */
+  #write(store: Engine, method: 'set' | 'update', id: string): void {
+    const collection = store.collection('c');
+    const other = this.#random.pick([{ doc: {} }, ...scan(store)]).doc;
+    const copied = (): AnyDocument => Object.fromEntries(Object.entries(other).filter(() => this.#random.chance(70)));
+    if (this.#random.chance(30)) this.#change(() => store.map(`c:${id}`).assign(copied()));
+    const fields = { ...this.#document(), ...copied() };
+    const documents = scan(store);
+    const before = documents.find((found) => found.id === id)?.doc;
+    const after = method === 'set' ? fields : before && { ...before, ...fields };
+    const isDuplicate = (collection.policy().unique ?? []).some((index) =>
+      keysOf(after, index).some(
+        (key) => !keysOf(before, index).includes(key) && documents.some(({ doc }) => keysOf(doc, index).includes(key)),
+      ),
+    );
+    const result = code(() => collection[method](id, fields));
+    const isWritten = result === undefined;
+    const isRight = isWritten ? !isDuplicate : result !== 'UNIQUE_VIOLATION' || isDuplicate;
+    if (!isRight || (!isWritten && !deepEqual(scan(store), documents)))
+      this.#wrong.push(`${method} ${id} ${JSON.stringify(fields)}: ${result}`);
+  }
+
+  /** Looks up the values of a random document in each unique index. */
+  #checkUnique(store: Engine, documents: readonly Found[]): void {
+    const collection = store.collection('c');
+    for (const index of collection.policy().unique ?? []) {
+      const [key] = keysOf(this.#random.pick([...documents.map(({ doc }) => doc), this.#document()]), index);
+      if (key === undefined) continue;
+      const values = Object.fromEntries((JSON.parse(key) as Scalar[]).map((value, i) => [index[i] as string, value]));
+      const owners = documents.filter(({ doc }) => keysOf(doc, index).includes(key));
+      const [first] = owners.sort((a, b) => compare(a.id, b.id));
+      if (!deepEqual(collection.findUnique(values), first)) this.#wrong.push(`findUnique ${JSON.stringify(values)}`);
+    }
+  }
+
   /** A transaction that queries what it writes, and fails. */
   #rollBack(store: Engine): void {
     store.transaction((tx) => {
@@ -169,8 +212,9 @@ class World {
     });
   }
 
-  #policy(): { indexes: (string | string[])[] } {
-    return { indexes: INDEXES.filter(() => this.#random.chance(40)) };
+  #policy(): CollectionPolicy {
+    const unique = UNIQUE.filter(() => this.#random.chance(20));
+    return { indexes: INDEXES.filter(() => this.#random.chance(40)), unique };
   }
 
   #document(): AnyDocument {
@@ -184,7 +228,9 @@ class World {
   }
 
   #compare(store: Engine): void {
-    this.#check(store.collection('c'), scan(store), JSON.stringify(store.collection('c').policy()));
+    const documents = scan(store);
+    this.#check(store.collection('c'), documents, JSON.stringify(store.collection('c').policy()));
+    this.#checkUnique(store, documents);
   }
 
   /** Compares a random query with a search in all documents. */
@@ -249,6 +295,18 @@ function valueAt(doc: AnyDocument, name: string): unknown {
   const value = doc[field];
   if (within === undefined) return value;
   return (value as Record<string, unknown> | null | undefined)?.[within];
+}
+
+/** The combinations of values that a document has in a unique index, as JSON. */
+function keysOf(doc: AnyDocument | undefined, index: readonly string[]): string[] {
+  let keys: unknown[][] = doc === undefined ? [] : [[]];
+  for (const name of index) {
+    const value = valueAt(doc ?? {}, name.replace('[]', ''));
+    const values = name.endsWith('[]') ? (Array.isArray(value) ? value : []) : [value];
+    const scalars = values.filter((each) => each !== undefined && typeof each !== 'object');
+    keys = keys.flatMap((key) => scalars.map((each) => [...key, each]));
+  }
+  return keys.map((key) => JSON.stringify(key));
 }
 
 /** The order that the documentation describes. */

@@ -406,7 +406,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     methods: {
       policy: [],
       buildIndexes: [],
-      configure: [required(options({ indexes: optional(INDEXES), ttl: optional(TTL) }))],
+      configure: [required(options({ indexes: optional(INDEXES), unique: optional(INDEXES), ttl: optional(TTL) }))],
       get: [ID],
       stampOf: [ID],
       set: [ID, DOCUMENT, EXPIRY],
@@ -415,6 +415,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       update: [ID, FIELDS, EXPIRY],
       delete: [ID],
       find: [QUERY],
+      findUnique: [QUERY],
       count: [QUERY],
       take: [
         QUERY,

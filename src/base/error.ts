@@ -26,7 +26,9 @@ export const ERRORS = {
   KEY_IN_IMPORT:
     'This node is writing the key in parts, for an import or a copy, so the command changed nothing. Repeat it when the key is complete.',
   MISSING_INDEX:
-    'The query would read too many documents that it does not return, because no index fits. Declare the index that the message names, or allow the query with `scan: true`. A new index can be used once it is complete, after some seconds at most; embedded, `buildIndexes()` completes it at once.',
+    'The query would read too many documents that it does not return, because no index fits; or `findUnique` has no unique index. Declare the index that the message names, or allow the query with `scan: true`. A new index can be used once it is complete, after some seconds at most; embedded, `buildIndexes()` completes it at once.',
+  UNIQUE_VIOLATION:
+    'Another document of the collection has this value in a unique index, so nothing was written. Choose another value, or first change or delete that document; `findUnique` returns it.',
   TOO_MANY_ACTORS:
     'More than 32,766 incarnations of nodes have written here since this node started. Restart the node empty: it then learns only of incarnations whose writes still exist.',
   TOO_MANY_KEYS: 'The store is full: it can hold 67 million keys and elements. Delete some, or use several clusters.',

@@ -29,6 +29,7 @@ import type { CollectionPolicy, StoredPolicy } from '../store/collections/policy
 import type { Query } from '../store/collections/query.js';
 import { checkSchema, type StandardSchema, validate, validateChanges } from '../store/collections/schema.js';
 import type { Explanation } from '../store/collections/search.js';
+import type { UniqueValues } from '../store/collections/unique.js';
 import { Op } from '../protocol/methods.js';
 import { toSentQuery, toSentSelection } from '../protocol/query-codec.js';
 import { DEFAULT_RIGHTS_MS, retryWhileRightsLack, type RightsOptions } from './bounded-handle.js';
@@ -51,7 +52,7 @@ import { refuseSecondOptions } from './second-options.js';
 /** Options of `take`. */
 export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<RightsOptions, 'timeoutMs'> {}
 
-const POLICY_OPTIONS = { indexes: true, ttl: true, backing: true };
+const POLICY_OPTIONS = { indexes: true, unique: true, ttl: true, backing: true };
 const TAKE_OPTIONS = { ...WRITE_OPTIONS, timeoutMs: true, set: true, atLeastOnce: true } as const;
 /** Hexadecimal digits after the time: 64 random bits. */
 const RANDOM_CHARACTERS = 16;
@@ -181,6 +182,14 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   /** The documents that fulfil all conditions: `find({ state: 'queued', order: 'at', limit: 10 })`. */
   find(query?: Query<T>, options?: CallOptions): Promise<Entry<T>[]> {
     return this.#read(Op.store.find, () => ({ query: toSentQuery(query) }), options);
+  }
+
+  /**
+   * The document with these values in a unique index, or undefined: `findUnique({ email })`. Of duplicates, the one with
+   * the smallest id.
+   */
+  findUnique(values: UniqueValues<T>, options?: CallOptions): Promise<Entry<T> | undefined> {
+    return this.#read(Op.store.findUnique, () => ({ query: toSentQuery({ where: values }) }), options);
   }
 
   /**
@@ -378,6 +387,7 @@ if (!IN_PAGE) {
     update: 2,
     add: 1,
     find: 1,
+    findUnique: 1,
     take: 1,
     count: 1,
     keys: 2,

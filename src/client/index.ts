@@ -12,6 +12,7 @@ export type { AnyDocument, Change, CollectionOptions, Entry, TakeOptions } from 
 export type { CollectionKeysOptions } from '../store/collections/ids.js';
 export type { CollectionPolicy, StoredPolicy } from '../store/collections/policy.js';
 export type { Query } from '../store/collections/query.js';
+export type { UniqueValues } from '../store/collections/unique.js';
 export type { Explanation } from '../store/collections/search.js';
 export type { StandardSchema } from '../store/collections/schema.js';
 export type { Collection, CollectionWrites, TakeCallOptions } from './collection.js';

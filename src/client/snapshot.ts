@@ -48,7 +48,7 @@ class SnapshotReads implements CallSink {
 /** The methods that read a collection. */
 export type SnapshotCollection<T extends object = AnyDocument> = Pick<
   Collection<T>,
-  'name' | 'get' | 'find' | 'count' | 'keys'
+  'name' | 'get' | 'find' | 'findUnique' | 'count' | 'keys'
 >;
 
 /** Use `database.snapshot()`. */

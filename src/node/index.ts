@@ -28,6 +28,7 @@ export type {
 export type { CollectionKeysOptions } from '../store/collections/ids.js';
 export type { CollectionPolicy, StoredPolicy } from '../store/collections/policy.js';
 export type { Comparison, Condition, Conditions, Query, QueryOptions, Scalar } from '../store/collections/query.js';
+export type { UniqueValues } from '../store/collections/unique.js';
 export type { SnapshotCollection } from '../store/collections/snapshot-collection.js';
 export type { StandardSchema } from '../store/collections/schema.js';
 export type { Explanation } from '../store/collections/search.js';

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import { isPlainObject } from '../base/argument.js';
 import { documentPrefix, readDocumentKey } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
+import { AS_COPY } from '../store/collections/collection.js';
 import type { Engine } from '../store/engine.js';
 import { fromJson, toJson } from '../store/export/json-value.js';
 import type { StoredObject } from './backing/whole-object.js';
@@ -75,7 +76,7 @@ export function writeFrom(store: Engine, key: string, { bytes, headers }: Stored
   if (store.type(key) === otherType) store.delete(key);
   if (type === 'map') {
     deleteChangedCounters(store, key, value as Readonly<Record<string, unknown>>);
-    return collection.set(id, value as never);
+    return collection.set(id, value as never, AS_COPY);
   }
   const { ttl } = collection.policy();
   store.register(key).set(value, ttl === undefined ? undefined : { ttl });

@@ -4,10 +4,11 @@
  *
  *   setDocument         the fields
  *   updateDocument      { set: fields, remove: names }
- *   declareCollection   { name, indexes, ttl, backing, replaces }
+ *   declareCollection   { name, indexes, unique, ttl, backing, replaces }
  *   take                { name, query, set, remove, atLeastOnce, waiter }
  *   ids                 { name, prefix, options }
  *   backing             { name, method, id }
+ *   findUnique          { name, query: { where } }
  *   find, count, explain, policy   { name, query }
  *
  * Example: `db.collection('calls').find({ state: 'waiting' })` sends `{ name: 'calls', query: { state: 'waiting' } }`.
@@ -35,6 +36,7 @@ export interface CollectionOperand {
   // The policy: the settings of the collection, which all regions share.
   /** For each index, its field or fields. */
   readonly indexes?: readonly (string | readonly string[])[];
+  readonly unique?: readonly (string | readonly string[])[];
   /** The lifetime of documents in milliseconds; null if they never expire. */
   readonly ttl?: number | null;
   /** The bucket in which documents are saved. */

@@ -84,6 +84,7 @@ const STORE = {
     ids: { code: 56, takes: 'fields' },
     policy: { code: 57, takes: 'fields' },
     backing: { code: 58, takes: 'fields' },
+    findUnique: { code: 59, takes: 'fields' },
     token: { code: 60 },
     waitFor: { code: 61, takes: 'text', operandNames: ['token'] },
     fresh: { code: 62 },

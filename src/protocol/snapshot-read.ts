@@ -17,7 +17,7 @@ export interface SnapshotRead {
 export const STORE_READS: readonly number[] = [Op.store.keys, Op.store.version, Op.store.ttl];
 
 /** The methods of collections that a snapshot supports. */
-export const COLLECTION_READS: readonly number[] = [Op.store.find, Op.store.count, Op.store.ids];
+export const COLLECTION_READS: readonly number[] = [Op.store.find, Op.store.findUnique, Op.store.count, Op.store.ids];
 
 export function writeSnapshotRead({ id, target, operation }: SnapshotRead): Uint8Array {
   const writer = new Writer();

@@ -110,6 +110,13 @@ describe('a collection with a backing store', () => {
     expect(store.register('calls:value').get()).toEqual({ a: 1 });
   });
 
+  it('loads duplicates of a unique index, as a merge does', async () => {
+    const node = await aBackedNode();
+    const calls = node.store.collection('calls', { unique: ['n'] });
+    for (const id of ['a', 'b']) await storeElsewhere(`calls/${id}.json`, '{"n":1}');
+    expect([await node.backing('calls').load(), calls.count({ n: 1 })]).toEqual([2, 2]);
+  });
+
   it('loads what another program has written or deleted, and refuses what is no JSON', async () => {
     const node = await aBackedNode();
     const calls = node.backing('calls');

@@ -44,6 +44,7 @@ describe('the table of methods', () => {
       Op.store.declareCollection,
       Op.store.take,
       Op.store.find,
+      Op.store.findUnique,
       Op.store.count,
       Op.store.explain,
       Op.store.ids,

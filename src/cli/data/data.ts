@@ -32,6 +32,7 @@ export interface DataFlags {
   readonly limit?: string;
   readonly watch?: boolean;
   readonly count?: boolean;
+  readonly unique?: boolean;
   /** The bucket that `save` and `load` name in the policy. */
   readonly to?: string;
   readonly from?: string;
@@ -109,6 +110,7 @@ export async function watch(key: string, element: string | undefined, flags: Dat
  */
 export async function find(collection: string, conditions: readonly string[], flags: DataFlags): Promise<void> {
   const query = new URLSearchParams(flags.count === true ? { count: '' } : {});
+  if (flags.unique === true) query.append('unique', '');
   for (const condition of conditions) {
     const [name, value] = parameterIn(condition, 'a condition', 'state=queued');
     if (value.startsWith('='))

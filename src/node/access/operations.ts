@@ -47,6 +47,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       permissions.check('read', value as string);
       return;
     case Op.store.find:
+    case Op.store.findUnique:
     case Op.store.count:
     case Op.store.explain:
     case Op.store.ids:

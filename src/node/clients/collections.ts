@@ -17,7 +17,14 @@ import type { Engine } from '../../store/engine.js';
 import type { Synchronous } from '../../store/store.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 
-const READS: readonly number[] = [Op.store.find, Op.store.count, Op.store.explain, Op.store.ids, Op.store.policy];
+const READS: readonly number[] = [
+  Op.store.find,
+  Op.store.findUnique,
+  Op.store.count,
+  Op.store.explain,
+  Op.store.ids,
+  Op.store.policy,
+];
 
 export function isCollectionRead(code: number): boolean {
   return READS.includes(code);
@@ -34,6 +41,8 @@ export function readCollection(store: Engine, operation: Operation, follower?: F
   switch (operation.code) {
     case Op.store.find:
       return collection.findInSteps(query, follower);
+    case Op.store.findUnique:
+      return collection.findUniqueInSteps(query, follower);
     case Op.store.count:
       return collection.countInSteps(query, follower);
     case Op.store.explain:
@@ -50,6 +59,7 @@ export function* readSnapshotCollection(view: SnapshotView, operation: Operation
   const { name, query = {}, prefix, options } = readCollectionOperand(operation);
   const collection = new SnapshotCollection(view, name);
   if (operation.code === Op.store.ids) return yield* collection.keysInSteps(prefix, options);
+  if (operation.code === Op.store.findUnique) return yield* collection.findUniqueInSteps(query);
   if (operation.code === Op.store.count) checkCountQuery(query);
   const found = yield* collection.findInSteps(query);
   return operation.code === Op.store.count ? found.length : found;
@@ -62,14 +72,37 @@ export function followCollection(store: Engine, operation: Operation, changed: (
 }
 
 /**
- * Sets or updates a document. Returns false if an update finds no document.
- * Errors: those of the collection; MALFORMED_MESSAGE.
+ * Sets or updates a document. Returns false if an update finds no document. While a unique index is being built, returns
+ * steps that wait for it and then write. Errors: those of the collection; MALFORMED_MESSAGE.
  */
-export function writeDocument(store: Engine, key: string, operation: Operation): boolean {
+export function writeDocument(store: Engine, key: string, operation: Operation): boolean | Steps<boolean> {
   const [name, id] = readDocumentKey(key) ?? [];
   if (name === undefined || id === undefined)
     throw new MerganserError('MALFORMED_MESSAGE', 'the key of a document lacks its collection');
   const collection = store.collection(name);
+  const preparation = collection.prepareWriteInSteps();
+  return preparation === undefined
+    ? writeNow(collection, id, operation)
+    : writeAfter(preparation, collection, id, operation);
+}
+
+/** Before a transaction, which cannot pause: waits for the unique indexes that writes of these documents need. */
+export function* prepareDocumentWrites(store: Engine, keys: Iterable<string>): Steps<void> {
+  for (const name of new Set(Array.from(keys, (key) => readDocumentKey(key)?.[0])))
+    if (name !== undefined) yield* store.collection(name).prepareWriteInSteps() ?? [];
+}
+
+function* writeAfter(
+  preparation: Steps<void>,
+  collection: Collection,
+  id: string,
+  operation: Operation,
+): Steps<boolean> {
+  yield* preparation;
+  return writeNow(collection, id, operation);
+}
+
+function writeNow(collection: Collection, id: string, operation: Operation): boolean {
   const fields = readFields(operation);
   const expiry = operation.expiry ?? NO_OPTIONS;
   if (operation.code === Op.store.setDocument) {
@@ -114,10 +147,11 @@ function changesIn({ set, remove }: { readonly set?: unknown; readonly remove?: 
 
 /** Declares the policy of a collection. Errors: those of the policy; MALFORMED_MESSAGE. */
 export function declareCollection(store: Engine, operation: Operation): void {
-  const { name, indexes = [], ttl, backing, replaces = false } = readCollectionOperand(operation);
+  const { name, indexes = [], unique = [], ttl, backing, replaces = false } = readCollectionOperand(operation);
   // A `ttl` of null means that documents never expire.
   const policy = {
     indexes,
+    unique,
     ...(ttl !== undefined && { ttl: ttl ?? Number.POSITIVE_INFINITY }),
     ...(backing !== undefined && { backing }),
   };

@@ -13,7 +13,14 @@ import { addsContent, checkMayExpire, Op, typeOf } from '../../protocol/methods.
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { readTransaction } from '../../protocol/transaction.js';
-import { declareCollection, isCollectionRead, readCollection, writeDocument } from './collections.js';
+import {
+  declareCollection,
+  isCollectionRead,
+  isDocumentWrite,
+  prepareDocumentWrites,
+  readCollection,
+  writeDocument,
+} from './collections.js';
 import { checkType, Target } from './target.js';
 import { isWait } from './replication-waits.js';
 
@@ -84,15 +91,18 @@ export function* performTransaction(store: Engine, { value }: Operation, ifMissi
   const { conditions, writes } = yield* readTransaction((value as Uint8Array | undefined) ?? new Uint8Array());
   const prepared: Write[] = [];
   const createdKeys = new Set<string>();
+  const documentKeys: string[] = [];
   for (const { target: key, operation } of writes) {
     const target = new Target(key.type, key.key, key.options);
     checkType(target, operation.code);
     if (!isStoreMethod(operation)) target.checkOptions(store);
     const { name } = target;
     if (createsKey(operation)) createdKeys.add(name);
+    if (isDocumentWrite(operation.code)) documentKeys.push(name);
     prepared.push({ target, operation });
     if (prepared.length % ITEMS_PER_STEP === 0) yield;
   }
+  if (documentKeys.length > 0) yield* prepareDocumentWrites(store, documentKeys);
   const options = { if: Object.fromEntries(conditions) };
   const removal = store.removeBeforeCreation([...createdKeys]);
   if (removal !== undefined) {

@@ -67,8 +67,8 @@ function collectionWrittenBy(key: string, operation: Operation): string | undefi
 /** Undefined if the declaration is invalid. */
 function declarationIn(operation: Operation): { name: string; policyHash: number; replaces: boolean } | undefined {
   try {
-    const { name, indexes, ttl, backing, replaces = false } = readCollectionOperand(operation);
-    const policyHash = hashText(JSON.stringify({ indexes, ttl, backing }));
+    const { name, indexes, unique, ttl, backing, replaces = false } = readCollectionOperand(operation);
+    const policyHash = hashText(JSON.stringify({ indexes, unique, ttl, backing }));
     return { name: checkCollectionName(name), policyHash, replaces };
   } catch {
     return undefined;

@@ -28,6 +28,7 @@
  *   `search`           every query                   all remaining changes, and the scan if little of it is left
  *   `listIfSmall`      a query that cannot wait      the scan, unless it finds many documents
  *   `build`            `buildIndexes`                everything
+ *   `completeIndex`    a write with a unique value   all remaining changes, and the scan if that index needs it
  *
  * Invariants: after `#bringUpToDate`, a collection lists exactly the documents that readers see, and each index has
  * their present values; cells that were dropped are in none of them.
@@ -48,7 +49,7 @@ import { LiveQueries, type Report } from './live-queries.js';
 import { type ListedCollection, ListedCollections } from './listed-collections.js';
 import { Memberships } from './memberships.js';
 import { MAX_SKIPPED, Search, WAIT_OR_BUILD } from './search.js';
-import { indexId, POLICY_PREFIX, readPolicy, type StoredPolicy } from './policy.js';
+import { POLICY_PREFIX, readPolicy, type StoredPolicy } from './policy.js';
 import { NO_FIELD, ValueIndex } from './value-index.js';
 
 /** The first four bytes of all reserved names for collections, `\0col`, as a little-endian word. */
@@ -149,6 +150,37 @@ export class Catalog {
   /** Lists the documents of a collection and completes its indexes, however long that takes. */
   build(name: string): void {
     if (this.#forQuery(name, true).hasUnbuiltIndex) this.#finishScan();
+  }
+
+  /** The index with these fields, complete and up to date, however long that takes. Undefined if it is not declared. */
+  completeIndex(name: string, names: readonly string[]): ValueIndex | undefined {
+    const collection = this.#forQuery(name, true);
+    const index = collection.allIndexes.find((each) => each.hasFields(names));
+    if (index !== undefined && !collection.indexes.includes(index)) this.#finishScan();
+    return index;
+  }
+
+  /** Whether `completeIndex` may take long for a unique index of the collection. */
+  hasWorkForUnique(name: string): boolean {
+    const { unique } = this.policyOf(name);
+    if (unique === undefined) return false;
+    return this.isBehind || this.isIndexingArrays || !this.#hasBuilt(name, unique);
+  }
+
+  /** Waits until `completeIndex` is quick for the unique indexes of the collection. */
+  *prepareUnique(name: string): Steps<void> {
+    for (;;) {
+      yield* this.catchUp(name);
+      if (this.#hasBuilt(name, this.policyOf(name).unique ?? [])) return;
+      yield LATER;
+    }
+  }
+
+  #hasBuilt(name: string, wanted: StoredPolicy['indexes']): boolean {
+    const collection = this.#collections.named(name);
+    if (collection === undefined || this.#access.replica.overlay !== undefined) return false;
+    if (!collection.hasUnbuiltIndex) return true;
+    return wanted.every((names) => collection.indexes.some((index) => index.hasFields(names)));
   }
 
   /** Waits until a collection is listed, and does the work in steps that `search` would do at once. */
@@ -397,9 +429,7 @@ export class Catalog {
   #usePolicy(collection: ListedCollection): void {
     collection.policy = readPolicy(this.#access, collection.name);
     collection.allIndexes = collection.policy.indexes.map((names) => {
-      const known = collection.allIndexes.find(
-        ({ fields }) => indexId(fields.map(({ name }) => name)) === indexId(names),
-      );
+      const known = collection.allIndexes.find((index) => index.hasFields(names));
       if (known === undefined) this.#requestScan(collection);
       return known ?? new ValueIndex(names.map(parseField));
     });

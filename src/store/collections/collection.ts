@@ -7,7 +7,7 @@
  * its cell.
  *
  *   write   →  handles/map.ts changes the fields; for `set`, usually the faster plain-fields.ts or register-fields.ts.
- *              That is all: a write does not know of indexes.
+ *              That is all: a write does not know of indexes, except that unique.ts first checks unique ones.
  *   changes →  catalog.ts reads the changes feed, and lists documents and their values in the indexes. So it also
  *              covers frames of other regions, expiry, rollback and repair.
  *   query   →  query.ts checks it, the catalog brings its indexes up to date, search.ts chooses an index and reads
@@ -30,7 +30,7 @@ import {
 import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { finish, LATER, type Batches, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { finish, LATER, type Batches, ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
 import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { toStorable, type Value } from '../../base/value.js';
 import { map } from '../../crdt/map.js';
@@ -60,6 +60,7 @@ import { type CollectionKeysOptions, listIds } from './ids.js';
 import { resultInSteps } from './result-in-steps.js';
 import type { Explanation, Item, Search } from './search.js';
 import { candidatesInSteps, chooseToTake, type Taking } from './take.js';
+import { checkUnique, checkUniqueQuery, type UniqueValues } from './unique.js';
 import type { Waiter } from './waiters.js';
 
 /** A document with its id. */
@@ -77,6 +78,8 @@ export interface Change<T> {
 export interface CollectionOptions<T> extends CollectionPolicy {
   /** A field, or several: `['state', ['state', 'at'], 'skills[]']`. */
   readonly indexes?: readonly NoInfer<FieldName<T> | readonly FieldName<T>[]>[];
+  /** Further indexes, whose values no two documents may share: `['email', ['account', 'name']]`. */
+  readonly unique?: readonly NoInfer<FieldName<T> | readonly FieldName<T>[]>[];
   /** Checks every document that this program writes: a validator of Zod, Valibot, ArkType or another library. */
   readonly schema?: StandardSchema<T>;
 }
@@ -95,7 +98,10 @@ export interface TakeOptions<T> {
 /** Documents of any form. */
 export type AnyDocument = Record<string, Value>;
 
-const OPTIONS = { indexes: true, ttl: true, backing: true, schema: true };
+/** Options of `set` for a copy of a document that already exists elsewhere. As in a merge, a duplicate is accepted. */
+export const AS_COPY: ExpiryOptions = Object.freeze({});
+
+const OPTIONS = { indexes: true, unique: true, ttl: true, backing: true, schema: true };
 const TAKE_OPTIONS = { set: true, atLeastOnce: true };
 /** A query pauses after reading this many fields of its result. */
 const FIELDS_PER_STEP = 512;
@@ -121,7 +127,7 @@ export class Collection<T extends object = AnyDocument> {
     this.#prefix = documentPrefix(name);
     const { schema, ...policy } = checkKnown(options, OPTIONS);
     this.#schema = schema === undefined ? undefined : checkSchema(schema);
-    const declaresPolicy = policy.indexes !== undefined || policy.ttl !== undefined || policy.backing !== undefined;
+    const declaresPolicy = options !== NO_OPTIONS && Object.values(policy).some((value) => value !== undefined);
     if (declaresPolicy) declarePolicy(access, name, checkPolicy(policy));
   }
 
@@ -175,14 +181,17 @@ export class Collection<T extends object = AnyDocument> {
   /**
    * Creates or replaces a document. Fields that already have the given value are not written, so concurrent changes of
    * them in other regions are kept. The document expires as the options say, or else the policy, or else the defaults
-   * of the node. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT; then nothing has changed.
+   * of the node. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT,
+   * UNIQUE_VIOLATION; then nothing has changed.
    */
   set(id: string, doc: T, options: ExpiryOptions = NO_OPTIONS): void {
     const key = documentKey(this.#prefix, id);
     const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
     const { names, values } = listFields(fields);
     const access = this.#access;
-    const { ttl } = this.#catalog.policyOf(this.name);
+    const { ttl, unique } = this.#catalog.policyOf(this.name);
+    if (unique !== undefined && options !== AS_COPY)
+      checkUnique(this.#catalog, unique, { collection: this.name, key, fields, keepsOthers: false });
     const time = requestedExpiry(access, options) ?? this.#usualExpiry(key, ttl);
     const plain = access.plainCell(map.tag, key, names.length);
     const isNew = plain === UNUSED_NAME;
@@ -268,6 +277,9 @@ export class Collection<T extends object = AnyDocument> {
     const valid =
       schema === undefined ? changes : validateChanges(schema, key, documents.read(document), changes, mayStayInvalid);
     if (schema !== undefined) fields = withoutUndefined(valid);
+    const { ttl, unique } = this.#catalog.policyOf(this.name);
+    if (unique !== undefined)
+      checkUnique(this.#catalog, unique, { collection: this.name, key, fields: valid, keepsOthers: true });
     const handle = new MapHandle(this.#access, key);
     const write = (): void => {
       const sizeBefore = handle.size();
@@ -276,7 +288,7 @@ export class Collection<T extends object = AnyDocument> {
       // Merges and maps can give a document more fields than the limit. It must remain possible to change or take it.
       if (handle.size() > sizeBefore) checkFieldCount(handle.size());
     };
-    const time = requested ?? this.#expiryToRepeat(key);
+    const time = requested ?? this.#expiryToRepeat(key, ttl);
     if (time === undefined) this.#access.guard.atomically(write);
     else writeExpiring(this.#access, key, map.tag, time, write);
     return true;
@@ -287,8 +299,8 @@ export class Collection<T extends object = AnyDocument> {
    * has seen, so the changed fields would otherwise stay for ever. Without a `ttl` in the policy, this is unsafe: a
    * concurrent `set` writes no expiry then, and its document would end at the repeated time.
    */
-  #expiryToRepeat(key: string): number | undefined {
-    if (this.#catalog.policyOf(this.name).ttl === undefined) return undefined;
+  #expiryToRepeat(key: string, ttl: number | undefined): number | undefined {
+    if (ttl === undefined) return undefined;
     // After a jump of the clock, a time that is written again would be compared with the new clock.
     if (this.#access.replica.expiryIndex.unadoptedTime !== undefined) return undefined;
     const time = expiryTime(this.#access, map.name, key);
@@ -320,12 +332,45 @@ export class Collection<T extends object = AnyDocument> {
 
   /** Like `find`, in steps. Waits until the indexes are complete, where `find` would refuse the query. */
   findInSteps(query?: Query<T>, follower?: Follower): Batches<Entry<T>> {
-    return follower?.track((found) => this.#findInSteps(query, found)) ?? this.#findInSteps(query);
+    return this.#findAndTrack(() => checkQuery(query ?? NO_OPTIONS), follower);
   }
 
-  /** @param tracked receives the documents that the search finds */
-  *#findInSteps(query: Query<T> | undefined, tracked?: number[]): Batches<Entry<T>> {
-    const checked = checkQuery(query ?? NO_OPTIONS);
+  /**
+   * The document with these values in a unique index, or undefined: `findUnique({ email })`. Of duplicates, the one with
+   * the smallest id. Errors: BAD_ARGUMENT; MISSING_INDEX if the policy has no such index, and as in `find`.
+   */
+  findUnique(values: UniqueValues<T>, options?: NoOptions): Entry<T> | undefined {
+    refuseOptions(options);
+    const [document] = this.#searchNow(this.#uniqueQuery({ where: values })).find();
+    return document === undefined ? undefined : this.#entryOf(document);
+  }
+
+  /** Like `findUnique`, in steps. @param query has the values in `where` */
+  *findUniqueInSteps(query: object, follower?: Follower): Steps<Entry<T> | undefined> {
+    return (yield* listInSteps(this.#findAndTrack(() => this.#uniqueQuery(query), follower)))[0];
+  }
+
+  #uniqueQuery(query: object): CheckedQuery {
+    this.#access.guard.checkReadable();
+    return checkUniqueQuery(this.name, this.#catalog.policyOf(this.name), query);
+  }
+
+  /**
+   * Steps after which a write finds the unique indexes complete; undefined if it does now, or cannot pause because it is
+   * part of a transaction. Without them, the write completes the indexes itself, and occupies the process meanwhile.
+   */
+  prepareWriteInSteps(): Steps<void> | undefined {
+    const mustWait = this.#catalog.hasWorkForUnique(this.name) && !this.#access.guard.isInTransaction;
+    return mustWait ? this.#catalog.prepareUnique(this.name) : undefined;
+  }
+
+  #findAndTrack(check: () => CheckedQuery, follower: Follower | undefined): Batches<Entry<T>> {
+    return follower?.track((found) => this.#findInSteps(check, found)) ?? this.#findInSteps(check);
+  }
+
+  /** @param check returns the query @param tracked receives the documents that the search finds */
+  *#findInSteps(check: () => CheckedQuery, tracked?: number[]): Batches<Entry<T>> {
+    const checked = check();
     const { documents } = this.#catalog;
     const search = (rest: CheckedQuery): Steps<Item[]> =>
       this.#whenComplete(() => this.#searchFor(rest).findItemsInSteps());
@@ -414,6 +459,7 @@ export class Collection<T extends object = AnyDocument> {
     waiter?: Waiter,
   ): Steps<R> {
     const taking = this.#checkTake(query, options, waiter);
+    if (options.set !== undefined) yield* this.prepareWriteInSteps() ?? [];
     const candidates = yield* candidatesInSteps(this.#access, taking, (limit) =>
       this.#whenComplete(() => this.#searchFor({ ...taking.query, limit }).findInSteps()),
     );

@@ -3,8 +3,8 @@
  * under a reserved name, so it reaches every region. Each replica builds the indexes itself (catalog.ts).
  *
  * A program declares the policy that it needs. A declaration adds missing indexes and keeps the others, so programs of
- * two releases can run side by side. If regions change the policy concurrently, all their indexes count, the expiry of
- * the latest version, and the backing store of the latest version that has one.
+ * two releases can run side by side. If regions change the policy concurrently, all their indexes count, as unique if
+ * any version says so; also the expiry of the latest version, and the backing store of the latest version that has one.
  *
  * Example: one release of a program declares an index of `status`, the next release one of `agent`. While both run, the
  * collection has both indexes.
@@ -28,6 +28,8 @@ const MAX_FIELDS = 8;
 export interface CollectionPolicy {
   /** A field, or several: `['state', ['state', 'at'], 'skills[]']`. */
   readonly indexes?: readonly (string | readonly string[])[];
+  /** Further indexes, whose values no two documents may share: `['email', ['account', 'name']]`. */
+  readonly unique?: readonly (string | readonly string[])[];
   /** Documents expire this many milliseconds after they were set; Infinity for never. */
   readonly ttl?: number;
   /** The bucket in whose backing store the documents are saved. */
@@ -36,19 +38,25 @@ export interface CollectionPolicy {
 
 export interface StoredPolicy {
   readonly indexes: readonly (readonly string[])[];
+  /** Those of `indexes` that are unique; absent if there are none. */
+  readonly unique?: readonly (readonly string[])[];
   readonly ttl?: number;
   readonly backing?: string;
 }
 
-const OPTIONS = { indexes: true, ttl: true, backing: true };
+const OPTIONS = { indexes: true, unique: true, ttl: true, backing: true };
 const EMPTY: StoredPolicy = { indexes: [] };
 
 /** Errors: BAD_ARGUMENT. */
 export function checkPolicy(policy: CollectionPolicy): StoredPolicy {
-  const { indexes = [], ttl, backing } = checkKnown(checkOptions(policy), OPTIONS);
-  const checked = checkArray('indexes must be an array of at most 64', indexes, MAX_INDEXES).map(checkIndex);
+  const { indexes = [], unique = [], ttl, backing } = checkKnown(checkOptions(policy), OPTIONS);
+  const plain = checkArray('indexes must be an array of at most 64', indexes, MAX_INDEXES).map(checkIndex);
+  const uniqueOnes = checkArray('unique must be an array of at most 64', unique, MAX_INDEXES).map(checkIndex);
+  const all = indexesOfAll([{ indexes: plain }, { indexes: uniqueOnes, unique: uniqueOnes }]);
+  if (all.indexes.length > MAX_INDEXES)
+    throw new MerganserError('BAD_ARGUMENT', 'a policy has at most 64 indexes, including the unique ones');
   return {
-    indexes: checked,
+    ...all,
     ...(ttl !== undefined && { ttl: checkTtl(ttl) }),
     ...(backing !== undefined && { backing: checkBucket(backing) }),
   };
@@ -72,8 +80,7 @@ export function readPolicy(access: Access, name: string): StoredPolicy {
   const [latest = EMPTY] = versions;
   if (versions.length < 2) return latest;
   const backing = versions.find((version) => version.backing !== undefined)?.backing;
-  const indexes = union(versions.flatMap((version) => version.indexes));
-  return { ...latest, indexes, ...(backing !== undefined && { backing }) };
+  return { ...latest, ...indexesOfAll(versions), ...(backing !== undefined && { backing }) };
 }
 
 /** Replaces the policy. */
@@ -88,7 +95,7 @@ export function writePolicy(access: Access, name: string, { ttl, ...rest }: Stor
  */
 export function declarePolicy(access: Access, name: string, needed: StoredPolicy): void {
   const present = readPolicy(access, name);
-  const indexes = union([...present.indexes, ...needed.indexes]);
+  const all = indexesOfAll([present, needed]);
   const ttl = needed.ttl ?? present.ttl;
   const isNew = registerOf(access, name).get() === undefined;
   const isOtherTtl = needed.ttl !== undefined && needed.ttl !== (present.ttl ?? Number.POSITIVE_INFINITY);
@@ -103,24 +110,31 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
       'CONFIG_CONFLICT',
       `documents of ${name} are saved in the bucket ${present.backing}, not ${backing}; to change it, call collection('${name}').configure({ … })`,
     );
-  if (!isNew && indexes.length <= present.indexes.length && backing === present.backing) return;
+  const addsIndex = all.indexes.length > present.indexes.length || all.unique?.length !== present.unique?.length;
+  if (!isNew && !addsIndex && backing === present.backing) return;
   if (access.guard.isInTransaction)
     throw new MerganserError(
       'BAD_ARGUMENT',
       `declare the policy of ${name} before the transaction, because a rollback would undo it; its handle works within transactions`,
     );
-  writePolicy(access, name, { indexes, ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) });
+  writePolicy(access, name, { ...all, ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) });
 }
 
 function registerOf(access: Access, name: string): Register<StoredPolicy> {
   return new Register(access, POLICY_PREFIX + name);
 }
 
-function union(indexes: readonly (readonly string[])[]): (readonly string[])[] {
-  return [...new Map(indexes.map((index) => [indexId(index), index])).values()];
+function indexesOfAll(policies: readonly StoredPolicy[]): Pick<StoredPolicy, 'indexes' | 'unique'> {
+  const unique = union(policies.flatMap((policy) => policy.unique ?? []));
+  return { indexes: union(policies.flatMap((policy) => policy.indexes)), ...(unique.length > 0 && { unique }) };
 }
 
-/** A text that identifies an index by the names of its fields, which can contain any character. */
-export function indexId(fields: readonly string[]): string {
-  return JSON.stringify(fields);
+function union(indexes: readonly (readonly string[])[]): (readonly string[])[] {
+  // JSON, because the name of a field can contain any separator.
+  return [...new Map(indexes.map((index) => [JSON.stringify(index), index])).values()];
+}
+
+/** An index as a program declares it. */
+export function asDeclared(fields: readonly string[]): string {
+  return fields.length === 1 ? `'${fields[0]}'` : `[${fields.map((name) => `'${name}'`).join(', ')}]`;
 }

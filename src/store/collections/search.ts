@@ -18,6 +18,7 @@ import { MerganserError } from '../../base/error.js';
 import { forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../base/steps.js';
 import type { CellSet } from '../indexes/cell-set.js';
 import type { Documents } from './documents.js';
+import { asDeclared } from './policy.js';
 import { type CheckedQuery, comparePlaces, type Filter, isMatch, type Order, type Place } from './query.js';
 import { choosePlan, type Lookup, type Plan } from './query-plan.js';
 import type { ValueIndex, Visit } from './value-index.js';
@@ -509,9 +510,4 @@ export class Search {
 /** The items that have not failed their second test, and whose cell cannot belong to another key by now. */
 function withoutLost(items: readonly Item[], dropped: ReadonlySet<number>): Item[] {
   return items.filter(({ document, stillMatches }) => stillMatches !== false && !dropped.has(document));
-}
-
-/** An index as a program declares it. */
-function asDeclared(fields: readonly string[]): string {
-  return fields.length === 1 ? `'${fields[0]}'` : `[${fields.map((name) => `'${name}'`).join(', ')}]`;
 }

@@ -30,6 +30,7 @@ import {
   type Place,
   type Query,
 } from './query.js';
+import { checkUniqueQuery, type UniqueValues } from './unique.js';
 import { compareValues } from './value-order.js';
 
 /** Each changed document is copied from the snapshot, which takes much longer than reading a present one. */
@@ -76,7 +77,23 @@ export class SnapshotCollection<T extends object = AnyDocument> {
 
   /** Like `find`. Documents that change between two steps are read from the snapshot. */
   *findInSteps(query: Query<T> = NO_OPTIONS as Query<T>, form: Form = 'for a client'): Steps<Entry<T>[]> {
-    const checked = checkQuery(query);
+    return yield* this.#find(checkQuery(query), form);
+  }
+
+  /** Like `Collection.findUnique`, for an index of the present policy. Errors: those, and SNAPSHOT_CLOSED. */
+  findUnique(values: UniqueValues<T>, options?: NoOptions): Entry<T> | undefined {
+    refuseOptions(options);
+    this.#view.present.replica.finishMerging();
+    return finish(this.findUniqueInSteps({ where: values }, 'decoded'));
+  }
+
+  /** Like `findUnique`, in steps. @param query has the values in `where` */
+  *findUniqueInSteps(query: object, form: Form = 'for a client'): Steps<Entry<T> | undefined> {
+    const policy = catalogOf(this.#view.present).policyOf(this.name);
+    return (yield* this.#find(checkUniqueQuery(this.name, policy, query), form))[0];
+  }
+
+  *#find(checked: CheckedQuery, form: Form): Steps<Entry<T>[]> {
     const { replica } = this.#view.present;
     const dropped = replica.watchDrops();
     try {

@@ -103,6 +103,11 @@ export class ValueIndex {
     if (fields.some(({ isList }) => isList)) this.#listPlaces = new Map();
   }
 
+  /** Whether it has exactly these fields, in this order. */
+  hasFields(names: readonly string[]): boolean {
+    return names.length === this.fields.length && this.fields.every(({ name }, i) => name === names[i]);
+  }
+
   /** Number of listed documents. */
   get size(): number {
     return this.#listPlaces?.size ?? this.#positioned;

@@ -41,6 +41,13 @@ async function aCommandLine(): Promise<(...args: readonly string[]) => Promise<F
 }
 
 describe('the commands for data', () => {
+  it('find the one document of a unique index', async () => {
+    const node = await aNode();
+    node.store.collection('users', { unique: ['email'] }).set('u1', { email: 'ann' });
+    const { out } = await run(['find', 'users', 'email=ann', '--unique', '--json', '--at', urlOf(node)]);
+    expect(out).toBe('{"id":"u1","doc":{"email":"ann"}}\n');
+  });
+
   it('read what the SDK wrote, and write what it reads, also under keys that a URL would change', async () => {
     const url = urlOf(await aNode());
     const db = await aClient(url);

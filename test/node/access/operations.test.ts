@@ -94,7 +94,7 @@ it('each HTTP request for data needs a permission for its keys', async () => {
   const node = await aClosedNode();
   node.store.collection('docs').set('1', DOCUMENT);
   const token = await aToken(node, 'web', ['read,write,delete:own']);
-  const collection = ['', '?count', '?keys=', '?policy', '?explain', '?watch', '/1', '/1?watch'];
+  const collection = ['', '?count', '?unique&a=1', '?keys=', '?policy', '?explain', '?watch', '/1', '/1?watch'];
   const reads = [
     ...Object.values(RESOURCES).flatMap(({ path }) => [`/v1/${path}/other`, `/v1/${path}/other?watch`]),
     ...collection.map((rest) => `/v1/collections/docs${rest}`),

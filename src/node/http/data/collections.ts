@@ -16,7 +16,7 @@ import { EncodedValue } from '../../../base/encoded-value.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
 import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
-import { finish } from '../../../base/steps.js';
+import { finish, type Steps } from '../../../base/steps.js';
 import { Op } from '../../../protocol/methods.js';
 import { operationOf } from '../../../protocol/operation-codec.js';
 import { ValueEncoder } from '../../../protocol/value-encoder.js';
@@ -34,6 +34,7 @@ import { MethodRefused, type Verb } from './resources.js';
 
 /** Reads of a collection, by the parameter that selects them. Without one, the documents are read. */
 const READS: Readonly<Record<string, number>> = {
+  unique: Op.store.findUnique,
   count: Op.store.count,
   explain: Op.store.explain,
   policy: Op.store.policy,
@@ -41,7 +42,7 @@ const READS: Readonly<Record<string, number>> = {
 /** The parameters that can accompany `?keys`, which lists ids. */
 const PAGE_PARAMETERS = { after: true, before: true, match: true, limit: true };
 /** The fields in the body of `PUT ?policy`. */
-const POLICY_FIELDS = { indexes: true, ttl: true, backing: true };
+const POLICY_FIELDS = { indexes: true, unique: true, ttl: true, backing: true };
 /** The name of a parameter such as `at:gte`: a field and a comparison. */
 const COMPARISON = /^(.+):(gt|gte|lt|lte|in|startsWith)$/s;
 /**
@@ -59,7 +60,7 @@ const CONSTANTS: ReadonlyMap<string, Scalar> = new Map([
 
 /** Whether the result of a read without a data type (`Op.store`) can be watched. */
 export function hasLiveResult(code: number): boolean {
-  return code === Op.store.find || code === Op.store.count;
+  return code === Op.store.find || code === Op.store.findUnique || code === Op.store.count;
 }
 
 /** Translates a GET. Errors: BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG. */
@@ -77,10 +78,19 @@ export function readCollection({ key = '', element, parameters }: Address): Comm
   if (read === 'policy') refuseParameters(parameters, []);
   const query = queryIn(parameters);
   const operand = { name, query: toSentQuery(query) };
+  if (read === 'unique')
+    return { ...collectionCommand(Op.store.findUnique, operand), read: (store) => findUnique(store, name, query) };
   if (read !== undefined) return collectionCommand(READS[read] as number, operand);
   const { order, limit, after } = query as Partial<PageOptions> & { readonly after?: unknown };
   const hasPages = after !== undefined && order !== undefined && limit !== undefined;
   return { ...collectionCommand(Op.store.find, operand), ...(hasPages && { page: { order, limit } }) };
+}
+
+/** Errors: NOT_FOUND, and those of `Collection.findUnique`. */
+function* findUnique(store: Engine, name: string, query: object): Steps<object> {
+  const entry = yield* store.collection(name).findUniqueInSteps(query);
+  if (entry === undefined) throw new MerganserError('NOT_FOUND', `no document of ${name} has these values`);
+  return entry;
 }
 
 function readDocument(name: string, id: string, parameters: Parameters): Command {

@@ -153,12 +153,14 @@ function callOf(name: string, [first, ...others]: readonly [string, Json][]): Js
 
 function collectionPaths(): Json {
   const tag = 'collection';
-  const policy = objectOf({ indexes: { type: 'array', items: ANY }, ttl: NUMBER, backing: TEXT }, []);
+  const indexes = { type: 'array', items: ANY };
+  const policy = objectOf({ indexes, unique: indexes, ttl: NUMBER, backing: TEXT }, []);
   const others = [
     inQuery('order', TEXT, 'The field by which the documents are sorted; with a minus sign, in descending order'),
     inQuery('limit', NUMBER, 'The maximum number of documents'),
     inQuery('after', TEXT, 'Where the page begins; empty for the first one'),
     inQuery('scan', NO_VALUE, 'Allow a query that has no suitable index'),
+    inQuery('unique', NO_VALUE, 'Return the one document with these values in a unique index, or 404'),
     inQuery('count', NO_VALUE, 'Return the number of these documents'),
     inQuery('explain', NO_VALUE, 'Return how the query is answered'),
     inQuery('policy', NO_VALUE, 'Return the indexes and the expiry'),
