@@ -9,7 +9,7 @@
  * The version vector `ghostFloor` covers the removals of all dropped ghosts. A peer whose vector does not cover the
  * floor may have missed some of these removals, and receives a full frame with all cells.
  *
- * Invariant: a cell is not dropped while an open snapshot, or a frame that is still being received or sent, refers to
+ * Invariant: a cell is not dropped while an open snapshot, or an unfinished frame from or to a peer, refers to
  * it by its number, or while it has watchers.
  * Cost: one number per ghost; `collect` examines each ghost once per round.
  */

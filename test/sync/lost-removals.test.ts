@@ -130,3 +130,29 @@ it.each([
   lab.run(5000);
   expect([us, eu].map(({ store }) => store.counter('calls').value())).toEqual([12, 12]);
 });
+
+it('a transfer to a new node does not bring back a counter whose reset reaches the sender meanwhile', () => {
+  const lab = new Lab();
+  const slow = { sliceCells: 20, maxInFlightBytes: 2000, fragmentBytes: 1000 };
+  const [before, eu] = [lab.start('us'), lab.start('eu')];
+  lab.link(before, eu);
+  eu.store.increment('calls', 5);
+  for (let i = 0; i < 500; i++) eu.store.register(`r${i}`).set(i);
+  // Once this removal is forgotten, a new node receives a full frame.
+  eu.store.register('r0').delete();
+  lab.run(5000);
+  const disk = diskOf(before);
+  eu.store.counter('calls').reset();
+  lab.run(6000);
+  lab.kill(before);
+  const [us, ap] = [restart(lab, 'us', disk, 100, slow), lab.start('ap')];
+  lab.link(us, ap);
+  lab.run(50);
+  lab.hold(ap, us, true);
+  lab.link(us, eu);
+  lab.run(2500);
+  expect([us.store.type('calls'), ap.store.size]).toEqual([undefined, 0]);
+  lab.hold(ap, us, false);
+  lab.run(5000);
+  expect([ap.store.type('calls'), ap.store.size]).toEqual([undefined, 499]);
+});

@@ -27,12 +27,14 @@
  * change of a cell restores (a). At COMMIT no cell is in state (a). The receiver keeps the last version of each cell
  * and uses none before COMMIT (hole H6 in docs/replication.md).
  *
- * During any transfer, three things can happen:
+ * During any transfer, four things can happen:
  *
  *   - The peer receives changes from elsewhere, so the base rises. A cell that was sent must still be sent again after
  *     a change that the peer already has: its staged state is older, and merging that would undo the change.
  *   - A cell that was sent is removed. Its tombstone stays until COMMIT (`hasSent`). If it were dropped and the key
  *     written again, the new cell would count as never sent, and the older staged state would undo that write.
+ *   - A cell that was sent loses its state without a tombstone, because a full frame of another node omits it. No
+ *     message can withdraw the staged state, so the transfer must start again (`isOutdated`).
  *   - The link is lost. The cells of unconfirmed chunks are then sent again over the next link, in their current
  *     state (`resume`).
  *
@@ -48,6 +50,7 @@ import { assert } from '../../base/assert.js';
 import { Writer } from '../../base/bytes.js';
 import { joinDotsInto } from '../../crdt/chain.js';
 import type { StateParts } from '../../crdt/crdt.js';
+import { NO_SLOT } from '../../crdt/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { NO_CELL } from '../../store/cells.js';
 import type { Replica } from '../../store/replica.js';
@@ -105,6 +108,8 @@ export class BulkSend {
   /** The version vector that the peer must cover; it can rise until COMMIT. */
   readonly base: VersionVector = new VersionVector();
   unconfirmedBytes = 0;
+  /** Whether the peer has staged a state that this transfer cannot replace. It must then not be committed. */
+  isOutdated = false;
   /** When the peer last confirmed a chunk. */
   progressAt: number;
   readonly #replica: Replica;
@@ -239,6 +244,7 @@ export class BulkSend {
     if (this.#inMessage.has(cell)) return false;
     // A cell that was sent before is sent again even if the peer has its change (see the header).
     const isRequired = this.#sent.has(cell);
+    if (isRequired && this.#replica.cells.head(cell) === NO_SLOT) this.isOutdated = true;
     // The encoder omits what the peer has, and what earlier parts of the cell have contained.
     const peerHas = this.full ? undefined : peerVector;
     const alreadySent = isRequired ? this.#sentInParts.get(cell) : undefined;

@@ -173,22 +173,22 @@ export class SendScheduler {
   }
 
   /** Sends some chunks of a peer's transfer, or its end. */
-  step(link: Link, stream: SendStream, now: number): 'sent' | 'needs full frame' {
+  step(link: Link, stream: SendStream, now: number): 'sent' | 'must restart' {
     const transfer = this.current(link) as BulkSend;
     // The writes that the transfer omits: the peer has them, or receives them from another node.
     const peerVector = stream.sent.baseOf(transfer.isIncluded, this.#replica.vv);
     // Tombstones that the peer lacks were dropped meanwhile. Only a frame with all cells can convey these removals.
-    if (!transfer.full && !peerVector.covers(this.#replica.ghostFloor)) return 'needs full frame';
+    if (!transfer.full && !peerVector.covers(this.#replica.ghostFloor)) return 'must restart';
     for (let i = 0; i < CHUNKS_PER_STEP && (i === 0 || this.#maySendMore(transfer)); i++) {
       const isLastStep = transfer.prepareLastStep(this.#options.sliceCells, this.#chunkBytes);
       if (isLastStep) {
         const hasSentAll = this.#sendRest(link, stream, transfer, peerVector);
-        if (hasSentAll) this.#commit(link, stream, transfer, now);
+        if (hasSentAll && !transfer.isOutdated) this.#commit(link, stream, transfer, now);
         break;
       }
       this.#sendChunk(link, stream, transfer, peerVector);
     }
-    return 'sent';
+    return transfer.isOutdated ? 'must restart' : 'sent';
   }
 
   /** Processes RESUME: the peer confirms chunks of the running transfer, or offers to continue an interrupted one. */

@@ -35,7 +35,7 @@ type Queues = readonly (readonly [Link, ReceiveStream])[];
 /** The result for an applied frame, or for a peer with a frame that cannot be applied. */
 export type Outcome =
   | { readonly kind: 'applied'; readonly link: Link; readonly top: VersionVector; readonly cells: number }
-  /** The frame uses cell numbers that are undefined here; the peer must start again. */
+  /** The cell numbers of the frame are undefined here, or no longer valid; the peer must start again. */
   | { readonly kind: 'unusable'; readonly link: Link }
   | { readonly kind: 'invalid'; readonly link: Link; readonly error: MerganserError };
 
@@ -162,7 +162,12 @@ export class FrameApplier {
     const ready: ReadyFrame[] = [];
     for (const { link, stream, frame } of frames) {
       const decoded = this.#decode(link, stream, frame, new Slots(this.#replica.actors), now);
-      if (decoded === DISCARDED) return true;
+      if (decoded === DISCARDED) {
+        // Decoding changes the cell numbers of a stream, so the frames of other peers cannot be decoded a second time.
+        for (const [otherLink, other] of queues)
+          if (other !== stream && ready.some((each) => each.stream === other)) this.#refuse(otherLink, other);
+        return true;
+      }
       ready.push({ link, stream, frame, decoded });
     }
     queues.forEach(([, stream], i) => stream.unpark(counts[i] as number));
@@ -239,10 +244,15 @@ export class FrameApplier {
         ? frame.transfer.finish(r, stream, frame, removesOmitted)
         : decodeCells(this.#replica, stream, r, frame, removesOmitted, slots);
       if (decoded !== undefined) return decoded;
-      this.#outcomes.push({ kind: 'unusable', link });
-      stream.discard();
+      this.#refuse(link, stream);
       return DISCARDED;
     });
+  }
+
+  /** Discards the queue of a peer, which must then start again. */
+  #refuse(link: Link, stream: ReceiveStream): void {
+    this.#outcomes.push({ kind: 'unusable', link });
+    stream.discard();
   }
 
   /** Returns the result of `process`. If it throws, discards the peer's queue and reports the peer as invalid. */

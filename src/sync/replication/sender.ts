@@ -167,7 +167,7 @@ export class Sender {
     if (link === undefined) return;
     const stream = this.#stream(link);
     const result = this.#bulk.step(link, stream, now);
-    if (result === 'needs full frame') this.#beginFullEpoch(link, stream, now);
+    if (result === 'must restart') this.#beginFullEpoch(link, stream, now);
   }
 
   /** Whether a bulk transfer to the peer is in progress and has fewer than `cells` cells left. */
@@ -256,7 +256,7 @@ export class Sender {
     stream.rewind(peerVector, epoch, this.#checkpoints.positionFor(peerVector), now, hasAbandoned);
   }
 
-  /** Starts an epoch whose first frame is a full one, so the position in the changes feed has no meaning. */
+  /** Starts an epoch at the beginning of the changes feed. Its first frame is a full one if the peer needs that. */
   #beginFullEpoch(link: Link, stream: SendStream, now: number): void {
     const hasAbandoned = this.#bulk.abandon(link);
     stream.rewind(stream.sent.vv, stream.epoch + 1, 0, now, hasAbandoned);

@@ -95,10 +95,9 @@ export class CellNumbers {
   }
 
   /**
-   * Combines the definitions of earlier frames with those of a bulk transfer. A number that appears in both refers to
-   * the same cell, because the sender reuses a number only after every member has the removal of its cell, and
-   * therefore all earlier frames. Returns the larger of the two tables, into which the smaller one is copied. Cost:
-   * proportional to the smaller table.
+   * Combines the definitions of earlier frames with those of a bulk transfer. If a number appears in both, the sender
+   * may have reused it, so the definition of the transfer wins. Returns the larger of the two tables, into which the
+   * smaller one is copied. Cost: proportional to the smaller table.
    */
   joined(transfer: CellNumbers): CellNumbers {
     if (transfer === this) return this;
