@@ -144,3 +144,36 @@ it('a query of a snapshot pauses while it reads the documents that have changed'
   snapshot.find({ state: 'none' });
   expect([...snapshot.findInSteps({ state: 'none' })].length).toBeGreaterThan(MANY / 10);
 });
+
+it('a snapshot lists no later key that is deleted and dropped during a pause', () => {
+  const db = store();
+  db.register('old').set(1);
+  const view = db.snapshotView();
+  repeat(MANY, (i) => db.register(`new${i}`).set(1));
+  db.keys('');
+  const steps = view.keysInSteps('', '', 1000);
+  steps.next();
+  db.delete('old');
+  repeat(MANY, (i) => db.delete(`new${i}`));
+  dropGhosts(db);
+  expect(finish(steps)).toEqual(['old']);
+});
+
+it('a page of a query has a document once, although it is dropped and set again during a pause', () => {
+  const db = store();
+  const calls = db.collection('calls', { indexes: ['at'] });
+  repeat(MANY, (at) => calls.set(`c${at}`, { at }));
+  calls.buildIndexes();
+  const ids: string[] = [];
+  for (const part of calls.findInSteps({ order: 'at', limit: 100, after: null })) {
+    if (!Array.isArray(part)) continue;
+    if (ids.length === 0) {
+      for (const id of ['c0', 'c90']) calls.delete(id);
+      dropGhosts(db);
+      db.register('takes the number').set(1);
+      calls.set('c0', { at: 99.5 });
+    }
+    ids.push(...part.map(({ id }) => id));
+  }
+  expect([ids.length, new Set(ids).size]).toEqual([100, 100]);
+});

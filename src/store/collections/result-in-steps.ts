@@ -27,17 +27,16 @@ export function* resultInSteps(
   found?: number[],
 ): Generator<number | typeof LATER | undefined, void, undefined> {
   const pageOrder = query.after === undefined ? undefined : query.order;
-  /** The documents of earlier searches. The next search finds those again that have moved behind the page. */
-  const earlier = new Set<number>();
+  /** The keys from earlier searches. The next search finds those documents again that have moved behind the page. */
+  const earlier = new Set<string>();
   let missing = query.limit;
   for (let rest = query; ;) {
     const items = yield* search(rest);
     const dropped = documents.watchDrops();
     try {
-      for (const { document, value } of items) {
+      for (const { document, value, id } of items) {
         found?.push(document);
-        if (earlier.has(document) || dropped.cells.has(document) || !documents.matches(document, query.filters))
-          continue;
+        if (earlier.has(id) || dropped.cells.has(document) || !documents.matches(document, query.filters)) continue;
         const hasMoved =
           pageOrder !== undefined && compareValues(value, documents.valueOf(document, pageOrder.field)) !== 0;
         if (hasMoved) continue;
@@ -49,7 +48,7 @@ export function* resultInSteps(
     }
     const last = items.at(-1);
     if (pageOrder === undefined || last === undefined || items.length < rest.limit) return;
-    for (const { document } of items) earlier.add(document);
+    for (const { id } of items) earlier.add(id);
     rest = { ...query, limit: missing + earlier.size, after: { id: last.id.slice(prefix.length), value: last.value } };
   }
 }

@@ -68,11 +68,16 @@ export class SnapshotKeys {
     this.#images.checkOpen();
     // Frames that have arrived must be merged first.
     while (this.#present.overlay !== undefined) yield LATER;
-    const present = yield* this.#present.keyOrder.page(prefix, after, size);
+    const { cells, keyOrder } = this.#present;
+    const { lookupVersion } = cells;
+    const present = yield* keyOrder.page(prefix, after, size);
     yield* this.noteChanges();
     this.#images.checkOpen();
+    // A key that was created after the snapshot leaves no trace of a change if its cell was dropped during the pauses.
+    const mayHaveDropped = cells.lookupVersion !== lookupVersion;
+    const isOld = (name: string): boolean => !mayHaveDropped || cells.cellsOfKey(name).some((c) => this.#wasLive(c));
     // Before the next pause, in which another listing can find further changes.
-    const unchanged = present.filter((name) => !this.hasChanged(name));
+    const unchanged = present.filter((name) => !this.hasChanged(name) && isOld(name));
     const existed = yield* this.#changedThatExisted.page(prefix, after, size);
     // A list whose page is full may have more names. So the result is complete only up to `end`, the earliest name at
     // which a full page ends.
