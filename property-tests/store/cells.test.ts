@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Cells } from '../../src/store/cells.js';
 import { Changes } from '../../src/store/changes.js';
+import { HASHES } from '../../src/store/indexes/key-index.js';
 import { runs } from '../runs.js';
 
 const RUNS = runs(150);
@@ -198,3 +199,19 @@ test('a reader of the changes feed receives each cell that changed since its las
 function ascending(a: number, b: number): number {
   return a - b;
 }
+
+test.each([0, 1, 400, 5000, 60_000])('ranges of hashes list each of %i keys once, while others come and go', (keys) => {
+  const cells = new Cells();
+  const create = (key: string): number => cells.create(1, cells.encode(key, 0), 0, 0);
+  const staying = Array.from({ length: keys }, (_, i) => create(`key ${i}`));
+  const others: number[] = [];
+  const listed: number[] = [];
+  for (let from = 0, page = 0; from < HASHES; page++) {
+    const range = cells.hashRange(from, 1 + (page % 40));
+    for (const { cell } of range.cells) if (cells.name(cell).startsWith('key')) listed.push(cell);
+    from = range.end;
+    for (let i = 0; i < 4; i++) others.push(create(`other ${page} ${i}`));
+    cells.drop(others.shift() as number);
+  }
+  expect(listed.sort((a, b) => a - b)).toEqual(staying);
+});

@@ -67,7 +67,7 @@ import {
   removeAdjacent,
 } from './indexes/adjacent-children.js';
 import { KeyArena } from './indexes/key-arena.js';
-import { beginHash, finishHash, FREE_ENTRY, hashWord, KeyIndex } from './indexes/key-index.js';
+import { beginHash, finishHash, FREE_ENTRY, type HashRange, hashWord, KeyIndex } from './indexes/key-index.js';
 
 /** No cell has this number: the result of a search that finds none. */
 export const NO_CELL: number = 0;
@@ -595,6 +595,11 @@ export class Cells {
       sum ^= (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell)] as number;
     }
     this.prefetchedKeys = sum;
+  }
+
+  /** About `count` cells of the hash index, from this hash on. The index has all keys, and some children. */
+  hashRange(from: number, count: number): HashRange {
+    return this.#index.range(from, count);
   }
 
   /** The hash of a key's name, as `hashOf` returns it for the key's cells. */

@@ -1,15 +1,19 @@
 /**
- * Lists keys and elements page by page, for SCAN, HSCAN, SSCAN and ZSCAN. Each key and each element is a numbered
- * *cell* of the store. The cursor is the number of the cell at which the next page begins, so a scan needs no memory
- * between two pages, and can continue on any connection to this node. A key that exists from the first page to the last
- * is listed exactly once; other keys may be missing.
+ * Lists keys and elements page by page, for SCAN, HSCAN, SSCAN and ZSCAN. The cursor is the position at which the next
+ * page begins, so a scan needs no memory between two pages:
  *
- * Cost: a page visits at most `MAX_VISITED_CELLS` cells, so it can be empty although more pages follow.
+ *   - The position of a key is the hash of its name. It stays the same if the key gets another type, and on all nodes.
+ *   - The position of an element is the number of its *cell* in the store, which is valid only on this node.
+ *
+ * A key or element that exists from the first page to the last is listed exactly once; others may be missing.
+ *
+ * Cost: a page visits a limited number of cells, so it can be empty although more pages follow.
  */
 import { LARGE_BYTES } from '../../base/encoded-items.js';
 import type { Steps } from '../../base/steps.js';
 import { type Cells, CHILD, INTERNAL, LIVE } from '../../store/cells.js';
 import type { Engine } from '../../store/engine.js';
+import { HASHES } from '../../store/indexes/key-index.js';
 import { Glob } from './glob.js';
 import { ITEMS_AT_ONCE, replyInParts } from './long-replies.js';
 import { bytesOfName } from './names.js';
@@ -19,7 +23,12 @@ import type { Request } from './request.js';
 import { type Text, textInSteps } from './strings.js';
 
 const DEFAULT_COUNT = 10;
-const MAX_VISITED_CELLS = 10_000;
+const MAX_VISITED_ELEMENTS = 10_000;
+/** Fewer than elements, because each key is a cache miss. */
+const MAX_VISITED_KEYS = 4000;
+/** A page of keys reads so many cells of the hash index at a time; it takes larger ranges if it needs more keys. */
+const FIRST_RANGE = 16;
+const LARGEST_RANGE = 512;
 /** With a pattern, a page visits this many elements for each one that it may list. */
 const VISITED_PER_MATCH = 8;
 /**
@@ -33,7 +42,7 @@ const NO_CELL = 0;
 export const NO_CURSOR = 0;
 
 export interface ScanOptions {
-  /** The first cell of the page; `NO_CURSOR` for the first page. */
+  /** The first position of the page; `NO_CURSOR` for the first page. */
   readonly cursor: number;
   readonly count: number;
   readonly pattern: Glob | undefined;
@@ -97,12 +106,12 @@ export function* scanElements({ replica }: Engine, tag: number, key: string, opt
   // Merges pending data of other nodes into the key.
   replica.resolveTree(container);
   const count = Math.max(options.count, SMALL_KEY_ELEMENTS);
-  const visited = Math.min(MAX_VISITED_CELLS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
+  const visited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
   // One cell more than is visited: the next page begins with it.
   const page = container === NO_CELL ? [] : containers.childrenFrom(container, options.cursor, visited + 1);
   const found: Found[] = [];
   for (const cell of page.slice(0, visited))
-    if ((cells.flags(cell) & LIVE) !== 0) found.push({ cell, name: cells.name(cell) });
+    if ((cells.flags(cell) & LIVE) !== 0) found.push({ position: cell, name: cells.name(cell) });
   return yield* pageOf(found, page[visited] ?? NO_CURSOR, { ...options, count });
 }
 
@@ -113,15 +122,20 @@ export function* scanElements({ replica }: Engine, tag: number, key: string, opt
 export function* scanKeys({ replica }: Engine, options: ScanOptions, accepts: (cell: number) => boolean): Steps<Page> {
   replica.finishMerging();
   const { cells } = replica;
-  const first = Math.max(1, options.cursor);
-  const end = Math.min(cells.end, first + MAX_VISITED_CELLS);
   const found: Found[] = [];
   // With a pattern, it is unknown how many keys `pageOf` needs for `count` matches.
   const wanted = options.pattern === undefined ? options.count : Number.POSITIVE_INFINITY;
-  let cell = first;
-  for (; cell < end && found.length < wanted; cell++)
-    if (isShownKey(cells, cell) && accepts(cell)) found.push({ cell, name: cells.name(cell) });
-  return yield* pageOf(found, cell < cells.end ? cell : NO_CURSOR, options);
+  let next = options.cursor;
+  let size = FIRST_RANGE;
+  for (let visited = 0; next < HASHES && visited < MAX_VISITED_KEYS && found.length <= wanted;) {
+    const range = cells.hashRange(next, size);
+    for (const { cell, hash } of range.cells)
+      if (isShownKey(cells, cell) && accepts(cell)) found.push({ position: hash, name: cells.name(cell) });
+    next = range.end;
+    visited += range.visited;
+    size = Math.min(2 * size, LARGEST_RANGE);
+  }
+  return yield* pageOf(found, next < HASHES ? next : NO_CURSOR, options);
 }
 
 /**
@@ -154,18 +168,18 @@ export function* replyPage(
 
 /** A key or an element that was visited. */
 interface Found {
-  readonly cell: number;
+  readonly position: number;
   readonly name: string;
 }
 
 /**
- * Lists the first `count` names that match the pattern.
+ * Lists the first `count` names that match the pattern, and further ones with the same position as the last.
  * @param next the cursor after all of `found`
  */
 function* pageOf(found: readonly Found[], next: number, { pattern, count }: ScanOptions): Steps<Page> {
   const names: string[] = [];
-  for (const { cell, name } of found) {
-    if (names.length >= count) return { next: cell, names };
+  for (const [i, { position, name }] of found.entries()) {
+    if (names.length >= count && position !== found[i - 1]?.position) return { next: position, names };
     if (pattern === undefined || pattern.matches(name)) names.push(name);
     if (pattern !== undefined) yield;
   }
@@ -174,5 +188,5 @@ function* pageOf(found: readonly Found[], next: number, { pattern, count }: Scan
 
 /** Whether a cell is an existing key of a client: neither an element nor internal data of the store. */
 function isShownKey(cells: Cells, cell: number): boolean {
-  return cells.exists(cell) && (cells.flags(cell) & (LIVE | CHILD | INTERNAL)) === LIVE;
+  return (cells.flags(cell) & (LIVE | CHILD | INTERNAL)) === LIVE;
 }

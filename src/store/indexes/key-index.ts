@@ -36,6 +36,9 @@ const MAX_LOAD = 0.8;
 /** A table for an estimated number of keys is a tenth larger, because tables get different numbers of keys. */
 const ROOM = 1.1;
 export const FREE_ENTRY = 0;
+/** The number of hashes. */
+export const HASHES: number = 2 ** 32;
+const HASHES_PER_PLACE = 1 << POSITION_BITS;
 
 /** Completes a hash after the last word. */
 export { mix as finishHash };
@@ -72,6 +75,15 @@ interface Keys {
   prefetch(cells: Int32Array, from: number, to: number): void;
   /** Returns the hash of a cell's key. */
   hashOf(cell: number): number;
+}
+
+/** All cells whose hashes lie in a range, in the order of these hashes. A hash is unsigned here. */
+export interface HashRange {
+  readonly cells: readonly { readonly cell: number; readonly hash: number }[];
+  /** The first hash after the range; HASHES at the end. */
+  readonly end: number;
+  /** The number of keys that were read to find the cells. */
+  readonly visited: number;
 }
 
 /** When a table grows, the keys of this many entries are prefetched together. */
@@ -138,6 +150,32 @@ export class KeyIndex {
 
   static matches(entry: number, fingerprint: number): boolean {
     return ((entry ^ fingerprint) & ~CELL_MASK) === 0;
+  }
+
+  /** A range of hashes that begins at `from` and has about `count` cells, or ends with its table. */
+  range(from: number, count: number): HashRange {
+    const entries = this.table(from);
+    const first = this.#firstPlace(from);
+    const hashesOfTable = (this.#spans[first] as number) * HASHES_PER_PLACE;
+    const width = Math.ceil((hashesOfTable * count) / Math.max(1, this.#used[first] as number));
+    const end = Math.min(from + width, first * HASHES_PER_PLACE + hashesOfTable);
+    // The positions of one place ascend with its hashes. Those of several places are spread over the whole table.
+    const isInOnePlace = from >>> POSITION_BITS === (end - 1) >>> POSITION_BITS;
+    const start = isInOnePlace ? KeyIndex.startOf(from, entries.length) : 0;
+    const positions = isInOnePlace ? KeyIndex.startOf(end - 1, entries.length) - start + 1 : entries.length;
+    const cells: { cell: number; hash: number }[] = [];
+    let visited = 0;
+    for (let i = 0, at = start; i < entries.length; i++, at = KeyIndex.after(at, entries.length)) {
+      const entry = entries[at] as number;
+      // The last probe sequence continues up to a free entry.
+      if (entry === FREE_ENTRY && i >= positions) break;
+      if (entry === FREE_ENTRY) continue;
+      const cell = KeyIndex.cellOf(entry);
+      const hash = this.#keys.hashOf(cell) >>> 0;
+      visited++;
+      if (hash >= from && hash < end) cells.push({ cell, hash });
+    }
+    return { cells: cells.sort((a, b) => a.hash - b.hash), end, visited };
   }
 
   insert(hash: number, cell: number): void {

@@ -151,6 +151,22 @@ it('SCAN lists each key and element once, whatever the page', async () => {
   expect(await all('SSCAN', 'elements')).toEqual(names.toSorted());
 });
 
+it('SCAN lists keys that get another type meanwhile, and continues at another node', async () => {
+  const nodes = [await aNodeWithClient(), await aNodeWithClient()];
+  const names = Array.from({ length: 100 }, (_, i) => `key${i}`);
+  for (const [i, { store }] of nodes.entries())
+    for (const name of i === 0 ? names : names.toReversed()) store.increment(name);
+  const found: string[] = [];
+  for (let cursor = '0', pages = 0; cursor !== '0' || pages === 0; pages++) {
+    const { client } = nodes[pages % 2] as (typeof nodes)[number];
+    const [next, page] = (await client.call('SCAN', cursor)) as [string, string[]];
+    found.push(...page);
+    cursor = next;
+    if (pages === 2) await client.call('MSET', ...names.flatMap((name) => [name, 'text']));
+  }
+  expect(found.sort()).toEqual(names.toSorted());
+});
+
 const LIST = ['LRANGE', 'l', '0', '-1'];
 
 it('SWAPDB loses no key if its client leaves', async () => {

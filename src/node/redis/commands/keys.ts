@@ -13,6 +13,7 @@ import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { checkKeys } from '../request-keys.js';
+import { HASHES } from '../../../store/indexes/key-index.js';
 import { FIRST_PAGE, NO_CURSOR, replyPage, scanKeys, scanOptions } from '../scan.js';
 import { redisTypeOf } from '../types.js';
 
@@ -128,19 +129,18 @@ export const KEYS: Commands = {
   },
 };
 
-/** Scans from a random cell to the end for a page with keys. If there is none, scans again from the beginning. */
+/** Scans from a random position to the end for a page with keys. If there is none, scans again from the beginning. */
 function* randomKey({ store, reply, client }: Context): Steps<void> {
-  const firstCell = 1;
-  const randomCell = firstCell + Math.floor(Math.random() * store.replica.cells.end);
   const isWanted = (cell: number): boolean => isInDatabase(store, client, cell);
-  for (const start of [randomCell, firstCell])
-    for (let cursor = start; cursor !== NO_CURSOR;) {
+  for (let cursor of [Math.floor(Math.random() * HASHES), NO_CURSOR])
+    do {
       const { next, names } = yield* scanKeys(store, { ...FIRST_PAGE, count: RANDOM_CANDIDATES, cursor }, isWanted);
       // Not simply the first key of the page: after a long run of deleted keys, that one would almost always win.
       const name = names[Math.floor(Math.random() * names.length)];
       if (name !== undefined) return reply.bulk(bytesOfName(name));
       cursor = next;
-    }
+      yield;
+    } while (cursor !== NO_CURSOR);
   return reply.null();
 }
 
