@@ -15,7 +15,9 @@ export function checkDefined(query: object = {}): Readonly<Record<string, unknow
   for (const name of Object.keys(given)) if (!QUERY_OPTIONS.includes(name)) checkCondition(name, given[name]);
   const { where } = given;
   if (isPlainObject(where)) for (const name of Object.keys(where)) checkCondition(name, where[name]);
-  return withoutInfiniteLimit(given);
+  // A loop over pages often begins with `after: undefined`. Its first page must order equal values as the others do.
+  const hasPages = 'after' in given && given['order'] !== undefined;
+  return withoutInfiniteLimit(hasPages ? { ...given, after: given['after'] ?? null } : given);
 }
 
 /** Omits the options that are undefined, and `limit: Infinity`, which means the same as no limit. */

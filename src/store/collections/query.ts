@@ -60,10 +60,10 @@ export interface QueryOptions<T> {
   /** Maximum number of documents; all by default. */
   readonly limit?: number;
   /**
-   * Returns the documents after this one, usually the last one of the previous page; null for the first page. Documents
-   * with equal values are then ordered by their ids, so each one is on exactly one page.
+   * Returns the documents after this one, usually the last one of the previous page; null or undefined for the first
+   * page. Documents with equal values are then ordered by their ids, so each one is on exactly one page.
    */
-  readonly after?: Previous | null;
+  readonly after?: Previous | null | undefined;
   /** Allows a query to read many documents that it does not return, because it has no suitable index. */
   readonly scan?: boolean;
 }
@@ -79,7 +79,7 @@ interface OpenQuery {
   readonly where?: Readonly<Record<string, Condition<Scalar>>>;
   readonly order?: string;
   readonly limit?: number;
-  readonly after?: Previous | null;
+  readonly after?: Previous | null | undefined;
   readonly scan?: boolean;
   readonly [condition: string]: unknown;
 }

@@ -76,6 +76,15 @@ describe.each([
   });
 });
 
+it('a loop over pages can begin with an undefined `after`', () => {
+  const items = store().collection('items', { indexes: ['rank'] });
+  for (const id of 'dbeacf') items.set(id, { rank: 1 });
+  const first = items.find({ order: 'rank', limit: 2, after: undefined });
+  const rest = items.find({ order: 'rank', after: first.at(-1) });
+  expect([...first, ...rest].map(({ id }) => id).join('')).toBe('abcdef');
+  expect(items.find({ after: undefined })).toHaveLength(6);
+});
+
 it('a page begins after a document that was deleted or changed meanwhile', () => {
   const items = aCollection({ indexes: ['rank'] });
   const all = items.find({ order: 'rank', after: null }).map(({ id }) => id);
