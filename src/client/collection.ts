@@ -2,15 +2,7 @@
  * Collections from the client's point of view: the methods of the store's collections, with promises. A document is a
  * map, so reading one is a read of that map. Queries are answered by the node.
  */
-import {
-  checkFunction,
-  checkOptions,
-  isPlainObject,
-  mapLeaves,
-  withoutUndefined,
-  wrongArgument,
-} from '../base/argument.js';
-import { isBytes } from '../base/byte-array.js';
+import { checkFunction, checkOptions, isPlainObject, withoutUndefined, wrongArgument } from '../base/argument.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../base/collection-name.js';
 import { checkElement } from '../base/element.js';
 import type { EncodedValue } from '../base/encoded-value.js';
@@ -18,7 +10,7 @@ import { MerganserError } from '../base/error.js';
 import { toTimestamp } from '../base/hlc.js';
 import { checkKnown } from '../base/known-options.js';
 import { withoutInfiniteLimit } from '../base/query-options.js';
-import { isSame } from './same.js';
+import { deepCopy, isSame } from './same.js';
 import { toOperand } from '../base/value.js';
 import { NO_PARTS } from '../crdt/escrow-parts.js';
 import type { FieldValue } from '../store/handles/map.js';
@@ -426,13 +418,12 @@ function setAndRemoved(changes: object): { readonly set: object; readonly remove
 function differences<T>(before: ReadonlyMap<string, T>, now: ReadonlyMap<string, T>): Change<T>[] {
   const changes: Change<T>[] = [];
   for (const id of before.keys()) if (!now.has(id)) changes.push({ id, doc: undefined });
-  for (const [id, doc] of now) if (!before.has(id) || !isSame(before.get(id), doc)) changes.push({ id, doc });
+  for (const [id, doc] of now)
+    if (!before.has(id) || !isSame(before.get(id), doc)) changes.push({ id, doc: deepCopy(doc) });
   return changes;
 }
 
 /** Copies an argument that is used after a read, because the caller may change it meanwhile. Errors: BAD_ARGUMENT. */
 function copyOf<O extends object>(fields: O): O {
-  return withCallerErrors(() =>
-    mapLeaves(checkOptions(fields), (leaf) => (isBytes(leaf) ? new Uint8Array(leaf) : leaf)),
-  ) as O;
+  return withCallerErrors(() => deepCopy(checkOptions(fields)));
 }

@@ -1,5 +1,13 @@
-/** Compares values that a client has received, to find the documents that have changed. */
+/**
+ * Compares values that a client has received, to find the documents that have changed. The application gets copies of
+ * them: if it changed the compared value in place and wrote it, the write would look like no change.
+ */
+import { mapLeaves } from '../base/argument.js';
 import { isBytes } from '../base/byte-array.js';
+
+export function deepCopy<T>(value: T): T {
+  return mapLeaves(value, (leaf) => (isBytes(leaf) ? new Uint8Array(leaf) : leaf)) as T;
+}
 
 /** Deep equality of two received values. Fields are compared by position, because they arrive in the same order. */
 export function isSame(a: unknown, b: unknown): boolean {

@@ -3,7 +3,7 @@
  * subscription, because the SDK returns the same handle for the same key.
  *
  * All hooks return undefined until the first value has arrived, and null if nothing exists. A server that renders a
- * page subscribes to nothing.
+ * page subscribes to nothing. Nor does a hook whose handle, query or id is null, because React forbids skipping a hook.
  */
 import { useEffect, useMemo, useSyncExternalStore } from 'react';
 import type {
@@ -16,8 +16,8 @@ import type {
   MerganserError,
   Unsubscribe,
 } from '../client/index.js';
-import { isSame } from '../client/same.js';
-import { type Current, sharedValue, type Subscribe } from './live-value.js';
+import { deepCopy, isSame } from '../client/same.js';
+import { type Current, type SharedValue, sharedValue, type Subscribe } from './live-value.js';
 import { countComponent } from './present-members.js';
 import { useStableName } from './stable-name.js';
 
@@ -28,50 +28,53 @@ interface Live<T, Operands extends readonly unknown[]> {
 
 /** The live value of a key. Further arguments are those of the handle's `subscribe`, after the listener. */
 export function useValue<T, Operands extends readonly unknown[]>(
-  handle: Live<T, Operands>,
+  handle: Live<T, Operands> | null,
   ...operands: Operands
 ): Exclude<T, undefined> | Missing<T> | undefined {
   return useShared(handle, JSON.stringify(operands, markNonJson), (listener: (value: T) => void) =>
-    handle.subscribe(listener, ...operands),
+    (handle as Live<T, Operands>).subscribe(listener, ...operands),
   );
 }
 
 /** The documents that fulfil all conditions, in the order of the query. */
 export function useQuery<T extends object>(
   collection: Collection<T>,
-  query?: Parameters<Collection<T>['find']>[0],
+  query?: Parameters<Collection<T>['find']>[0] | null,
   ...options: [options?: CallOptions]
 ): Awaited<ReturnType<Collection<T>['find']>> | undefined {
   return useShared(
-    collection,
+    query === null ? null : collection,
     `query ${JSON.stringify([query, ...options], markNonJson)}`,
-    (listener: (entries: Entry<T>[]) => void) => collection.subscribe(keepingUnchanged(listener), query, ...options),
+    (listener: (entries: Entry<T>[]) => void) =>
+      collection.subscribe(keepingUnchanged(listener), query ?? undefined, ...options),
   );
 }
 
 /** Passes on each result with the previous objects of its unchanged documents, so that `memo` skips their components. */
 function keepingUnchanged<T>(listener: (entries: Entry<T>[]) => void): (entries: Entry<T>[]) => void {
-  let previous = new Map<string, Entry<T>>();
-  return (received) => {
-    const entries = received.map((entry) => {
-      const known = previous.get(entry.id);
-      return known !== undefined && isSame(known.doc, entry.doc) ? known : entry;
+  let previous = new Map<string, { readonly received: Entry<T>; readonly shown: Entry<T> }>();
+  return (entries) => {
+    const rows = entries.map((received) => {
+      const known = previous.get(received.id);
+      return known !== undefined && isSame(known.received.doc, received.doc)
+        ? known
+        : { received, shown: deepCopy(received) };
     });
-    previous = new Map(entries.map((entry) => [entry.id, entry]));
-    listener(entries);
+    previous = new Map(rows.map((row) => [row.received.id, row]));
+    listener(rows.map(({ shown }) => shown));
   };
 }
 
 /** A document of a collection. */
 export function useDocument<T extends object>(
   collection: Collection<T>,
-  id: string,
+  id: string | null | undefined,
   options?: CallOptions,
 ): Readonly<T> | null | undefined {
   return useShared(
-    collection,
+    id === null || id === undefined ? null : collection,
     `document ${JSON.stringify([id, options], markNonJson)}`,
-    (listener: (doc: Readonly<T> | undefined) => void) => collection.subscribeDocument(listener, id, options),
+    (listener: (doc: Readonly<T> | undefined) => void) => collection.subscribeDocument(listener, id as string, options),
   );
 }
 
@@ -127,14 +130,20 @@ function numberOf(signal: AbortSignal): number {
 /** `null` for types whose value can be missing; other types have no `null`. */
 type Missing<T> = undefined extends T ? null : never;
 
-/** Subscribes a component to a shared subscription. @param name identifies the subscription among those of `source` */
+/**
+ * Subscribes a component to a shared subscription, or to none if `source` is null.
+ * @param name identifies the subscription among those of `source`
+ */
 function useShared<T>(
-  source: object,
+  source: object | null,
   name: string,
   open: Subscribe<T>,
 ): Exclude<T, undefined> | Missing<T> | undefined {
   // The name stands for `open`, which is a new function in each render.
-  const { subscribe, current } = useMemo(() => sharedValue(source, name, open), [source, name]);
+  const { subscribe, current } = useMemo(
+    () => (source === null ? NO_SUBSCRIPTION : sharedValue(source, name, open)),
+    [source, name],
+  );
   useStableName(name, current);
   return useSyncExternalStore(subscribe, current, nothing).value as Exclude<T, undefined> | undefined;
 }
@@ -142,6 +151,7 @@ function useShared<T>(
 /** The value while a server renders the page, and in the first moment in the browser. */
 const NOTHING: Current<never> = { value: undefined };
 const nothing = (): Current<never> => NOTHING;
+const NO_SUBSCRIPTION: SharedValue<never> = { subscribe: () => () => undefined, current: nothing };
 
 /** No time limit, so that a member joins as soon as there is a connection. */
 const UNLIMITED = { timeout: Number.POSITIVE_INFINITY };

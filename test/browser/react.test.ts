@@ -267,6 +267,32 @@ it('the last argument of each hook is the options of its subscription', async ()
   page.close();
 });
 
+it('a hook subscribes to nothing until its argument is known', async () => {
+  await db.collection('orders').set('o1', { buyer: 'ann' });
+  await db.collection('buyers').set('ann', { city: 'Rome' });
+  const page = await pageWith(`
+    import { createRoot } from 'react-dom/client';
+    import { createClient } from 'merganser/client';
+    import { useDocument, useQuery, useValue } from 'merganser/react';
+    const db = (globalThis.db = createClient('${node.url}'));
+    function Order() {
+      const order = useDocument(db.collection('orders'), 'o1');
+      const buyer = useDocument(db.collection('buyers'), order?.buyer);
+      const neighbours = useQuery(db.collection('buyers'), buyer ? { city: buyer.city } : null);
+      const visits = useValue(buyer ? db.counter('visits/' + buyer.city) : null);
+      return <p>{[order === null, buyer?.city, neighbours?.length, visits].map(String).join()}</p>;
+    }
+    createRoot(document.getElementById('root')).render(<Order />);`);
+  const tab = await chromium.context.newPage();
+  await tab.goto(page.url);
+  const shown = (): Promise<string[]> => tab.locator('p').allTextContents();
+  await expect.poll(shown).toEqual(['false,Rome,1,0']);
+  await db.collection('orders').delete('o1');
+  await expect.poll(shown).toEqual(['true,undefined,undefined,undefined']);
+  await tab.close();
+  page.close();
+});
+
 it('a change of one document of a query draws only its own row again', async () => {
   const rows = db.collection('lines');
   await Promise.all([rows.set('a', { n: 1, tags: ['x'] }), rows.set('b', { n: 2, tags: ['y'] })]);
@@ -276,7 +302,8 @@ it('a change of one document of a query draws only its own row again', async () 
     import { createClient } from 'merganser/client';
     import { useQuery } from 'merganser/react';
     const rows = createClient('${String(node.url)}').collection('lines');
-    const Row = memo(({ doc }) => <li>{doc.n}, drawn {++useRef(0).current}</li>);
+    const changeInPlace = (doc) => rows.set('b', Object.assign(doc, { n: 0 }));
+    const Row = memo(({ doc }) => <li onClick={() => changeInPlace(doc)}>{doc.n}, drawn {++useRef(0).current}</li>);
     const App = () => useQuery(rows, { order: 'n' })?.map(({ id, doc }) => <Row key={id} doc={doc} />);
     createRoot(document.getElementById('root')).render(<App />);`);
   const tab = await chromium.context.newPage();
@@ -285,6 +312,8 @@ it('a change of one document of a query draws only its own row again', async () 
   await expect.poll(shown).toEqual(['1, drawn 1', '2, drawn 1']);
   await rows.update('a', { n: 3 });
   await expect.poll(shown).toEqual(['2, drawn 1', '3, drawn 2']);
+  await tab.locator('li').first().click();
+  await expect.poll(shown).toEqual(['0, drawn 2', '3, drawn 2']);
   await tab.close();
   page.close();
 });

@@ -43,6 +43,22 @@ function follow(calls: Collection<Call>, query: Parameters<Collection<Call>['wat
 }
 
 describe('a collection of the SDK', () => {
+  // Live queries of Dexie missed such writes (dexie/Dexie.js#2309).
+  it('reports the write of a document that its watcher has changed in place', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const calls = db.collection<{ tries: number[] }>('calls');
+    await calls.set('c1', { tries: [1] });
+    const reports: Change<{ tries: number[] }>[] = [];
+    atTheEnd(calls.watch({}, (changes) => void reports.push(...changes)));
+    await vi.waitFor(() => expect(reports).toHaveLength(1));
+    const doc = reports[0]?.doc as { tries: number[] };
+    doc.tries.push(2);
+    await calls.set('c1', doc);
+    await calls.set('c2', { tries: [] });
+    await vi.waitFor(() => expect(reports.map(({ id }) => id)).toContain('c2'));
+    expect(reports.map(({ id }) => id).toSorted()).toEqual(['c1', 'c1', 'c2']);
+  });
+
   it('has the documents of the store, and finds them by its indexes', async () => {
     const node = await aNode();
     const db = await aClient(urlOf(node));
