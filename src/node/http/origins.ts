@@ -59,6 +59,8 @@ export function isOwnPage(origin: string, host: string | undefined): boolean {
 /** The headers that a page of another origin may send, besides those that every page may. */
 const PERMITTED_HEADERS =
   'authorization, cache-control, content-type, idempotency-key, if-match, if-none-match, last-event-id';
+/** The headers of an answer that such a page may read, besides those that every page may. */
+const EXPOSED_HEADERS = 'accept-ranges, allow, content-range, etag, link, location, merganser-unreachable, retry-after';
 /** How long browsers remember the permission, in seconds. */
 const PERMITTED_S = 7200;
 
@@ -69,7 +71,7 @@ const PERMITTED_S = 7200;
 export function allowPage(response: ServerResponse, origin: string, headers: string = PERMITTED_HEADERS): void {
   response.setHeader('access-control-allow-origin', origin);
   response.setHeader('vary', 'origin');
-  response.setHeader('access-control-expose-headers', 'etag, link, location, merganser-unreachable');
+  response.setHeader('access-control-expose-headers', EXPOSED_HEADERS);
   if (response.req.method !== 'OPTIONS') return;
   response.setHeader('access-control-allow-methods', 'GET, HEAD, PUT, POST, PATCH, DELETE');
   response.setHeader('access-control-allow-headers', headers);

@@ -165,6 +165,20 @@ function changesIn(body: unknown): { readonly set: object; readonly remove: read
   };
 }
 
+/**
+ * Refuses a JSON merge patch (RFC 7396) with an object in a field. Its sender expects that the other contents of the
+ * field stay, but a write replaces the whole field. Errors: BAD_ARGUMENT.
+ */
+export function refuseNestedMerge(body: unknown): void {
+  for (const [field, value] of Object.entries(objectIn(body))) {
+    if (!(EncodedValue.is(value) ? value.isObject : isPlainObject(value))) continue;
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `a merge patch cannot change a part of the field ${describeValue(field)}; send the whole field, as application/json`,
+    );
+  }
+}
+
 /** A command for a whole collection, whose name is in the operand. The target is only a placeholder. */
 function collectionCommand(code: number, operand: object): Command {
   const operation = operationOf(code, [operand]);
@@ -208,7 +222,7 @@ function queryIn(parameters: Parameters): object {
     where: Object.fromEntries(where),
     ...(order !== undefined && { order }),
     ...(limit !== undefined && { limit: parameterOf(limit, 'number') }),
-    ...(after !== undefined && { after: readPlace(after) }),
+    ...(after !== undefined && { after: readPlace(after, order) }),
     ...(scan && { scan }),
   };
 }

@@ -47,7 +47,7 @@ export function* withNextPage(
   headers.push('link', `<${next}>; rel="next"`);
 }
 
-/** The text for the parameter `after`: the id of a document, and the value by which the result is ordered. */
+/** The text for the parameter `after`: the id of a document, the order, and the document's value in it. */
 function placeOf({ id, doc }: Entry<AnyDocument>, order: string): string {
   // A minus sign before the field means a descending order.
   const field = parseField(order.replace(/^-/, ''));
@@ -57,15 +57,20 @@ function placeOf({ id, doc }: Entry<AnyDocument>, order: string): string {
   const orderedValue = typeof value === 'string' ? orderedPart(value) : unlessObject;
   // A document with only this field: for `order=user.age` it is { user: { age: 30 } }.
   const fields = field.path.reduceRight<Value | undefined>((inner, name) => ({ [name]: inner }) as Value, orderedValue);
-  return toBase64url(utf8(JSON.stringify({ id, doc: fields })));
+  return toBase64url(utf8(JSON.stringify({ id, doc: fields, order })));
 }
 
 /** Reads the parameter `after`: the end of the previous page; null if it is empty. Errors: BAD_ARGUMENT. */
-export function readPlace(text: string): unknown {
+export function readPlace(text: string, order: string | undefined): unknown {
   if (text === '') return null;
   try {
-    return JSON.parse(fromUtf8(fromBase64url(text) ?? new Uint8Array()));
+    const place = JSON.parse(fromUtf8(fromBase64url(text) ?? new Uint8Array())) as Partial<PageOptions>;
+    if (place.order === order) return place;
   } catch {
-    throw new MerganserError('BAD_ARGUMENT', 'after must be empty, or come from the header Link of the previous page');
+    // Refused below.
   }
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    'after must be empty, or come from the header Link of the previous page with the same order',
+  );
 }

@@ -30,6 +30,7 @@ import { VersionReader } from '../../../store/key-version.js';
 import { RIGHTS_MS } from '../../waits.js';
 import { type Address, addressIn } from './address.js';
 import { refuseTtl, ttlIn } from './cache-control.js';
+import { refuseNestedMerge } from './collections.js';
 import type { Command } from './command.js';
 import { preconditionOf, refuseConditions } from './preconditions.js';
 import { bodyValue } from './request-body.js';
@@ -48,6 +49,8 @@ const DONE: Reply = { status: 204 };
 const ONLY_WRITE = 1;
 /** Takes the place of a connection in such a session while the request is executed. */
 const EXECUTING = { superseded: (): void => undefined };
+
+const MERGE_PATCH = /^application\/merge-patch\+json/i;
 
 export class WriteRequest {
   /** How many other regions must have the write before it is answered, or the disk. */
@@ -88,8 +91,8 @@ export class WriteRequest {
 
   #executeWith(body: unknown): Steps<Reply> | Reply {
     this.#checkServing();
-    const key = this.#request.headers['idempotency-key'];
-    return key === undefined ? this.#perform(this.#command(body)) : this.#executeOnce(String(key), body);
+    const key = idempotencyKeyOf(this.#request);
+    return key === undefined ? this.#perform(this.#command(body)) : this.#executeOnce(key, body);
   }
 
   /** Executes a request with an `Idempotency-Key`, or repeats the reply if the same request was executed before. */
@@ -227,6 +230,9 @@ export class WriteRequest {
       return transactionCommand(store, context, value);
     }
     const command = anyWrite(store, method as Verb, address, value);
+    const { code } = command.operation;
+    const changesFields = code === Op.store.updateDocument || (code === Op.store.take && value !== undefined);
+    if (changesFields && MERGE_PATCH.test(headers['content-type'] ?? '')) refuseNestedMerge(value);
     const condition = preconditionOf(context, command, headers);
     // A write with a condition becomes a transaction with this one write.
     return condition === undefined ? command : { ...command, ...transactionOf([command], [condition]) };
@@ -251,6 +257,17 @@ function* finishSession(steps: Steps<Reply>, session: ClientSession, detach: () 
 function saveDone(session: ClientSession): void {
   session.done = ONLY_WRITE;
   session.save();
+}
+
+/**
+ * An empty key, as from a variable that is not set, would make separate writes count as one. A repeated header would
+ * make one write count as two, if the next attempt has it once. Errors: BAD_ARGUMENT for both.
+ */
+function idempotencyKeyOf(request: IncomingMessage): string | undefined {
+  if (request.headers['idempotency-key'] === undefined) return undefined;
+  const [key = '', ...others] = request.headersDistinct['idempotency-key'] ?? [];
+  if (key !== '' && key !== '""' && others.length === 0) return key;
+  throw new MerganserError('BAD_ARGUMENT', 'send Idempotency-Key once, with a text that only this write uses');
 }
 
 /** Turns `Cache-Control` into the parameter `ttl`, unless the address has an expiry. Errors: BAD_ARGUMENT. */

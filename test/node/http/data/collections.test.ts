@@ -160,6 +160,30 @@ describe('collections over HTTP', () => {
     expect((await http('GET /v1/collections/calls?order=at&after=c1')).status).toBe(400);
   });
 
+  it('refuses the place of a page that had another order', async () => {
+    const { node, http } = await aServer();
+    node.store.collection('calls').set('c1', { at: 1, rank: 2 });
+    const { headers } = await http('GET /v1/collections/calls?order=at&limit=1&after');
+    const next = `GET ${/^<(.*)>/.exec(String(headers['link']))?.[1]}`;
+    for (const order of ['rank', '-at'])
+      expect((await http(next.replace('order=at', `order=${order}`))).status).toBe(400);
+  });
+
+  it.each(['', 'x'.repeat(5000)])('refuses a merge patch that would lose nested fields (%#)', async (text) => {
+    const { node, http } = await aServer();
+    const books = node.store.collection('books');
+    const author = { given: 'Ann', family: 'Lee' };
+    books.set('b1', { author, state: 'new' });
+    const type = { 'content-type': 'application/merge-patch+json; charset=utf-8' };
+    for (const line of ['PATCH /v1/collections/books/b1', 'POST /v1/collections/books?take&state=new']) {
+      const { json } = await http(line, JSON.stringify({ state: 'sold', author: { family: text } }), type);
+      expect(json).toMatchObject({ status: 400, detail: expect.stringContaining('"author"') });
+    }
+    const flat = { state: null, tags: [{ text }], cover: { $bytes: 'AQ' } };
+    expect((await http('PATCH /v1/collections/books/b1', JSON.stringify(flat), type)).status).toBe(204);
+    expect(books.get('b1')).toEqual({ author, tags: [{ text }], cover: Uint8Array.of(1) });
+  });
+
   it('links to the next page with only the beginning of a long string', async () => {
     const { node, http } = await aServer();
     for (const id of ['a', 'b']) node.store.collection('pages').set(id, { url: id.repeat(50_000) });

@@ -41,6 +41,25 @@ it('a request through a proxy can name the whole address', async () => {
   expect(answer).toMatch(/^HTTP\/1.1 200 OK[^]*\r\n\r\n0\n$/);
 });
 
+it('an Idempotency-Key that is empty or repeated is refused', async () => {
+  const { node } = await aServer();
+  for (const keys of [[''], ['""'], ['7', '7']]) {
+    const headers = `${keys.map((key) => `Idempotency-Key: ${key}\r\n`).join('')}Content-Length: 15\r\n`;
+    const answer = await rawAnswer(urlOf(node), `POST /v1/counters/a HTTP/1.1\r\n${headers}${END}{"increment":1}`);
+    expect(answer).toMatch(/^HTTP\/1.1 400 [^]*Idempotency-Key/);
+  }
+  expect(node.store.counter('a').value()).toBe(0);
+});
+
+// Clients of Electric ignored the pause that a busy server asked for (electric-sql/electric#3437).
+it('a page of another origin can read the headers that tell it how to continue', async () => {
+  const { http } = await aServer();
+  const { headers } = await http('GET /v1/counters/a', undefined, { origin: 'http://localhost:3000' });
+  expect(headers['access-control-expose-headers']?.split(', ')).toEqual(
+    expect.arrayContaining(['retry-after', 'allow', 'content-range', 'accept-ranges']),
+  );
+});
+
 it('a read that follows at once sees the write before it', async () => {
   const { node } = await aServer();
   const body = '{"increment":1}';
