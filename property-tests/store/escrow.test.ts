@@ -49,8 +49,8 @@ vi.mock('../../src/crdt/bounded-rights.js', async (original) => {
   const { rowsOf } = await import('../../src/crdt/bounded.js');
   return {
     ...real,
-    rightsOf(...[slots, head, actor, side]: Parameters<typeof real.rightsOf>): number {
-      let rights = real.rightsOf(slots, head, actor, side);
+    rightsOf(...[slots, head, actor, side, ownRow]: Parameters<typeof real.rightsOf>): number {
+      let rights = real.rightsOf(slots, head, actor, side, ownRow);
       if (injected.bug === 'counts received rights twice') rights += real.receivedRights(slots, head, actor, side);
       if (injected.bug !== 'takes the rights of a crashed node') return rights;
       for (const [other, row] of rowsOf(slots, head)) {

@@ -6,35 +6,51 @@
  * Example: `us` and `eu` have each taken parts of the initial rights that contain 45. The row of `eu` states that it
  * has given 10 to `us`. So `us` has 55 rights, and `eu` 35.
  *
+ * The totals in the rows only grow, so their sums can leave the safe integers although the value is small. They are
+ * added exactly, and a larger result counts as 2^53 − 1, so no actor ever counts more rights than it has.
+ *
  * A counter is passed as `slots` and `head` (slots.ts). `side` selects the rights to decrement or to increment.
  */
+import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { rowOf, rowsOf } from './bounded.js';
 import { type BoundedState, stateOf } from './bounded-state.js';
-import { type Bounds, hasInitialRights, initialRights, position, type Side } from './escrow.js';
+import { type Bounds, hasInitialRights, initialRights, position, type Row, type Side } from './escrow.js';
 import { ALL_PARTS, NO_PARTS, type PartSet, rightsIn, withoutParts } from './escrow-parts.js';
 import type { Slots } from './slots.js';
 
 /**
  * All rights of an actor, including those that it has spent, as far as the rows have arrived here. For this replica's
  * own actor, rows that arrive later can only raise the number.
+ * @param row the actor's row, if it has losses that are not stored yet
  */
-export function rightsOf(slots: Slots, head: number, actor: number, side: Side): number {
+export function rightsOf(
+  slots: Slots,
+  head: number,
+  actor: number,
+  side: Side,
+  row: Row = rowOf(slots, head, actor),
+): number {
   const state = stateOf(slots, head);
   if (state?.bounds === undefined) return 0;
-  const account = state.rows.get(actor)?.[side];
-  let sum = receivedRights(slots, head, actor, side) - (account?.lost ?? 0);
-  for (const given of account?.given.values() ?? []) sum -= given;
-  for (const takenOver of account?.takenOver.values() ?? []) sum += takenOver;
-  // The rights that later actors of the same node have taken over from this one.
-  for (const row of state.rows.values()) sum -= row[side].takenOver.get(actor) ?? 0;
-  return sum + rightsIn(partsOf(slots, state, actor), initialRights(state.bounds, side));
+  const account = row[side];
+  let sum: ExactSum = rightsIn(partsOf(slots, state, actor), initialRights(state.bounds, side));
+  for (const given of account.given.values()) sum = addExactly(sum, -given);
+  for (const takenOver of account.takenOver.values()) sum = addExactly(sum, takenOver);
+  for (const other of state.rows.values()) {
+    sum = addExactly(sum, other[side].given.get(actor) ?? 0);
+    // The rights that later actors of the same node have taken over from this one.
+    sum = addExactly(sum, -(other[side].takenOver.get(actor) ?? 0));
+  }
+  const rights = clamp(addExactly(sum, -account.lost));
+  // `lost` stops at this number. Any unspent right may then be lost as well.
+  return account.lost === Number.MAX_SAFE_INTEGER ? Math.min(rights, position(row, side)) : rights;
 }
 
-/** All rights that other actors gave to this one. */
+/** All rights that other actors gave to this one, up to 2^53 − 1. */
 export function receivedRights(slots: Slots, head: number, actor: number, side: Side): number {
   let sum = 0;
   for (const row of rowsOf(slots, head).values()) sum += row[side].given.get(actor) ?? 0;
-  return sum;
+  return Math.min(sum, Number.MAX_SAFE_INTEGER);
 }
 
 /** The rights that an actor has requested and not received yet; 0 or less if it waits for none. */
@@ -56,11 +72,12 @@ export interface RightsOfEnded {
  */
 export function rightsOfEnded(slots: Slots, head: number, actor: number, side: Side): RightsOfEnded {
   const row = rowOf(slots, head, actor);
-  const remaining = rightsOf(slots, head, actor, side) - position(row, side);
-  const possiblySpent = Math.max(0, row[side].publishedLimit - position(row, side));
+  const rights = rightsOf(slots, head, actor, side);
+  const farthest = Math.max(row[side].publishedLimit, position(row, side));
+  const possiblySpent = addExactly(Math.min(farthest, rights), -position(row, side));
   return {
-    lost: Math.max(0, row[side].lost + Math.min(possiblySpent, remaining)),
-    unspent: Math.max(0, remaining - possiblySpent),
+    lost: Math.max(0, clamp(addExactly(row[side].lost, possiblySpent))),
+    unspent: Math.max(0, clamp(addExactly(rights, -farthest))),
   };
 }
 

@@ -1,6 +1,10 @@
 /** Tests sums whose parts are safe integers, but whose partial sums are not. Each replica adds in another order. */
 import { expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
+import { updateRow } from '../../src/crdt/bounded.js';
+import { rightsOf } from '../../src/crdt/bounded-rights.js';
+import { type Account, EMPTY_ACCOUNT, EMPTY_ROW, position, type Row, withCrashLosses } from '../../src/crdt/escrow.js';
+import { NO_SLOT, type Slots } from '../../src/crdt/slots.js';
 import type { Engine } from '../../src/store/engine.js';
 import { store } from './a-store.js';
 
@@ -44,4 +48,40 @@ it('a score and a register beyond the safe integers can be lowered', () => {
     db.register('calls').increment(n);
   }
   expect([db.sorted('scores').score('ann'), db.register('calls').get()]).toEqual([3, 3]);
+});
+
+const BOUNDS = { min: 0, max: undefined, initial: 0 };
+
+/** A bounded counter with one row for each of these. The actors are numbered from 0. */
+function withRows(...rows: readonly Row[]): [Slots, number] {
+  const { slots } = store().replica;
+  return [slots, rows.reduce((head, row, actor) => updateRow(slots, head, actor, 1, BOUNDS, () => row), NO_SLOT)];
+}
+
+const withDown = (account: Partial<Account>, net = 0): Row => ({
+  ...EMPTY_ROW,
+  net,
+  down: { ...EMPTY_ACCOUNT, ...account },
+});
+
+it.each([2, 4])('passing rights back and forth neither creates nor loses one (%i more)', (more) => {
+  // The first actor has received MAX and `more`, and has given all of it back.
+  const [slots, head] = withRows(
+    withDown({
+      given: new Map([
+        [1, MAX],
+        [2, more],
+      ]),
+    }),
+    withDown({ given: new Map([[0, MAX]]) }),
+    withDown({ given: new Map([[0, more]]) }),
+  );
+  expect(rightsOf(slots, head, 0, 'down')).toBe(0);
+});
+
+it('a node has no unspent rights once crashes have lost more than its row can record', () => {
+  // Of the MAX + 10 rights, MAX were lost before, and the other 10 may have been spent before the last crash.
+  const crashed = withCrashLosses(withDown({ lost: MAX, publishedLimit: 0 }, 10), BOUNDS);
+  const [slots, head] = withRows(crashed, withDown({ given: new Map([[0, MAX]]) }));
+  expect(rightsOf(slots, head, 0, 'down') - position(crashed, 'down')).toBe(0);
 });

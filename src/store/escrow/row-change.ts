@@ -10,6 +10,7 @@
  * Example: this node has 30 rights at the position 10. After `give('down', eu, 8)`, `unused('down')` is 12 instead of
  * 20, but the counter is unchanged until `commit`.
  */
+import { addExactly, clamp } from '../../base/exact-sum.js';
 import { isInherited, rowOf, updateRow } from '../../crdt/bounded.js';
 import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded-rights.js';
 import * as escrow from '../../crdt/escrow.js';
@@ -41,8 +42,7 @@ export class RowChange {
     // A row is inherited if an earlier process wrote it as the same actor. The rights that this earlier process may
     // have spent before its crash now count as lost.
     const row = isInherited(slots, head, self) ? escrow.withCrashLosses(stored, bounds) : stored;
-    const newlyLost = (side: Side): number => row[side].lost - stored[side].lost;
-    const rightsOn = (side: Side): number => rightsOf(slots, head, self, side) - newlyLost(side);
+    const rightsOn = (side: Side): number => rightsOf(slots, head, self, side, row);
     this.#row = row;
     this.#rights = { down: rightsOn('down'), up: rightsOn('up') };
   }
@@ -80,9 +80,11 @@ export class RowChange {
     for (const actor of actors) {
       for (const side of this.sides) {
         const { unspent } = rightsOfEnded(this.#replica.slots, this.head, actor, side);
-        if (unspent === 0) continue;
-        this.#row = escrow.withTakeover(this.#row, side, actor, unspent);
-        this.#rights[side] += unspent;
+        // The total in the row must stay a safe integer.
+        const n = Math.min(unspent, Number.MAX_SAFE_INTEGER - (this.#row[side].takenOver.get(actor) ?? 0));
+        if (n === 0) continue;
+        this.#row = escrow.withTakeover(this.#row, side, actor, n);
+        this.#gain(side, n);
       }
     }
   }
@@ -97,9 +99,13 @@ export class RowChange {
       // An earlier owner of the parts may have spent rights and crashed before any other node knew the counter.
       const lost = initialRights.lostIn(parts, total);
       this.#row = escrow.withLoss(this.#row, side, lost);
-      this.#rights[side] += rightsIn(parts, total) - lost;
+      this.#gain(side, rightsIn(parts, total) - lost);
       this.#firstLimits[side] = initialRights.reserveIn(parts, total);
     }
+  }
+
+  #gain(side: Side, n: number): void {
+    this.#rights[side] = clamp(addExactly(this.#rights[side], n));
   }
 
   /** Transfers rights to another actor. */
