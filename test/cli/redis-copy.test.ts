@@ -115,6 +115,39 @@ it('a source without writes leaves the writes at the target alone', async () => 
   expect([await target.xlen('events'), await target.get('session'), isComplete]).toEqual([2, 'renewed', true]);
 });
 
+it('a key that a client has changed at the target is reported, and not replaced', async () => {
+  const { source, target } = await twoServers();
+  await source.mset('written', '1', 'deleted', '1', 'renewed', '1', 'unchanged', '1', 'expired', '1');
+  for (const key of ['renewed', 'expired']) await source.expire(key, 1000);
+  await source.xadd('events', '1-1', 'call', 'began');
+  const { copier } = await afterFirstCopy(source, target);
+  await target.mset('written', 'mine', 'created', 'mine');
+  await target.del('deleted', 'expired');
+  await target.expire('renewed', 5000);
+  const changed = ['created', 'deleted', 'renewed', 'written'];
+  for (const key of [...changed, 'unchanged', 'expired']) await source.set(key, '2');
+  await source.xadd('events', '2-1', 'call', 'ended');
+  copier.stop();
+  await copier.follow();
+  expect(await target.mget(...changed, 'unchanged', 'expired')).toEqual(['mine', null, '1', 'mine', '2', '2']);
+  expect([[...copier.refused.keys()].sort(), await target.xlen('events')]).toEqual([changed, 2]);
+});
+
+it('a write at the target just before the replacement of its key is reported', async () => {
+  const { source, target } = await twoServers();
+  await source.set('a', '1');
+  const { copier } = await afterFirstCopy(source, target);
+  await source.set('a', '2');
+  const multi = target.multi.bind(target);
+  vi.spyOn(target, 'multi').mockImplementationOnce(() => {
+    void target.set('a', 'mine');
+    return multi();
+  });
+  copier.stop();
+  await copier.follow();
+  expect([...copier.refused]).toEqual([['a', expect.stringContaining('may be lost')]]);
+});
+
 it('a key that is copied in its last millisecond expires', async () => {
   const { source, target } = await twoServers();
   await source.set('lock', '1');
