@@ -43,7 +43,7 @@ import { SnapshotView } from './snapshots/snapshot-view.js';
 import type { Rights } from './escrow/rights.js';
 import { ExpiryCleanup } from './expiry/expiry-cleanup.js';
 import { KeyImport } from './export/key-import.js';
-import { isNewerThanCopy, type Move, updateCopy } from './moved-key.js';
+import { addToCopy, canAddToCopy, isNewerThanCopy, type Move, updateCopy } from './moved-key.js';
 import { KeyWatches } from './key-watches.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
@@ -318,29 +318,34 @@ export class Engine extends Store {
   /**
    * Deletes a key in steps. Elements that are added meanwhile may stay. If so, an expiry set meanwhile stays too.
    * @param move if given, the writes that its copy lacks reach the copy or stay (moved-key.ts). What stays keeps the
-   *   expiry. A key without elements stays as a whole if it `mustBeCopiedAgain`
+   *   expiry. A key without elements stays as a whole if its later writes cannot be added to the copy
    */
   *deleteInSteps(key: string, move?: Move): Steps<void> {
     const access = this.#access;
     const type = this.type(key);
     const handle: unknown = type === undefined ? undefined : this.open(type, key);
     if (!(handle instanceof ContainerHandle)) {
-      if (move === undefined || !this.mustBeCopiedAgain(key, move)) this.delete(key);
+      if (move === undefined || !this.#hasChangedSince(move) || (yield* addToCopy(access, move))) this.delete(key);
     } else {
       const version = expiryVersion(access, key);
       yield* handle.clearExceptInSteps(
-        move && ((cell) => isNewerThanCopy(access, cell, move) && !updateCopy(this, access, cell, move)),
+        move && ((cell) => isNewerThanCopy(access, cell, move) && !updateCopy(access, cell, move)),
       );
       const mayKeepExpiry = move !== undefined || expiryVersion(access, key) !== version;
       if (!mayKeepExpiry || this.type(key) === undefined) removeExpiry(access, key);
     }
   }
 
-  /** Whether a key without elements, such as a counter or a log, has writes that its copy lacks. */
-  mustBeCopiedAgain(key: string, move: Move): boolean {
-    const type = this.type(key);
-    if (type === undefined || this.open(type, key) instanceof ContainerHandle) return false;
-    return this.replica.cells.cellsOfKey(key).some((cell) => isNewerThanCopy(this.#access, cell, move));
+  /** Whether the source of a move is a single value, such as a counter, and has writes that its copy lacks. */
+  mustBeCopiedAgain(move: Move): boolean {
+    const type = this.type(move.from);
+    if (type === undefined || type !== move.snapshot.typeOf(move.from) || canAddToCopy(type)) return false;
+    return !(this.open(type, move.from) instanceof ContainerHandle) && this.#hasChangedSince(move);
+  }
+
+  /** Whether a source without elements has writes that its copy lacks. */
+  #hasChangedSince(move: Move): boolean {
+    return this.replica.cells.cellsOfKey(move.from).some((cell) => isNewerThanCopy(this.#access, cell, move));
   }
 
   /** The number of elements of a key; 0 if it is no container. */

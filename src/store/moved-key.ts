@@ -1,21 +1,45 @@
 /**
- * Completes the move of a key, which was copied in steps while writers continued. Deleting the whole source would lose
- * their writes. Sparing each changed cell would count its copied part twice.
+ * Completes the move of a key, which was copied in steps while writers continued under both names. Deleting the whole
+ * source would lose their writes. Sparing each changed cell would count its copied part twice.
  *
- * Example: the field `calls` is 100 when it is copied, and is then incremented. The target must get 101, and the source
- * must lose the field.
+ * Example: the field `calls` is 100 when it is copied. Writers then add 1 under the old name, and 5 under the new one.
+ * The target must get 106, and the source must lose the field.
+ *
+ * Invariant: no function here overwrites a later write to the target. It adds to that write, or leaves the write to the
+ * source where it is.
  */
-import { hasDotsBeyond } from '../crdt/chain.js';
+import { MAX_TRANSACTION_WRITES } from '../base/limits.js';
+import { finish, ITEMS_PER_STEP, listAll, type Steps } from '../base/steps.js';
+import { sameValue, toStorable } from '../base/value.js';
+import { actorsInOrder, hasDotsBeyond } from '../crdt/chain.js';
+import type { TypeName } from '../crdt/crdt.js';
+import { isInteger } from '../crdt/register-sums.js';
+import { headerOf, shownSlot } from '../crdt/register-writes.js';
+import { baseKindOf, NO_SLOT, type Slots } from '../crdt/slots.js';
 import type { VersionVector } from '../crdt/version-vector.js';
+import * as windows from '../crdt/window.js';
 import type { Access } from './access.js';
-import { LIVE } from './cells.js';
-import type { Store } from './store.js';
+import { LIVE, NO_CELL } from './cells.js';
+import { dataTypeOf } from './data-type.js';
+import { expiryTime, setExpiry } from './expiry/key-expiry.js';
+import { windowFormat } from './export/formats.js';
+import { fromJson, toLazyJson } from './export/json-value.js';
+import { Log } from './handles/log.js';
+import { MapHandle } from './handles/map.js';
+import { Sorted } from './handles/sorted.js';
+import type { Window } from './handles/window.js';
+import { writeCursor } from './tokens/log-cursor.js';
 
 export interface Move {
+  readonly from: string;
   /** The key that has the copy. */
   readonly to: string;
+  /** The snapshot from which the source was copied. */
+  readonly snapshot: Access;
   /** Covers the writes that were copied. */
   readonly copied: VersionVector;
+  /** Covers the writes that made the copy. */
+  readonly written: VersionVector;
 }
 
 /** Whether a cell has a write that the copy lacks. */
@@ -23,23 +47,153 @@ export function isNewerThanCopy({ replica: { cells, slots } }: Access, cell: num
   return hasDotsBeyond(slots, cells.head(cell), copied);
 }
 
+// Fields and members.
+
 /**
- * Gives a field or member of the copy the present value of its cell in the source. Returns false, and changes nothing,
- * if the copy lacks it, or if the cell is another kind of element.
+ * Passes the later writes of a field or member on to the copy. Returns false, and changes nothing, if the cell must
+ * stay: it is another kind of element, it was not copied, or it was replaced while its copy was written as well.
  */
-export function updateCopy(store: Store, { replica, guard }: Access, cell: number, { to }: Move): boolean {
-  const { cells } = replica;
+export function updateCopy(access: Access, cell: number, move: Move): boolean {
+  const { cells, slots } = access.replica;
+  const { from, to, snapshot } = move;
   const keyCell = cells.parent(cell);
   if (cells.isChild(keyCell) || !cells.hasFlag(cell, LIVE)) return false;
-  const [from, name] = [cells.name(keyCell), cells.name(cell)];
-  const type = replica.type(keyCell).name;
-  if (store.type(from) !== type || store.type(to) !== type) return false;
-  if (type === 'sorted' && store.sorted(to).score(name) !== undefined) {
-    guard.withLastMemory(() => store.sorted(to).set(name, store.sorted(from).score(name) as number));
+  const type = access.replica.type(keyCell).name;
+  const hasOneType = [snapshot.typeOf(from), access.typeOf(from), access.typeOf(to)].every((each) => each === type);
+  if (!hasOneType || (type !== 'map' && type !== 'sorted')) return false;
+  const name = cells.name(cell);
+  const open = (where: Access, key: string): Element => elementOf(where, type, key, name, cells.tag(cell));
+  const [copied, source, target] = [open(snapshot, from), open(access, from), open(access, to)];
+  if (copied.cell === NO_CELL || source.cell !== cell) return false;
+  const isTargetUnchanged =
+    target.cell !== NO_CELL &&
+    !hasDotsBeyond(slots, cells.head(target.cell), move.written) &&
+    sameValue(toStorable(target.value), toStorable(copied.value));
+  if (isTargetUnchanged) {
+    access.guard.withLastMemory(() => target.assign(source.value));
     return true;
   }
-  const hasField = (key: string): boolean => store.map(key).type(name) === replica.type(cell).name;
-  if (type !== 'map' || !hasField(from) || !hasField(to)) return false;
-  guard.withLastMemory(() => store.map(to).assign({ [name]: store.map(from).get(name) }));
+  const areNumbers = source.isNumber && (target.isNumber || target.value === undefined);
+  if (!areNumbers || wasReplaced(access, cell, snapshot, copied.cell)) return false;
+  access.guard.withLastMemory(() => target.increment(difference(source.value, copied.value)));
   return true;
+}
+
+/** A field of a map, or a member of a sorted set. */
+interface Element {
+  /** NO_CELL unless readers see the element, with the expected type. */
+  readonly cell: number;
+  readonly value: unknown;
+  /** Whether increments can change the value. */
+  readonly isNumber: boolean;
+  assign(value: unknown): void;
+  increment(n: number): void;
+}
+
+/** @param tag the expected type of the element's cell */
+function elementOf(access: Access, type: TypeName, key: string, name: string, tag: number): Element {
+  const parent = access.readableCell(dataTypeOf(type).crdt.tag, key);
+  const [shown = NO_CELL] = access.liveFields(parent, name);
+  const cell = shown !== NO_CELL && access.replica.cells.tag(shown) === tag ? shown : NO_CELL;
+  if (type === 'sorted') {
+    const sorted = new Sorted(access, key);
+    const assign = (score: unknown): void => sorted.set(name, score as number);
+    return { cell, value: sorted.score(name), isNumber: true, assign, increment: (n) => sorted.increment(name, n) };
+  }
+  const map = new MapHandle(access, key);
+  const value = map.get(name);
+  const assign = (next: unknown): void => map.assign({ [name]: next });
+  return {
+    cell,
+    value,
+    isNumber: value !== undefined && isInteger(value),
+    assign,
+    increment: (n) => map.increment(name, n),
+  };
+}
+
+/** Whether a write has set or reset a field or member since the snapshot, and so removed its copied value. */
+function wasReplaced({ replica: now }: Access, cell: number, { replica: before }: Access, copiedCell: number): boolean {
+  const differs = (read: (slots: Slots, head: number) => number | undefined): boolean =>
+    read(now.slots, now.cells.head(cell)) !== read(before.slots, before.cells.head(copiedCell));
+  if (now.type(cell).name === 'register') return differs((slots, head) => headerOf(slots, shownSlot(slots, head)).time);
+  // Counters and scores record in the BASE slot of each actor up to which dot its sum was removed.
+  return actorsInOrder(before.slots, before.cells.head(copiedCell)).some((actor) =>
+    differs((slots, head) => {
+      if (slots.find(head, actor) === NO_SLOT) return undefined;
+      const base = slots.find(head, baseKindOf(actor));
+      return base === NO_SLOT ? 0 : slots.dot(base);
+    }),
+  );
+}
+
+/** An integer that is stored as a text can have 64 bits. */
+function difference(a: unknown, b: unknown): number {
+  return typeof a === 'string' ? Number(BigInt(a) - BigInt(b as string)) : (a as number) - (b as number);
+}
+
+// Logs and windows, which have no elements, but can be too large to copy again without a pause.
+
+/** By type: adds the later writes of the source to the copy. Returns false if the source must stay. */
+const ADDITIONS: Readonly<Record<string, (access: Access, move: Move) => Steps<boolean>>> = {
+  log: addLaterEntries,
+  window: addLaterSums,
+};
+
+/** Whether `addToCopy` supports a type. */
+export function canAddToCopy(type: TypeName): boolean {
+  return Object.hasOwn(ADDITIONS, type);
+}
+
+/**
+ * Adds the later writes of a log or window to its copy, and passes on a changed expiry. Returns true, in the same step
+ * as the last addition, if the source can be deleted. Errors: those of the writes; the source then stays.
+ */
+export function* addToCopy(access: Access, move: Move): Steps<boolean> {
+  const { from, to, snapshot } = move;
+  const type = snapshot.typeOf(from);
+  if (type === undefined || !canAddToCopy(type) || !(yield* ADDITIONS[type]?.(access, move) ?? [])) return false;
+  const [copiedTime, time] = [expiryTime(snapshot, type, from), expiryTime(access, type, from)];
+  if (time !== copiedTime && expiryTime(access, type, to) === copiedTime)
+    access.guard.withLastMemory(() => setExpiry(access, to, dataTypeOf(type).crdt.tag, time));
+  return true;
+}
+
+/** Cost: proportional to the number of later entries. */
+function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boolean> {
+  const [source, target] = [new Log(access, from, {}), new Log(access, to, {})];
+  const areLogs = (): boolean => access.typeOf(from) === 'log' && access.typeOf(to) === 'log';
+  let cursor = writeCursor({ covered: copied, foreign: [] }, from, access.replica.actors);
+  for (let previousCount = Number.POSITIVE_INFINITY; areLogs();) {
+    const page = finish(source.sinceInSteps(cursor));
+    const entries = listAll(page.entries);
+    // The last round must not pause. It also begins if writers append faster than the rounds do.
+    const isLast = entries.length <= MAX_TRANSACTION_WRITES || entries.length >= previousCount;
+    for (const [i, { at, value }] of entries.entries()) {
+      access.guard.withLastMemory(() => target.append(fromJson(toLazyJson(value)), { at }));
+      if (isLast || i % ITEMS_PER_STEP !== 0) continue;
+      yield;
+      if (!areLogs()) return false;
+    }
+    if (isLast) return true;
+    [cursor, previousCount] = [page.cursor, entries.length];
+  }
+  return false;
+}
+
+function* addLaterSums(access: Access, { from, to, snapshot }: Move): Steps<boolean> {
+  const copied = yield* bucketsOf(snapshot, from);
+  if (access.typeOf(from) !== 'window' || access.typeOf(to) !== 'window') return false;
+  const value: [start: number, n: number][] = [];
+  for (const [start, n] of finish(bucketsOf(access, from)))
+    if (n !== copied.get(start)) value.push([start, n - (copied.get(start) ?? 0)]);
+  const target = dataTypeOf('window').open(access, to, {}) as Window;
+  access.guard.withLastMemory(() => windowFormat.write?.(target, { key: to, type: 'window', value }, access));
+  return true;
+}
+
+function bucketsOf(access: Access, key: string): Steps<Map<number, number>> {
+  const { cells, slots } = access.replica;
+  const head = cells.head(access.readableCell(windows.window.tag, key));
+  return windows.bucketsInSteps(slots, head, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY);
 }

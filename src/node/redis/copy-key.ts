@@ -11,6 +11,7 @@ import { type Batches, finish, LATER, listInSteps, type Steps } from '../../base
 import type { Access } from '../../store/access.js';
 import type { Engine } from '../../store/engine.js';
 import { isImportable, readPlainKey } from '../../store/export/plain-key.js';
+import type { Move } from '../../store/moved-key.js';
 import type { Context } from './command.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
@@ -31,15 +32,21 @@ export function copyKey(
 /** Like `copyKey`, and then deletes the source. */
 export function moveKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   const { store, strings, server, client } = context;
+  function* copy(replacesTarget: boolean): Steps<Move | undefined> {
+    yield* waitForImport(store, from);
+    const copied = store.replica.vv.clone();
+    const snapshot = yield* snapshotOf(store, from);
+    const content = yield* listInSteps(readCopy(store, snapshot, from));
+    if (!(yield* writeContent(store, to, content, replacesTarget))) return undefined;
+    return { from, to, snapshot, copied, written: store.replica.vv.clone() };
+  }
   function* copyAndDelete(): Steps<boolean> {
-    let move = { to, copied: store.replica.vv.clone() };
-    if (!(yield* copyKey(context, from, to, replaces))) return false;
-    while (store.mustBeCopiedAgain(from, move)) {
-      move = { to, copied: store.replica.vv.clone() };
-      const replacesCopy = true;
-      // This copy pauses only if it must, or a busy key would change again each time.
-      for (const step of copyKey(context, from, to, replacesCopy)) if (step === LATER) yield step;
-    }
+    let move = yield* copy(replaces);
+    if (move === undefined) return false;
+    // A single value takes one write, and no pause has followed it. So a second copy replaces only the first one.
+    const replacesCopy = true;
+    const isImported = store.replica.keysInImport.has(from);
+    if (!isImported && store.mustBeCopiedAgain(move)) move = finish(copy(replacesCopy));
     yield* strings.deleteInSteps(from, move);
     return true;
   }
@@ -62,8 +69,12 @@ export function notCopyable(type: string): RedisError {
 
 /** Like `contentOf`, but waits while an import has written only a part of the key. */
 export function* sourceOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
-  while (store.replica.keysInImport.has(key)) yield LATER;
+  yield* waitForImport(store, key);
   return yield* contentOf(store, key);
+}
+
+function* waitForImport(store: Engine, key: string): Steps<void> {
+  while (store.replica.keysInImport.has(key)) yield LATER;
 }
 
 /**
@@ -71,11 +82,16 @@ export function* sourceOf(store: Engine, key: string): Steps<readonly PlainKey[]
  * snapshot, so writes during the pauses do not affect the result. Errors: ERR for a type that cannot be copied.
  */
 export function* contentOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
+  return yield* listInSteps(readCopy(store, yield* snapshotOf(store, key), key));
+}
+
+/** A private replica with the key as it is now. Errors: as `contentOf`. */
+function* snapshotOf(store: Engine, key: string): Steps<Access> {
   const type = store.type(key);
   if (type !== undefined && !isImportable(type)) throw notCopyable(type);
   const view = store.snapshotView();
   try {
-    return yield* listInSteps(readCopy(store, yield* view.accessInSteps(key), key));
+    return yield* view.accessInSteps(key);
   } finally {
     view.close();
   }
@@ -94,7 +110,8 @@ function* readCopy(store: Engine, copy: Access, key: string): Batches<PlainKey> 
 }
 
 /**
- * Writes this content to a key. Returns false if the key exists and must not be replaced; then nothing has changed.
+ * Writes this content to a key. Returns false if the key exists and must not be replaced; then nothing has changed. No
+ * pause follows the write of a single value.
  * @param replaces whether the content replaces an existing key. A caller that has found the key free must pass false,
  *   because another client can create the key during a pause
  */

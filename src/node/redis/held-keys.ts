@@ -2,9 +2,9 @@
  * The keys that a command such as RENAME is copying. Copying a large key takes many steps, and other clients are served
  * in between. Their writes to the source would miss the copy, and the copy would overwrite those to the target. So a
  * command of another Redis client that may write a held key neither begins nor continues until the hold ends
- * (`mayWriteHeldKey`). Reads do not wait.
+ * (`mayWriteHeldKey`). Reads do not wait. FLUSHALL and FLUSHDB hold the keys of their databases in the same way.
  *
- * Invariants: at most one client holds keys, because each command that copies has `mayWriteAnyKey`, or no `keys` like
+ * Invariants: at most one client holds keys, because each command that does has `mayWriteAnyKey`, or no `keys` like
  * SWAPDB, and so waits for every hold. The holder never waits for a client that waits for it, so there is no deadlock.
  */
 import { assert } from '../../base/assert.js';

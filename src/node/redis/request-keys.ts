@@ -35,7 +35,7 @@ export function checkKeys(request: Request, step = 1): void {
   for (let i = 1; i < request.count; i += step) if (request.length(i) >= MAX_KEY_BYTES / 4) checkKey(request.key(i));
 }
 
-/** Whether a request must neither begin nor continue, because another client is copying a key (held-keys.ts). */
+/** Whether a request must neither begin nor continue, because another client holds keys (held-keys.ts). */
 export function mayWriteHeldKey({ server, client, commands }: Context, request: Request): boolean {
   const hold = server.heldKeys.current;
   if (hold === undefined || hold.client === client) return false;

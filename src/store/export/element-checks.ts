@@ -35,8 +35,11 @@ export function safeBuckets(): ElementCheck {
   };
 }
 
-/** Errors of the check: TYPE_CONFLICT if a field of a map occurs with two types; COUNTER_OVERFLOW. */
-export function compatibleFields(): ElementCheck {
+/**
+ * Errors of the check: TYPE_CONFLICT if a field of a map occurs with two types; COUNTER_OVERFLOW.
+ * @param ownSumOf the sum that this node has added to a counter field so far. A deletion does not restart it
+ */
+export function compatibleFields(ownSumOf: (field: string) => number): ElementCheck {
   const types = new Map<string, string>();
   const sums = new Map<unknown, number>();
   return (element) => {
@@ -46,7 +49,9 @@ export function compatibleFields(): ElementCheck {
       if (earlier !== type)
         throw new MerganserError('TYPE_CONFLICT', `the field ${describeValue(name)} is a ${earlier}, not a ${type}`);
       types.set(name, type);
-      if (type === 'counter') addTo(sums, name, content);
+      if (type !== 'counter') continue;
+      if (!sums.has(name)) sums.set(name, ownSumOf(name));
+      addTo(sums, name, content);
     }
   };
 }

@@ -18,15 +18,21 @@ import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
 import { DEFAULT_KEEP_MS, DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
 import { type Batches, ITEMS_PER_STEP, sortInSteps } from '../../base/steps.js';
-import { toStorable } from '../../base/value.js';
+import { toStorable, type Value } from '../../base/value.js';
+import { counter as counterType } from '../../crdt/counter.js';
 import * as logs from '../../crdt/log.js';
 import * as maps from '../../crdt/map.js';
 import * as quantileSketches from '../../crdt/quantiles.js';
+import { isInteger } from '../../crdt/register-sums.js';
 import * as sets from '../../crdt/set.js';
+import { NO_SLOT } from '../../crdt/slots.js';
+import { sorted as sortedType } from '../../crdt/sorted.js';
+import { isScore } from '../../crdt/sorted-slots.js';
 import { FIRST_ID, sortKeyOf } from '../../crdt/stream-id.js';
 import * as uniques from '../../crdt/unique.js';
 import * as windows from '../../crdt/window.js';
 import type { Access } from '../access.js';
+import { NO_CELL } from '../cells.js';
 import { listedBytesOf } from '../handles/container.js';
 import type { Counter } from '../handles/counter.js';
 import type { Doc } from '../handles/doc.js';
@@ -261,10 +267,24 @@ export const sortedFormat: KeyFormat<Sorted> = {
   read: (sorted) => ({
     value: converted(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [member, score]),
   }),
-  write(sorted, { value }) {
-    for (const [member, score] of pairsIn<string, number>(value)) sorted.set(member, score);
+  write(sorted, { value }, access) {
+    const pairs = pairsIn<string, number>(value);
+    // These exist before this part is written, so they are no repetitions within it.
+    const existing = new Set(pairs.map(([member]) => member).filter((member) => sorted.has(member)));
+    for (const [member, score] of pairs) {
+      if (!existing.has(member)) sorted.set(member, score);
+      else if (!wasSet(access, sorted.key, member)) sorted.increment(member, score);
+    }
   },
 };
+
+/** Whether an existing member has a score that was set, and not only increments. */
+function wasSet(access: Access, key: string, member: string): boolean {
+  const { cells, slots } = access.replica;
+  const cell = access.elementCell(sortedType.tag, access.readableCell(sortedType.tag, key), member);
+  for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.next(slot)) if (isScore(slots, slot)) return true;
+  return false;
+}
 
 export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
   presence.page(undefined, Number.POSITIVE_INFINITY).map(({ member }) => member),
@@ -314,7 +334,8 @@ export const mapFormat: KeyFormat<MapHandle> = {
     // An object is easier to read than a list of fields.
     show: (fields) => Object.fromEntries(fields as readonly Field[]),
     writesFor: (field) => writesForField(field as Field),
-    newCheck: (_, isReplacement) => (isReplacement ? compatibleFields() : undefined),
+    newCheck: ({ key }, isReplacement, access) =>
+      isReplacement ? compatibleFields((field) => ownSumOf(access, key, field)) : undefined,
   },
   read: (map, access) => ({ value: sortedFields(map, access) }),
   write(map, { value }) {
@@ -322,6 +343,15 @@ export const mapFormat: KeyFormat<MapHandle> = {
       for (const [type, content] of Object.entries(typed)) writeField(map, name, type, content);
   },
 };
+
+/** The sum that this node has added to a counter field, including increments that were reset. */
+function ownSumOf(access: Access, key: string, field: string): number {
+  const { cells, slots, self } = access.replica;
+  const mapCell = cells.findKey(maps.map.tag, key);
+  const cell = mapCell === NO_CELL ? NO_CELL : access.elementCell(counterType.tag, mapCell, field);
+  const slot = cell === NO_CELL ? NO_SLOT : slots.find(cells.head(cell), self);
+  return slot === NO_SLOT ? 0 : slots.value(slot);
+}
 
 function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
   const mapCell = access.readableCell(maps.map.tag, map.key);
@@ -378,8 +408,13 @@ function writesForField([, { set }]: Field): number {
   return Array.isArray(set) ? set.length : 1;
 }
 
+/** A field that another writer has created stays. If it is a counter or set, the imported content is added to it. */
 function writeField(map: MapHandle, name: string, type: string, content: unknown): void {
-  if (type === 'register') map.set(name, fromJson(content));
+  const existing = map.type(name);
+  if (existing === 'counter' && type === 'register') {
+    if (isInteger(content as Value) && Number.isSafeInteger(Number(content))) map.increment(name, Number(content));
+  } else if (existing === 'register' || (existing !== undefined && existing !== type)) return;
+  else if (type === 'register') map.set(name, fromJson(content));
   else if (type === 'counter') map.increment(name, content as number);
   else if (type === 'flag') {
     if (checkBoolean('a flag', content)) map.enable(name);

@@ -39,7 +39,10 @@ export interface KeyFormat<Handle = unknown> {
   /** How a large value is split into several objects. Absent if the value is never split. */
   readonly elements?: ElementFormat;
   read(handle: Handle, access: Access): Content | Steps<Content>;
-  /** Adds the value to a key. Absent: the type cannot be imported. Errors: BAD_ARGUMENT; those of writes. */
+  /**
+   * Adds the value to a key. Others can write between the parts of a large key, so a field or member that exists is not
+   * overwritten. Absent: the type cannot be imported. Errors: BAD_ARGUMENT; those of writes.
+   */
   write?(handle: Handle, plain: PlainKey, access: Access): void;
 }
 

@@ -5,7 +5,8 @@
  *   a new key         each object is written when it arrives, so readers see the key grow. If the rest does not arrive,
  *                     `abandon` removes the key
  *   an existing key   the objects are checked and kept in memory. The last one replaces the key. Until then, other
- *                     nodes and the disk have the old content
+ *                     nodes and the disk have the old content. If a write fails after all, the old content is written
+ *                     again
  *
  * Invariant: each key is created completely or not at all. If the process ends while a new key grows, a part of it
  * remains. So the key is marked as incomplete from its first write to its last, and a later import writes a marked key
@@ -15,14 +16,16 @@ import { MerganserError } from '../../base/error.js';
 import { describeValue } from '../../base/argument.js';
 import { checkExpiryTime, NEVER } from '../../base/expiry-time.js';
 import { MAX_TRANSACTION_CHANGES, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
-import { finish, LATER, type Steps } from '../../base/steps.js';
+import { finish, LATER, listInSteps, type Steps } from '../../base/steps.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { checkCapacity } from '../capacity.js';
+import { dataTypeOf } from '../data-type.js';
 import { isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
 import { ContainerHandle } from '../handles/container.js';
-import { checkSetting, isImportable, newCheckOfParts, plainWrites } from './plain-key.js';
+import { checkSetting, isImportable, newCheckOfParts, plainWrites, readPlainKey } from './plain-key.js';
+import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { PlainKey } from './key-format.js';
 import { scaleName } from '../scale-conflicts.js';
 import type { Store } from '../store.js';
@@ -73,7 +76,10 @@ export class KeyImport {
     this.#isTrial = isTrial;
   }
 
-  /** Imports an object. Errors: BAD_ARGUMENT for data in another form; those of writes. Then call `abandon`. */
+  /**
+   * Imports an object. No pause follows the write of a single value, such as a counter. Errors: BAD_ARGUMENT for data in
+   * another form; those of writes. Then call `abandon`.
+   */
   *add(plain: PlainKey): Steps<void> {
     const { key, type, more } = plain;
     const continued = this.#continued;
@@ -183,7 +189,7 @@ export class KeyImport {
 
   /** Creates a key, or adds a part to it. */
   *#create(plain: PlainKey): Steps<void> {
-    const { key, more } = plain;
+    const { key, type, more } = plain;
     const writes = plainWrites(this.#store, this.#access, plain);
     for (let current = writes.next(); current.done !== true;) {
       const write = current.value;
@@ -196,7 +202,7 @@ export class KeyImport {
       });
       if (isLast) this.#noteComplete(key);
       else this.#noteIncomplete(key);
-      yield;
+      if (dataTypeOf(type).format?.elements !== undefined) yield;
       current = next;
     }
   }
@@ -204,18 +210,16 @@ export class KeyImport {
   /** Replaces an existing key, in one transaction if it is small. @param objects all objects of the new content */
   *#replace(objects: readonly PlainKey[]): Steps<void> {
     const last = objects.at(-1) as PlainKey;
-    const { key } = last;
-    const store = this.#store;
     // The old key may have expired while the objects arrived.
-    yield* store.removeBeforeCreation([key]) ?? [];
-    yield* this.#waitForOthers(key);
-    const writes = objects.flatMap((plain) => [...plainWrites(store, this.#access, plain)]);
-    if (writes.length > 1 || this.#isLarge(key)) return yield* this.#replaceInSteps(last, writes);
-    return store.transaction(() => {
-      finish(this.#delete(key));
-      for (const write of writes) write();
-      this.#complete(last);
-    });
+    yield* this.#store.removeBeforeCreation([last.key]) ?? [];
+    yield* this.#waitForOthers(last.key);
+    const writes = this.#writesOf(objects);
+    if (writes.length > 1 || this.#isLarge(last.key)) yield* this.#replaceInSteps(last, writes);
+    else this.#writePart(last, writes, 0);
+  }
+
+  #writesOf(objects: readonly PlainKey[]): (() => void)[] {
+    return objects.flatMap((plain) => [...plainWrites(this.#store, this.#access, plain)]);
   }
 
   /** Replaces a key whose old or new content is large. The parts were checked alone, and against each other. */
@@ -225,7 +229,9 @@ export class KeyImport {
     guard.checkWritable();
     guard.checkMemory();
     this.#keysInImport.add(last.key);
-    const steps = this.#rewrite(last, writes);
+    // The error must reach this caller, also if another one runs the remaining steps (`finishReplacements`).
+    const errors: unknown[] = [];
+    const steps = this.#rewriteOrRestore(last, writes, errors);
     replica.replacements.add(steps);
     try {
       do yield;
@@ -237,30 +243,69 @@ export class KeyImport {
       replica.replacements.delete(steps);
       this.#keysInImport.delete(last.key);
     }
+    if (errors.length > 0) throw errors[0];
+  }
+
+  /**
+   * Writes the old content again if the new one fails, because no check can foresee every error: a log can exceed the
+   * size limit of a key, and other writers continue. Adds errors to `errors` instead of throwing them.
+   */
+  *#rewriteOrRestore(last: PlainKey, writes: readonly (() => void)[], errors: unknown[]): Steps<void> {
+    const { key } = last;
+    const before = new SnapshotView(this.#access);
+    let hasChanged = false;
+    try {
+      for (const step of this.#rewrite(last, writes)) {
+        hasChanged = true;
+        yield step;
+      }
+    } catch (error) {
+      errors.push(error);
+    }
+    try {
+      // Without a pause, only the first transaction has run, and it was undone.
+      if (errors.length === 0 || !hasChanged) return;
+      const old = yield* listInSteps(readPlainKey(yield* before.accessInSteps(key), key));
+      const lastOld = old.at(-1);
+      if (lastOld === undefined || !isImportable(lastOld.type)) yield* this.#delete(key);
+      else yield* this.#rewrite(lastOld, this.#writesOf(old));
+    } catch (error) {
+      errors.push(error);
+    } finally {
+      before.close();
+    }
   }
 
   *#rewrite(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
-    const isLarge = this.#isLarge(last.key);
-    if (isLarge) yield* this.#delete(last.key);
-    for (const [i, write] of writes.entries()) {
-      this.#access.guard.withReservedMemory(() =>
-        this.#store.transaction(() => {
-          // The first write fails if a part of the old key remains. The transaction then undoes the deletion.
-          if (i === 0 && !isLarge) finish(this.#delete(last.key));
-          write();
-        }),
-      );
-      yield;
+    if (this.#isLarge(last.key)) yield* this.#delete(last.key);
+    for (let i = 0; i < writes.length; i++) {
+      if (i > 0) yield;
+      this.#access.guard.withReservedMemory(() => this.#writePart(last, writes, i));
     }
-    this.#complete(last);
   }
 
-  /** Deletes a key. If regions have created it as several types at the same time, deletes all of them. */
-  *#delete(key: string): Steps<void> {
+  /**
+   * Runs one of the writes that replace a key, in a transaction. The first one deletes the old key, or the part of it
+   * that others have written during its deletion. Later ones delete a key of another type that has arrived meanwhile.
+   */
+  #writePart(last: PlainKey, writes: readonly (() => void)[], i: number): void {
+    this.#store.transaction(() => {
+      finish(this.#delete(last.key, i === 0 ? undefined : last.type));
+      writes[i]?.();
+      if (i === writes.length - 1) this.#complete(last);
+    });
+  }
+
+  /**
+   * Deletes a key. If regions have created it as several types at the same time, deletes all of them.
+   * @param spared ends the deletion once readers see this type
+   */
+  *#delete(key: string, spared?: string): Steps<void> {
     const store = this.#store;
     let previous: TypeName | undefined;
     // A type can remain, such as a gauge with shares of other nodes.
     for (let type = store.type(key); type !== undefined && type !== previous; type = store.type(key)) {
+      if (type === spared) return;
       previous = type;
       yield* store.deleteInSteps(key);
     }
@@ -285,10 +330,13 @@ export class KeyImport {
     if (time !== NEVER) this.#store.expireAt(key, time);
   }
 
-  /** Whether deleting the key takes too long for one step. */
+  /**
+   * Whether deleting the key takes too long for one step. A presence never counts as large: only a transaction can undo
+   * its deletion.
+   */
   #isLarge(key: string): boolean {
     const type: TypeName | undefined = this.#store.type(key);
-    const handle: unknown = type === undefined ? undefined : this.#store.open(type, key);
+    const handle: unknown = type === undefined || !isImportable(type) ? undefined : this.#store.open(type, key);
     return handle instanceof ContainerHandle && handle.size() > MAX_TRANSACTION_WRITES;
   }
 }

@@ -5,6 +5,7 @@ import { finish } from '../../../src/base/steps.js';
 import { TURN_MS, TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import { engineOf } from '../../../src/store/engine.js';
+import { Log } from '../../../src/store/handles/log.js';
 import type { Store } from '../../../src/store/store.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
@@ -138,17 +139,84 @@ function afterCopyTo(target: string, change: () => void): void {
   onTestFinished(() => checks.mockRestore());
 }
 
+it('RENAME keeps the writes to a field under both names', async () => {
+  await call('HSET from text a number 100 replaced 100', 'HINCRBY from counter 100', 'HINCRBY from reset 100');
+  const [source, target] = [store.map('from'), store.map('to')];
+  afterCopyTo('to', () => {
+    for (const field of ['number', 'counter']) source.increment(field, 1);
+    source.assign({ text: 'b', replaced: '7', reset: 7 });
+    for (const field of ['number', 'counter', 'replaced', 'reset']) target.increment(field, 5);
+    target.set('text', 'c');
+  });
+  await call('RENAME from to');
+  expect(target.value()).toEqual({ text: 'c', number: '106', counter: 106, replaced: '105', reset: 105 });
+  expect(source.value()).toEqual({ text: 'b', replaced: '7', reset: 7 });
+});
+
+const NOW = Date.now();
+
 it.each<[string, (key: string) => void, (key: string) => unknown]>([
   ['sorted set', (key) => store.sorted(key).increment('a', 1), (key) => store.sorted(key).score('a')],
   ['counter', (key) => store.counter(key).increment(1), (key) => store.counter(key).value()],
   ['register', (key) => store.register(key).increment(1), (key) => store.register(key).get()],
   ['log', (key) => store.log(key).append('entry'), (key) => store.log(key).size()],
+  ['window', (key) => store.window(key).add(1, NOW), (key) => store.window(key).sum(NOW - 3_600_000, NOW + 60_000)],
   ['sketch', (key) => store.quantiles(key).add(5), (key) => store.quantiles(key).summary()?.count],
-])('RENAME of a %s counts each addition once', async (_, add, read) => {
-  add('from');
-  afterCopyTo('to', () => add('from'));
+])('a move of a %s counts each addition once, under both names and in every pause', async (_, add, read) => {
+  let [added, names] = [0, ['from']];
+  const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => {
+    if (store.type('from') === undefined) return false;
+    for (const key of names.filter((name) => store.type(name) !== undefined)) {
+      add(key);
+      added++;
+    }
+    return false;
+  });
+  onTestFinished(() => checks.mockRestore());
+  for (const command of ['RENAME from to', 'RENAMENX from to']) {
+    store.delete('to');
+    add('from');
+    added = 1;
+    await call(command);
+    expect([store.type('from'), read('to')]).toEqual([undefined, added]);
+    names = ['from', 'to'];
+  }
+});
+
+it('RENAME keeps the writes to fields and members that it has not copied yet', async () => {
+  for (let i = 1000; i < 2200; i++) {
+    store.map('map').set(`${i}`, '100');
+    store.sorted('sorted').set(`${i}`, 100);
+  }
+  const [map, sorted] = [store.map('new-map'), store.sorted('new-sorted')];
+  afterCopyTo(map.key, () => {
+    map.set('2198', 'mine');
+    map.increment('2199', 5);
+  });
+  expect(await call('RENAMENX map new-map')).toBe(1);
+  afterCopyTo(sorted.key, () => {
+    sorted.set('2198', 7);
+    sorted.increment('2199', 5);
+  });
+  expect(await call('RENAMENX sorted new-sorted')).toBe(1);
+  expect([map.get('2198'), map.get('2199'), sorted.score('2198'), sorted.score('2199')]).toEqual(['mine', 105, 7, 105]);
+});
+
+it.each([1, 1500])('RENAME of a log writes each entry once, although %i are appended meanwhile', async (later) => {
+  const [source, target] = [store.log('from', { cap: 10_000 }), store.log('to')];
+  const entries = Array.from({ length: 2500 + later }, (_, i) => i);
+  for (const entry of entries.slice(0, 2500)) source.append(entry);
+  afterCopyTo('to', () => {
+    for (const entry of entries.slice(2500)) source.append(entry);
+    store.expireAt('from', NOW + 3_600_000);
+    target.append(-1);
+  });
+  const append = vi.spyOn(Log.prototype, 'append');
+  onTestFinished(() => append.mockRestore());
   await call('RENAME from to');
-  expect([store.type('from'), read('to')]).toEqual([undefined, 2]);
+  expect(append.mock.contexts.filter((log) => (log as Log).key !== 'from').length).toBe(entries.length + 1);
+  expect(target.last(10_000).map(({ value }) => value)).toEqual([...entries, -1]);
+  expect([store.type('from'), engineOf(store).expiryTime('to')]).toEqual([undefined, NOW + 3_600_000]);
 });
 
 it('copies refuse a bounded counter and a gauge before they change anything', async () => {
@@ -239,6 +307,17 @@ it.each([
   await finishRename();
   expect(await other.reply()).not.toBeInstanceOf(Error);
   expect([await call('LLEN from'), await call('LLEN to')]).toEqual([0, length]);
+});
+
+it.each(['RENAME z a', 'LMOVE z a LEFT LEFT'])('%s does not save data from a FLUSHALL', async (move) => {
+  await call('SET a 1', 'SET b 1', 'RPUSH z 1');
+  const other = await RawClient.open(url);
+  const finishFlush = await pausedWhen(client, 'FLUSHALL', () => store.type('a') === undefined);
+  other.send(Buffer.concat([requestOf(['PING']), requestOf(move.split(' '))]));
+  await other.reply();
+  await finishFlush();
+  await other.reply();
+  expect(store.keys()).toEqual([]);
 });
 
 it('a write of another key does not wait for a RENAME', async () => {

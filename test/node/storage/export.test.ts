@@ -310,6 +310,49 @@ it('a replacement that has begun is completed although the memory is full and wr
   expect(steps.next().done).toBe(true);
 });
 
+/** A store whose key `k` is a set that takes several steps to delete. */
+function withLargeSet(): Engine {
+  const db = store();
+  for (let i = 0; i < 1200; i++) db.set('k').add(`${i}`);
+  return db;
+}
+
+it('a replacement succeeds although clients and other regions write the old key meanwhile', () => {
+  const [db, other] = [withLargeSet(), store('b')];
+  const members = Array.from({ length: 1200 }, (_, i) => [`${i}`, i]);
+  const steps = db.importKeys(true, false).add({ key: 'k', type: 'sorted', value: members });
+  while (db.set('k').size() === 1200) steps.next();
+  db.set('k').add('of a client');
+  while (db.type('k') !== 'sorted') steps.next();
+  other.counter('k').increment();
+  replicate(other, db);
+  finish(steps);
+  expect([db.sorted('k').size(), db.conflicts.size]).toEqual([1200, 0]);
+});
+
+it.each([false, true])('the old key returns if its replacement fails halfway (fenced: %s)', async (isFenced) => {
+  const db = withLargeSet();
+  db.expire('k', 5000);
+  const before = await exported(db);
+  // Each part of the log fits, but not all of them.
+  db.replica.maxCellBytes = 200_000;
+  const value = Array.from({ length: 3000 }, () => [NOW, 'x'.repeat(100)]);
+  const steps = db.importKeys(true, false).add({ key: 'k', type: 'log', cap: 5000, value });
+  while (db.type('k') !== 'log') steps.next();
+  if (isFenced) db.fence(new MerganserError('EVICTED', 'refused'));
+  expect(() => finish(steps)).toThrow(expect.objectContaining({ code: 'VALUE_TOO_LARGE' }));
+  expect([await exported(db), db.replica.unmergedCells]).toEqual([before, 0]);
+});
+
+it('a large map remains if its replacement would overflow the sum that a field had before', async () => {
+  const db = store();
+  for (let i = 0; i < 1200; i++) db.map('k').set(`${i}`, i);
+  db.map('k').increment('sum', 2 ** 52);
+  const before = await exported(db);
+  await expect(importKeys(db, bytesOf(before), { replace: true, dryRun: false })).rejects.toThrow('safe integers');
+  expect(await exported(db)).toBe(before);
+});
+
 it('a key that was deleted after an incomplete import, and created again, exists', async () => {
   const db = store();
   const line = JSON.stringify({ key: 'k', type: 'set', value: ['a'], more: true });

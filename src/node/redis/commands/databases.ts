@@ -110,7 +110,10 @@ function* exchange(context: Context, [first, second]: readonly [string, string])
       names.add(name);
       yield;
     });
-  for (const name of names) yield* exchangeKeys(context, [first + name, second + name]);
+  for (const name of names) {
+    yield* exchangeKeys(context, [first + name, second + name]);
+    yield;
+  }
 }
 
 function* exchangeKeys(context: Context, [first, second]: readonly [string, string]): Steps<void> {

@@ -1,5 +1,5 @@
 /** Commands for keys of any type, except their expiry (expiry.ts). */
-import { databaseOfWord, DATABASES, markOf } from '../../../base/databases.js';
+import { databaseOf, databaseOfWord, DATABASES, markOf } from '../../../base/databases.js';
 import type { Steps } from '../../../base/steps.js';
 import type { Engine } from '../../../store/engine.js';
 import type { Client } from '../client.js';
@@ -169,13 +169,20 @@ function* move(context: Context, from: string, to: string, replaces: boolean): S
   return from === to || (yield* moveKey(context, from, to, replaces));
 }
 
-/** Deletes the keys of databases, except those that belong to connected clients: gauges and presences. */
-function* flush({ store, strings, reply }: Context, request: Request, databases: readonly number[]): Steps<void> {
+/**
+ * Deletes the keys of databases, except those that belong to connected clients: gauges and presences. It holds all their
+ * keys. Otherwise a command such as RENAME or LMOVE could move data to a key that it has already passed.
+ */
+function* flush(context: Context, request: Request, databases: readonly number[]): Steps<void> {
+  const { store, strings, server, client, reply } = context;
   if (!request.endsWithOptional(1, 'sync', 'async')) throw syntaxError();
-  for (const database of databases)
-    yield* forEachKey(store, database, markOf(database), function* (key) {
-      if (hasOwnContent(store, key)) yield* strings.deleteInSteps(key);
-    });
+  function* deleteKeys(): Steps<void> {
+    for (const database of databases)
+      yield* forEachKey(store, database, markOf(database), function* (key) {
+        if (hasOwnContent(store, key)) yield* strings.deleteInSteps(key);
+      });
+  }
+  yield* server.heldKeys.hold(client, (key) => databases.includes(databaseOf(key)), deleteKeys());
   reply.ok();
 }
 
