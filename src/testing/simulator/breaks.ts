@@ -126,6 +126,31 @@ export const BREAKS: Readonly<Record<string, Break>> = {
       ghosts.collect = () => collect(vv, vv);
     },
   },
+  'collect-in-transfer': {
+    bug: 'a ghost is dropped although a bulk transfer has sent its cell, whose old state then undoes a later write',
+    bias: {
+      types: ['map'],
+      faults: ['stall in a transfer'],
+      shape: 'mesh',
+      nodes: 4,
+      steps: 300,
+      writePercent: 30,
+      faultPercent: 20,
+      times: {
+        sliceCells: 1,
+        lightCells: 1,
+        fragmentBytes: 10_000,
+        lateAfterMs: 20,
+        heartbeatMs: 10,
+        maxInFlight: 256,
+        scrubMs: Infinity,
+      },
+    },
+    from: 98,
+    introduce: ({ store: { replica } }) => {
+      replica.isInTransfer = () => false;
+    },
+  },
   'collect-unstable': {
     bug: 'the base of a counter reset is dropped once the connected peers have it, although other members lack it',
     bias: { types: ['counter'], faults: ['crash', 'cut', 'break'], shape: 'mesh' },

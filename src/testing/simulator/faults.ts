@@ -66,6 +66,8 @@ export function applyFault(fault: Fault, world: World): boolean {
       world.setWritable(end, random.chance(50));
       return true;
     }
+    case 'stall in a transfer':
+      return stallInTransfer(world);
     case 'pause':
       return world.pause(random.below(world.nodes), world.now + random.between(20, 400));
     case 'crash':
@@ -99,6 +101,17 @@ export function applyFault(fault: Fault, world: World): boolean {
     case 'rollback':
       return false; // caused by the workload
   }
+}
+
+/** Blocks the sender of a chunk that is in transit, and ends about a third of the earlier stalls. */
+function stallInTransfer(world: World): boolean {
+  const { network, random } = world;
+  const ends = network.connections.flatMap((connection) => connection.ends);
+  const receiving = ends.filter(({ incoming }) => incoming.some(({ bytes }) => plain(bytes)[0] === CHUNK));
+  if (receiving.length === 0) return false;
+  for (const end of ends) if (random.chance(30)) world.setWritable(end, true);
+  world.setWritable(network.other(random.pick(receiving)), false);
+  return true;
 }
 
 function randomOpenEnd({ network, random }: World): ConnectionEnd | undefined {

@@ -45,6 +45,9 @@ export const FAULTS = [
 /** Lets a node restart with an older state of its data folder. In worlds with this fault, every node has a folder. */
 export const OLD_DISK: Fault = 'old disk';
 
+/** Blocks a link in the middle of a bulk transfer, while other nodes bring the same changes to its receiver. */
+const STALL: Fault = 'stall in a transfer';
+
 const SNAPSHOTS = ['stale snapshot', 'crash after snapshot'] as const;
 
 /** Faults that lose messages on a connection, which then breaks. */
@@ -53,7 +56,7 @@ export const LOSSY = ['drop', 'nack storm'] as const;
 /** Faults after which a process can continue although the others consider it ended. */
 export const DIVERGING = ['twin', 'stale snapshot', 'crash after snapshot', 'evict', 'leave', 'old disk'] as const;
 
-export type Fault = (typeof FAULTS)[number] | 'old disk';
+export type Fault = (typeof FAULTS)[number] | 'old disk' | 'stall in a transfer';
 
 export interface Key {
   readonly type: TypeName;
@@ -187,8 +190,9 @@ function drawFaults(random: Random, bias: Bias | undefined): Set<Fault> {
   if (bias === undefined && random.chance(10)) return new Set();
   const faults = new Set<Fault>(bias?.faults ?? FAULTS.filter(() => random.chance(40)));
   if (faults.has('clock refused')) faults.delete('clock jump');
-  // Nodes have either snapshots or data folders. This choice draws no random number, so that known seeds keep their
-  // worlds.
+  // The next two choices draw no random number, so that known seeds keep their worlds.
+  if (bias === undefined && faults.has('crash in a transfer') && !faults.has('slow link')) faults.add(STALL);
+  // Nodes have either snapshots or data folders.
   if (bias === undefined && faults.has('stop') && !SNAPSHOTS.some((fault) => faults.has(fault))) faults.add(OLD_DISK);
   return faults;
 }
