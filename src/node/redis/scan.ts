@@ -178,9 +178,14 @@ interface Found {
  */
 function* pageOf(found: readonly Found[], next: number, { pattern, count }: ScanOptions): Steps<Page> {
   const names: string[] = [];
-  for (const [i, { position, name }] of found.entries()) {
-    if (names.length >= count && position !== found[i - 1]?.position) return { next: position, names };
-    if (pattern === undefined || pattern.matches(name)) names.push(name);
+  let last = NO_CURSOR;
+  for (const { position, name } of found) {
+    // Not `position` itself: that would reveal the hash of a key which the client may have no permission to read.
+    if (names.length >= count && position !== last) return { next: last + 1, names };
+    if (pattern === undefined || pattern.matches(name)) {
+      names.push(name);
+      last = position;
+    }
     if (pattern !== undefined) yield;
   }
   return { next, names };

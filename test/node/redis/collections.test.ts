@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { markOf } from '../../../src/base/databases.js';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { Cells } from '../../../src/store/cells.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 
@@ -165,6 +166,13 @@ it('SCAN lists keys that get another type meanwhile, and continues at another no
     if (pages === 2) await client.call('MSET', ...names.flatMap((name) => [name, 'text']));
   }
   expect(found.sort()).toEqual(names.toSorted());
+});
+
+it('the cursor of SCAN reveals no hash of a key that the pattern omits', async () => {
+  const { store, client } = await aNodeWithClient();
+  for (let i = 0; i < 100; i++) store.increment(i < 5 ? `mine${i}` : `secret${i}`);
+  const [cursor, [name]] = (await client.call('SCAN', '0', 'MATCH', 'mine*', 'COUNT', '1')) as [string, [string]];
+  expect(Number(cursor)).toBe((new Cells().hashOfKey(name) >>> 0) + 1);
 });
 
 const LIST = ['LRANGE', 'l', '0', '-1'];
