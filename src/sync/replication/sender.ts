@@ -167,7 +167,7 @@ export class Sender {
     if (link === undefined) return;
     const stream = this.#stream(link);
     const result = this.#bulk.step(link, stream, now);
-    if (result === 'must restart') this.#beginFullEpoch(link, stream, now);
+    if (result === 'must restart') this.#restartEpoch(link, stream, now);
   }
 
   /** Whether a bulk transfer to the peer is in progress and has fewer than `cells` cells left. */
@@ -226,7 +226,7 @@ export class Sender {
     const needsFullFrame = !base.covers(this.#replica.ghostFloor);
     if (needsFullFrame) {
       // A full frame must be the first of its epoch.
-      if (stream.seq > 0) this.#beginFullEpoch(link, stream, now);
+      if (stream.seq > 0) this.#restartEpoch(link, stream, now);
     } else {
       stream.feedPosition = sent.scanFrom(feedPosition, wanted, base, this.#checkpoints);
       this.#skipKnownCells(stream);
@@ -257,7 +257,7 @@ export class Sender {
   }
 
   /** Starts an epoch at the beginning of the changes feed. Its first frame is a full one if the peer needs that. */
-  #beginFullEpoch(link: Link, stream: SendStream, now: number): void {
+  #restartEpoch(link: Link, stream: SendStream, now: number): void {
     const hasAbandoned = this.#bulk.abandon(link);
     stream.rewind(stream.sent.vv, stream.epoch + 1, 0, now, hasAbandoned);
   }
