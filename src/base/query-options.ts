@@ -1,7 +1,7 @@
 /**
- * Separates the options of a query from its conditions. An option that is undefined is omitted. A condition that is
- * undefined is refused, because without it the query would concern all documents: `take({ id: request.id })` would hand
- * out any document if the request has no id.
+ * Separates the options of a query from its conditions. An option that is undefined is omitted, except that `after`
+ * with an order selects the first page. A condition that is undefined is refused, because without it the query would
+ * concern all documents: `take({ id: request.id })` would hand out any document if the request has no id.
  */
 import { checkOptions, isPlainObject, withoutUndefined } from './argument.js';
 import { MerganserError } from './error.js';

@@ -55,8 +55,10 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       permissions.checkAll('read', documentPrefix(readCollectionOperand(operation).name));
       return;
     case Op.store.declareCollection: {
-      const { name, ttl, backing, replaces = false } = readCollectionOperand(operation);
+      const { name, ttl, backing, unique, replaces = false } = readCollectionOperand(operation);
       permissions.checkAll('write', documentPrefix(name));
+      // Refused writes reveal which values other documents have in the fields of a unique index.
+      if (unique !== undefined) permissions.checkAll('read', documentPrefix(name));
       // An expiry deletes documents, also those that others write. A new policy can end an expiry or a backing store.
       if (ttl !== undefined || replaces) permissions.checkAll('delete', documentPrefix(name));
       if (backing !== undefined) checkBacking(permissions, name, backing);

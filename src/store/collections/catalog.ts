@@ -4,7 +4,7 @@
  * identified by the number of its map's cell. Beyond 10,000 collections, a new one replaces another
  * (listed-collections.ts).
  *
- * The catalog reads the changes feed (changes.ts), as a peer does. So writes cost nothing more, and one mechanism
+ * The catalog reads the changes feed (changes.ts), as a peer does. So a write need not update it, and one mechanism
  * covers everything that changes a document: local writes, merged frames, expiry, rollback and repair. Queries first
  * bring the catalog up to date, which costs a microsecond or two per document that changed since the last query or
  * step.

@@ -157,8 +157,8 @@ export function checkQuery(query: object): CheckedQuery {
 /** Like `checkQuery`, for counting all documents that fulfil the conditions. Errors: BAD_ARGUMENT. */
 export function checkCountQuery(query: object = NO_OPTIONS): CheckedQuery {
   const checked = checkQuery(query);
-  if (checked.limit === Number.POSITIVE_INFINITY && checked.after === undefined)
-    return { ...checked, order: undefined };
+  if (checked.limit === Number.POSITIVE_INFINITY && (checked.after ?? undefined) === undefined)
+    return { ...checked, order: undefined, after: undefined };
   throw new MerganserError('BAD_ARGUMENT', 'count has no limit and no pages; omit limit and after, or use find');
 }
 

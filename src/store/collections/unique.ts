@@ -59,8 +59,10 @@ export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], w
       const index = catalog.completeIndex(collection, names);
       if (index?.visit(key, undefined, false, (other) => other === document || !documents.isShown(other)) !== false)
         continue;
-      // Without the id of the other document, which the writer may have no permission to read.
-      const values = names.map((name, i) => `${name} ${describeValue(key[i])}`).join(' and ');
+      // The writer may have no permission to read, so the message has only values that it has sent.
+      const values = fields
+        .map((field, i) => (isWritten(field) ? `${field.name} ${describeValue(key[i])}` : `the same ${field.name}`))
+        .join(' and ');
       throw new MerganserError('UNIQUE_VIOLATION', `another document of ${collection} has ${values}`);
     }
   }
@@ -85,8 +87,11 @@ function addedKeys(
   const hasSameOthers = fields.every(({ isList }, i) => isList || isSameInIndex(before[i], after[i]));
   const list = fields.findIndex(({ isList }) => isList);
   if (list < 0) return hasSameOthers || !after.every(isPresent) ? [] : [checkKey(fields, after)];
+  const value = after[list];
+  if (isPresent(value) && !Array.isArray(value) && (Array.isArray(before[list]) || !isSameInIndex(before[list], value)))
+    throw new MerganserError('BAD_VALUE', `${fields[list]?.name} has a unique index, so it takes an array or null`);
   const known = new Set(hasSameOthers ? elementsOf(before[list]) : []);
-  const added = elementsOf(after[list]).filter((element) => !known.has(element));
+  const added = elementsOf(value).filter((element) => !known.has(element));
   if (added.length > MAX_ELEMENTS)
     throw new MerganserError(
       'BAD_VALUE',

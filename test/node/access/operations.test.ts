@@ -90,6 +90,11 @@ it('declaring that documents expire needs the permission to delete them', async 
   await expect(db.collection('calls').configure({ ttl: 1 })).rejects.toMatchObject(REFUSED);
 });
 
+it('declaring a unique index needs the permission to read the documents', async () => {
+  const { db } = await aLimitedClient(['write:calls:*']);
+  await expect(db.collection('calls', { unique: ['pin'] }).set('c1', { pin: 1 })).rejects.toMatchObject(REFUSED);
+});
+
 it('each HTTP request for data needs a permission for its keys', async () => {
   const node = await aClosedNode();
   node.store.collection('docs').set('1', DOCUMENT);

@@ -83,6 +83,7 @@ it('a loop over pages can begin with an undefined `after`', () => {
   const rest = items.find({ order: 'rank', after: first.at(-1) });
   expect([...first, ...rest].map(({ id }) => id).join('')).toBe('abcdef');
   expect(items.find({ after: undefined })).toHaveLength(6);
+  expect(items.count({ order: 'rank', after: undefined })).toBe(6);
 });
 
 it('a page begins after a document that was deleted or changed meanwhile', () => {

@@ -40,7 +40,7 @@ describe('a unique index', () => {
       expect(code(write)).toBe('UNIQUE_VIOLATION');
     expect(db.dot).toBe(dot);
     const take = (): unknown => users.take({ team: 'b' }, { set: { team: 'a' }, atLeastOnce: true });
-    expect(take).toThrow('another document of users has team "a" and place.desk 1');
+    expect(take).toThrow('another document of users has team "a" and the same place.desk');
     expect(users.get('u3')).toEqual({ team: 'b', place: { desk: 1 } });
   });
 
@@ -78,7 +78,14 @@ describe('a unique index', () => {
   it('refuses values that no look-up could name', () => {
     const users = usersIn();
     const phones = Array.from({ length: 1001 }, (_, i) => `${i}`);
-    for (const doc of [{ email: ['a'] }, { email: 'a'.repeat(1025) }, { phones: [{}] }, { phones }, { email: NaN }])
+    for (const doc of [
+      { email: ['a'] },
+      { email: 'a'.repeat(1025) },
+      { phones: [{}] },
+      { phones: 'one' },
+      { phones },
+      { email: NaN },
+    ])
       expect(code(() => users.set('u3', doc))).toBe('BAD_VALUE');
   });
 
