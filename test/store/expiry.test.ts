@@ -11,9 +11,9 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 
 /** A store whose clock the test moves, in steps of the driver. */
-function timed(): { db: Engine; pass: (ms: number) => void; setClock: (ms: number) => void } {
+function timed(firstOffset = 0): { db: Engine; pass: (ms: number) => void; setClock: (ms: number) => void } {
   let now = 0;
-  let offset = 0;
+  let offset = firstOffset;
   const db = new Engine({ node: 'a', incarnation: 1, clock: () => START + now + offset });
   const pass = (ms: number): void => {
     for (const end = now + ms; now < end;) {
@@ -297,6 +297,21 @@ describe('an expiry', () => {
 });
 
 describe('a clock that is set', () => {
+  it.each([HOUR, -100_000 * HOUR])(
+    'right while the node starts, after an error of %i ms, lets keys expire',
+    (error) => {
+      const { db, pass, setClock } = timed(error);
+      db.increment('old', 1, { expireAt: START + error + 2 * HOUR });
+      setClock(-error);
+      pass(200);
+      db.increment('short', 1, { ttl: 500 });
+      db.increment('long', 1, { expireAt: START + MINUTE });
+      pass(1000);
+      expect(db.keys().filter((key) => key !== 'old')).toEqual(['long']);
+      expect(db.replica.expiryIndex.mayHideKeys).toBe(false);
+    },
+  );
+
   it.each([-60 * MINUTE, 60 * MINUTE])('by %i ms neither ends keys early nor brings them back', (jump) => {
     let [now, offset] = [0, 0];
     const db = new Engine({ node: 'a', incarnation: 1, clock: () => START + now + offset });

@@ -72,6 +72,8 @@ export interface UnadoptedTime {
   readonly dot: number;
   /** How far the new time is ahead, in milliseconds. */
   offset: number;
+  /** The earliest new time at which this node has set an expiry, in milliseconds since 1970. */
+  since: number;
 }
 
 export class ExpiryIndex {
@@ -93,7 +95,7 @@ export class ExpiryIndex {
   constructor(replica: ReplicaParts, wall: () => number) {
     this.#replica = replica;
     this.clock = new SteadyClock(wall);
-    this.#deadlines = new Deadlines(wall());
+    this.#deadlines = new Deadlines(this.clock.createdAt);
   }
 
   get bytes(): number {
@@ -160,8 +162,9 @@ export class ExpiryIndex {
       const { cluster, self, vv } = this.#replica;
       // Another node has the old time too, so the new time is probably wrong.
       if (this.clock.isContradicted || cluster.confirmsTime(now)) return now;
-      this.unadoptedTime = { actor: self, dot: vv.get(self), offset };
+      this.unadoptedTime = { actor: self, dot: vv.get(self), offset, since: now + offset };
     }
+    this.unadoptedTime.since = Math.min(this.unadoptedTime.since, now + offset);
     return now + offset;
   }
 
@@ -175,6 +178,16 @@ export class ExpiryIndex {
     const slot = this.expirySlotOf(expiryCell);
     const followsNewTime = slot !== NO_SLOT && slots.actor(slot) === actor && slots.dot(slot) > dot;
     return followsNewTime ? now + offset : now;
+  }
+
+  /**
+   * Whether an expiry time has passed only by a new time that may still prove wrong. False for a time that this node
+   * may have set by the new time, because such a key does expire.
+   */
+  isInDoubt(time: number): boolean {
+    const { offset } = this.clock;
+    const now = this.clock.now();
+    return now < time && time <= now + offset && time < (this.unadoptedTime?.since ?? NEVER);
   }
 
   /** Must be called several times per second. @param now milliseconds of a monotonic clock */

@@ -7,6 +7,9 @@
  * Example: at 12:00, the wall clock is set to 13:00 by mistake. For this clock it is still 12:00, so a key that expires
  * at 12:30 stays for half an hour. If the clock of another node also shows 13:00, this clock adopts 13:00.
  *
+ * Before the first `update` there is no monotonic time, so a jump is adopted at once: time servers often correct the
+ * wall clock while a node starts.
+ *
  * Invariant: the time never decreases, except when a new time is adopted.
  * Cost: one call of the wall clock per reading.
  */
@@ -29,10 +32,13 @@ export class SteadyClock {
   isContradicted = false;
   /** The last result of `now`. */
   #latest = 0;
+  /** The wall clock when this clock was created. */
+  readonly createdAt: number;
 
   /** @param wall milliseconds since 1970 */
   constructor(wall: () => number) {
     this.#wall = wall;
+    this.createdAt = wall();
   }
 
   /** Milliseconds since 1970. */
@@ -64,9 +70,15 @@ export class SteadyClock {
    */
   update(now: number, isConfirmed: (time: number, since?: number) => boolean): boolean {
     const wall = this.#wall();
-    const expected = this.#time === undefined ? wall : this.#time + now - this.#monotonic;
+    const expected = this.#time === undefined ? undefined : this.#time + now - this.#monotonic;
     this.#monotonic = now;
     this.#time = wall;
+    if (expected === undefined) {
+      // A slow start looks like a jump too, which only makes the caller schedule its keys again.
+      const mayHaveJumped = !isNear(wall, this.createdAt) || this.#latest > wall + JUMP_MS;
+      if (mayHaveJumped) this.#latest = wall;
+      return mayHaveJumped;
+    }
     if (isNear(wall, expected)) {
       this.#jumpedAt = undefined;
       this.isContradicted = false;
