@@ -292,6 +292,7 @@ export class NodeParts {
         const vv = this.engine.replica.vv.clone();
         return () => this.replicator.membership.members.membersLacking(vv).length === 0;
       },
+      recordFailed: (error) => this.internalErrors.reportTask(error),
       uploadFailed: (bucket, key, { code, message }) =>
         log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
       orderUnprotected: (bucket, key, cause) =>

@@ -27,7 +27,7 @@ import type { BlobSource } from './fetches.js';
 import { KnownObjects } from './known-objects.js';
 import type { ListOptions, ObjectPage, Purpose, StoredHeaders } from './object-store.js';
 import type { BackedRecord, Records } from './records.js';
-import type { Blob } from './slices/slice.js';
+import { type Blob, checkBlobSize } from './slices/slice.js';
 import { within } from './within.js';
 import { timestampIn, withoutTimestamp } from './write-order.js';
 
@@ -227,6 +227,7 @@ export class BackedCache {
       if (wantsBytes) content = await backing.read(key, 0, undefined, request.signal);
       else info = await backing.info(key, request.signal);
       info ??= content?.info;
+      if (info !== undefined) checkBlobSize(info.size);
       // An empty object has no bytes that blob-checks.ts could compare with its MD5.
       if (info?.size === 0 && (info.md5 ?? MD5_OF_NOTHING) !== MD5_OF_NOTHING)
         throw new Error(`it sent no bytes for ${key}, which has the MD5 ${info.md5}`);

@@ -83,8 +83,8 @@ export class BackedCollections {
   readonly #requested = new Set<string>();
   /** Collects the keys of changed documents. Undefined while no collection has a bucket. */
   #changes: ChangedKeys | undefined;
-  /** Documents whose saved record has changed since the last `follow`. */
-  readonly #withChangedRecord = new Set<string>();
+  /** Further documents for the next `follow`: their saved record has changed, or their expiry is in doubt. */
+  readonly #toExamine = new Set<string>();
   /** The saved records of this node's documents that consist of deletion markers only. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
   #hasNewPolicy = true;
@@ -204,7 +204,7 @@ export class BackedCollections {
 
   /** Must be called when the record of a saved document has changed. */
   noteRecord(key: string): void {
-    if (this.#changes !== undefined) this.#withChangedRecord.add(key);
+    if (this.#changes !== undefined) this.#toExamine.add(key);
   }
 
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
@@ -245,9 +245,9 @@ export class BackedCollections {
     if (hasNewBuckets || hasNewOwners) await this.#examineAll();
     const turn = new Turn();
     if (this.#changes === undefined || store.isFenced) return;
-    const withChangedRecord = [...this.#withChangedRecord];
-    this.#withChangedRecord.clear();
-    await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...withChangedRecord]));
+    const further = [...this.#toExamine];
+    this.#toExamine.clear();
+    await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...further]));
   }
 
   /** Updates `#buckets` and `#changes` from the policies. Returns whether the bucket of any collection has changed. */
@@ -346,11 +346,22 @@ export class BackedCollections {
     const versions = records.saved(bucket, key).values();
     const md5 = objectAt(store, key)?.md5;
     if (md5 !== undefined) return versions.length === 0 || versions.some((record) => record.md5 !== md5);
-    // The document is gone. Only a deletion must be saved, not an eviction from a cache or an expiry.
-    const now = Math.max(Date.now(), store.replica.expiryIndex.clock.now());
+    // The document is gone. Only a deletion must be saved, not an eviction from a cache or an expiry. If either clock
+    // has passed the expiry time, a deletion looks like an expiry; see `#isExpiryInDoubt`.
+    const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
     const mayBeEvicted = store.replica.caches?.holds(key) === true && versions.some(({ isRegister }) => isRegister);
     const mayBeExpired = versions.some(({ expires = Number.POSITIVE_INFINITY }) => expires <= now);
     return !versions.every(isMarker) && !mayBeEvicted && !mayBeExpired;
+  }
+
+  /**
+   * Whether a document that is gone counts as expired only because the wall clock has jumped ahead. Its saved record
+   * then stays: it counts as deleted if the clock is corrected, and as expired if the new time is adopted.
+   */
+  #isExpiryInDoubt(bucket: string, key: string): boolean {
+    const { store, records } = this.#storage;
+    const versions = records.saved(bucket, key).values();
+    return versions.some(({ expires }) => expires !== undefined && store.replica.expiryIndex.isInDoubt(expires));
   }
 
   /** Passes the present version of a document to its bucket. */
@@ -362,6 +373,7 @@ export class BackedCollections {
     // Read first, because the document can expire at any moment.
     const expires = store.expiryTime(key);
     const object = objectAt(store, key);
+    if (object === undefined && this.#isExpiryInDoubt(bucket, key)) return void this.#toExamine.add(key);
     const mustSend = this.#isUnsaved(bucket, key) || (isRequested && object !== undefined);
     if (!mustSend) return this.#noteSaved(bucket, key, object, expires);
     if (object !== undefined && object.bytes.length > MAX_DOCUMENT_BYTES)

@@ -102,6 +102,8 @@ export interface ObjectsOptions {
   readonly caughtUp: () => Promise<boolean>;
   /** Returns a function that tells whether all members have received the records that this node has now. */
   readonly trackDelivery: () => () => boolean;
+  /** Receives the errors that a changed record causes in the background. A restored backup can contain any value. */
+  readonly recordFailed: (error: unknown) => void;
   /** Receives the changes that could not be written to a backing store. upload-queue.ts says how often. */
   readonly uploadFailed?: (bucket: string, key: string, error: MerganserError) => void;
   /** Receives the reasons for which changes go to a backing store without a condition. write-order.ts says how often. */
@@ -199,7 +201,13 @@ export class Objects implements ObjectStore {
 
   /** Begins to follow the records. Call it once the node has read its disk. */
   async start(): Promise<void> {
-    this.#records.watchObjects((kind, bucket, key) => this.#recordChanged(kind, bucket, key), this.#stopped.signal);
+    this.#records.watchObjects((kind, bucket, key) => {
+      try {
+        this.#recordChanged(kind, bucket, key);
+      } catch (error) {
+        this.#options.recordFailed(error);
+      }
+    }, this.#stopped.signal);
     for (const backed of this.#backed.values()) await backed.start();
   }
 

@@ -90,7 +90,8 @@ export class PartUploads implements Uploads {
     // Refuses an invalid key before its parts arrive.
     this.#storage.checkTarget(bucket, key);
     this.#records.object(bucket, key);
-    const record = { key, created: this.#storage.now(), headers };
+    // After a jump of the wall clock either time may prove right, and the earlier one could end the upload too soon.
+    const record = { key, created: Math.max(this.#storage.now(), this.#records.steadyTime()), headers };
     // Listings are ordered by id, and clients expect the oldest upload of a key first.
     const id = `${record.created.toString(16).padStart(TIME_DIGITS, '0')}-${randomUUID()}`;
     this.#records.write(() => this.#records.upload(bucket, id).set(record));
@@ -223,7 +224,7 @@ export class PartUploads implements Uploads {
   async abortAbandoned(bucket: string): Promise<void> {
     try {
       for (const { id, created } of await this.list(bucket))
-        if (this.#storage.now() - created >= ABANDONED_MS) await this.abort(bucket, id);
+        if (this.#records.steadyTime() - created >= ABANDONED_MS) await this.abort(bucket, id);
     } catch (error) {
       // Another node was faster, or this one stops. The next call continues.
       if (!(error instanceof MerganserError)) throw error;

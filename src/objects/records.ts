@@ -15,6 +15,7 @@
  */
 import { checkBucket } from '../base/bucket-name.js';
 import { MerganserError } from '../base/error.js';
+import { HybridClock } from '../base/hlc.js';
 import { MAX_KEY_BYTES } from '../base/limits.js';
 import { fitsInBytes, isWellFormed } from '../base/text.js';
 import type { Engine } from '../store/engine.js';
@@ -96,6 +97,7 @@ type AnyRecord = Partial<Pick<ObjectRecord, 'blobs'> & Pick<PartRecord, 'blob'>>
 
 export class Records {
   readonly #store: Engine;
+  readonly #steadyTimestamps = new HybridClock(() => this.steadyTime());
 
   constructor(store: Engine) {
     this.#store = store;
@@ -106,9 +108,17 @@ export class Records {
     return this.#store.isFenced;
   }
 
-  /** A new hybrid timestamp: later than those of all writes that this node has made or received (base/hlc.ts). */
+  /** Whole milliseconds since 1970, without the unconfirmed jumps of the wall clock (store/expiry/steady-clock.ts). */
+  steadyTime(): number {
+    return Math.floor(this.#store.replica.expiryIndex.clock.now());
+  }
+
+  /**
+   * A new hybrid timestamp: later than those of all writes that this node has made or received (base/hlc.ts). It does
+   * not follow an unconfirmed jump back of the wall clock, because older changes would then seem to be later.
+   */
   nextTimestamp(): number {
-    return this.#store.replica.clock.next();
+    return Math.max(this.#steadyTimestamps.next(), this.#store.replica.clock.next());
   }
 
   bucket(bucket: string): Register<{ readonly created: number }> {
@@ -134,7 +144,7 @@ export class Records {
 
   /**
    * Calls `changed` after a record has changed, here or at another node, until the signal is aborted. Many changes are
-   * reported over several turns of the event loop, so that clients are served in between.
+   * reported over several turns of the event loop, so that clients are served in between. `changed` must not throw.
    */
   watchObjects(changed: (kind: RecordKind, bucket: string, key: string) => void, signal: AbortSignal): void {
     const names = new Set<string>();

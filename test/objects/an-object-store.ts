@@ -15,14 +15,13 @@ export const plain: PutOptions = { headers: {}, signal: never };
 
 type Replication = 'cluster' | 'isReady' | 'hasMembers' | 'caughtUp' | 'trackDelivery';
 
-export interface Storage extends Partial<Pick<ObjectsOptions, Replication | 'orderUnprotected'>> {
+export interface Storage extends Partial<Pick<ObjectsOptions, Replication | 'orderUnprotected' | 'recordFailed'>> {
   readonly store?: Engine;
   /** Undefined for a storage in memory. */
   readonly folder?: string;
   readonly memoryBytes?: number;
   readonly diskBytes?: number;
   readonly maxCached?: number;
-  readonly now?: () => number;
   readonly backed?: readonly BackedBucketOptions[];
 }
 
@@ -33,20 +32,23 @@ export async function objectStore({
   memoryBytes = 64 << 20,
   diskBytes = Number.POSITIVE_INFINITY,
   maxCached = 1000,
-  now = Date.now,
   backed = [],
   isReady = () => true,
   ...others
 }: Storage = {}): Promise<Objects> {
   const disk = folder === undefined ? undefined : await DiskTier.open(folder, diskBytes, maxCached);
   const slices = new Slices({ disk, memoryBytes, maxCached });
-  const alone = {
+  const defaults = {
+    now: () => store.replica.clock.wall,
+    recordFailed: (error: unknown) => {
+      throw error;
+    },
     saved: () => Promise.resolve(false),
     hasMembers: () => false,
     caughtUp: () => Promise.resolve(true),
     trackDelivery: () => () => true,
   };
-  const objects = new Objects({ store, copies: 1, slices, backed, maxCached, now, isReady, ...alone, ...others });
+  const objects = new Objects({ store, copies: 1, slices, backed, maxCached, isReady, ...defaults, ...others });
   await objects.buckets.create('box');
   return objects;
 }

@@ -258,7 +258,8 @@ describe('an object that is uploaded in parts', () => {
 
   it('is aborted if it is not complete after a week', async () => {
     let now = 0;
-    const objects = await objectStore({ now: () => now, memoryBytes: 1000 });
+    const store = new Engine({ node: 'a', incarnation: 1, clock: () => now });
+    const objects = await objectStore({ store, memoryBytes: 1000 });
     const { id } = await objects.uploads.create('box', 'a', {});
     await objects.uploads.putPart('box', id, 1, inChunks(bytesOf(1000)), plain);
     for (const [days, uploads] of [[6, 1] as const, [7, 0] as const]) {

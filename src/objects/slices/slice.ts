@@ -13,6 +13,8 @@ import { crc32 } from 'node:zlib';
 export const SLICE_BYTES: number = 4 << 20;
 export const CHECKSUM_BYTES = 4;
 export const MAX_SEALED_BYTES: number = SLICE_BYTES + CHECKSUM_BYTES;
+/** 5 TB. Nodes list the slices of a blob in memory, and one of this size has more than a million. */
+const MAX_BLOB_BYTES: number = 5 * 2 ** 40;
 
 /**
  * How firmly a node stores a slice:
@@ -71,7 +73,14 @@ export function isSliceName(text: string): boolean {
   return /^[0-9a-f]{32}\.\d{1,8}$/.test(text);
 }
 
+/** Throws if no blob can have this size, which comes from a backing store or a restored backup. */
+export function checkBlobSize(size: number): void {
+  if (!Number.isInteger(size) || size < 0 || size > MAX_BLOB_BYTES)
+    throw new RangeError(`an object has the size ${size}, not 0 to ${MAX_BLOB_BYTES} bytes`);
+}
+
 export function sliceNamesOf(blob: Blob): string[] {
+  checkBlobSize(blob.size);
   return Array.from({ length: sliceCount(blob) }, (_, index) => sliceName(blob.id, index));
 }
 
