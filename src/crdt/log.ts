@@ -48,14 +48,17 @@ export type { Entry };
 /** The encoding combines the lift with a flag (`withFlag`), so it has 52 bits. */
 const MAX_LIFT_MS: number = 2 ** 52 - 1;
 
-/** The lift that an append needs at the clock time `now`, in milliseconds since 1970. */
-export function liftAt(slots: Slots, head: number, now: number): number {
+/**
+ * The lift that an append needs at the clock time `now`, in milliseconds since 1970.
+ * @param maxAheadMs how far the latest time of the log may stay ahead of `now`
+ */
+export function liftAt(slots: Slots, head: number, now: number, maxAheadMs: number = MAX_AHEAD_MS): number {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined) return 0;
   const { lift, entries, floor } = state;
   const latest = Math.max(entries.last?.time ?? -Infinity, floor?.time ?? -Infinity);
   const ahead = latest - (now + lift);
-  return ahead > MAX_AHEAD_MS ? Math.min(MAX_LIFT_MS, lift + Math.ceil(ahead) + 1) : lift;
+  return ahead > maxAheadMs ? Math.min(MAX_LIFT_MS, lift + Math.ceil(ahead) + 1) : lift;
 }
 
 /** An entry to append. The caller has checked the settings. */

@@ -22,6 +22,7 @@ interface Reader {
 interface Arrival {
   readonly reader: Reader;
   readonly at: number;
+  readonly position: number;
   readonly value: unknown;
 }
 
@@ -60,7 +61,7 @@ export class MessageInbox {
       const reader = { node, cursor: finish(log.sinceInSteps()).cursor, unreportedBytes: 0 };
       readers.set(node, reader);
       // The publisher must not wait for the delivery of the earlier entries.
-      this.#report(reader, log.last(1)[0]?.at ?? 0);
+      this.#report(reader, log.lastPosition());
       logs.clearWhenIdle(node);
     }
     this.#readers = readers;
@@ -125,27 +126,27 @@ export class MessageInbox {
     for (const node of nodes) {
       const reader = readers.get(node) ?? { node, cursor: undefined, unreportedBytes: 0 };
       readers.set(node, reader);
-      const { entries, cursor } = yield* this.#logs.logOf(node).sinceInSteps(reader.cursor);
+      const { entries, cursor } = yield* this.#logs.logOf(node).positionedSinceInSteps(reader.cursor);
       reader.cursor = cursor;
-      for (const { at, value } of yield* listInSteps(entries)) arrivals.push({ reader, at, value });
+      for (const { at, position, value } of yield* listInSteps(entries)) arrivals.push({ reader, at, position, value });
       this.#logs.clearWhenIdle(node);
     }
     if (nodes.length > 1) yield* sortInSteps(arrivals, (a, b) => a.at - b.at);
     return arrivals;
   }
 
-  *#deliverArrival({ reader, at, value }: Arrival): Steps<void> {
+  *#deliverArrival({ reader, position, value }: Arrival): Steps<void> {
     const message: unknown = EncodedValue.is(value) ? value.decode() : value;
     if (isMessage(message)) yield* this.#deliver(message);
     reader.unreportedBytes += isMessage(message) ? bytesOfMessage(message) : MESSAGE_BYTES;
-    if (reader.unreportedBytes >= RECEIPT_BYTES) this.#report(reader, at);
+    if (reader.unreportedBytes >= RECEIPT_BYTES) this.#report(reader, position);
   }
 
-  /** Reports that the entries of a log up to this time are delivered. */
-  #report(reader: Reader, at: number): void {
+  /** Reports that the entries of a log up to this position are delivered. */
+  #report(reader: Reader, position: number): void {
     const { store } = this.#logs;
     try {
-      store.withLastMemory(() => this.#logs.receiptsOf(reader.node).join(store.replica.node, at));
+      store.withLastMemory(() => this.#logs.receiptsOf(reader.node).join(store.replica.node, position));
       reader.unreportedBytes = 0;
     } catch (error) {
       // The store refuses writes. The next message causes another attempt; publishers wait for it only for a while.

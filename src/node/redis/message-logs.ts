@@ -3,8 +3,8 @@
  *
  *   subscribers   a presence of the nodes that have subscribers
  *   logs          one for each node, with the messages that were published there (message-outbox.ts)
- *   receipts      a presence for each log. With it, each subscribed node reports the time of the last entry that it has
- *                 delivered (message-inbox.ts)
+ *   receipts      a presence for each log. With it, each subscribed node reports the position (`ReservedLog`) of the
+ *                 last entry that it has delivered (message-inbox.ts)
  *
  * Only one node appends to a log, so the messages of a busy node cannot displace those of another. A log is cleared
  * after a minute without a new entry, also by its readers, because its node may have ended.

@@ -30,7 +30,7 @@ interface Stall {
 interface Batch {
   count: number;
   bytes: number;
-  /** The time of its last entry; infinite while the batch is open. */
+  /** The position of its last entry; infinite while the batch is open. */
   endsAt: number;
 }
 
@@ -79,7 +79,7 @@ export class MessageOutbox {
     batch.bytes += bytes;
     this.#bytes += bytes;
     if (batch.bytes < RECEIPT_BYTES) return;
-    batch.endsAt = this.#log.last(1)[0]?.at ?? 0;
+    batch.endsAt = this.#log.lastPosition();
     this.#removeDelivered();
   }
 
@@ -103,16 +103,16 @@ export class MessageOutbox {
     this.#bytes = 0;
   }
 
-  /** The time up to which all receivers have delivered the entries, except those that have stalled for too long. */
+  /** The position up to which all receivers have delivered the entries, except those that have stalled for too long. */
   #deliveredUpTo(): number {
     const receipts = this.#logs.receiptsOf(this.#node).members();
     const receivers = this.#receivers();
     for (const node of this.#stalls.keys()) if (!receivers.includes(node)) this.#stalls.delete(node);
-    const timeOf = (node: string): number => {
+    const positionOf = (node: string): number => {
       const receipt = Number(receipts.find(({ member }) => member === node)?.meta ?? 0);
       return this.#stalledMs(node, receipt) < MAX_STALL_MS ? receipt : Number.POSITIVE_INFINITY;
     };
-    return Math.min(...receivers.map(timeOf));
+    return Math.min(...receivers.map(positionOf));
   }
 
   /** The time since a receiver first kept the outbox full with its present receipt; 0 if it never has. */

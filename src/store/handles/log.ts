@@ -13,7 +13,7 @@ import { entryBytes } from '../../crdt/log-codec.js';
 import { checkRanges } from '../../crdt/settings.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
-import { NO_CELL } from '../cells.js';
+import { isReservedName, NO_CELL } from '../cells.js';
 import { readCursor, writeCursor } from '../tokens/log-cursor.js';
 import { Handle } from './handle.js';
 
@@ -82,10 +82,11 @@ export class Log<T = unknown> extends Handle {
       throw this.tooLarge('clear it, use several logs or a stream');
     const cap = existing ?? this.#cap ?? DEFAULT_LOG_CAP;
     const time = at ?? this.access.now();
-    this.access.mutate(cell, (head, dot) =>
+    this.access.mutate(cell, (head, dot) => {
       // The lift is an offset that crdt/log.ts adds to the stored time; `toLogEntry` subtracts it again.
-      type.append(slots, head, self, dot, { time, lift: type.liftAt(slots, head, wall), value: copy, bytes, cap }),
-    );
+      const lift = isReservedName(this.key) ? type.liftAt(slots, head, time, 0) : type.liftAt(slots, head, wall);
+      return type.append(slots, head, self, dot, { time, lift, value: copy, bytes, cap });
+    });
   }
 
   /** The newest `n` entries by time, the newest last. */
@@ -96,7 +97,7 @@ export class Log<T = unknown> extends Handle {
 
   lastInSteps(n: number): Batches<LogEntry<T>> {
     checkWhole('n', n, 0);
-    return inBatches(type.newest(this.access.replica.slots, this.head, n));
+    return inBatches(type.newest(this.access.replica.slots, this.head, n), toLogEntry<T>);
   }
 
   /**
@@ -110,25 +111,9 @@ export class Log<T = unknown> extends Handle {
     return { ...page, entries: listAll(page.entries).map(decoded) };
   }
 
-  *sinceInSteps(cursor?: string): Steps<Omit<LogPage<T>, 'entries'> & { readonly entries: Batches<LogEntry<T>> }> {
+  *sinceInSteps(cursor?: string): Steps<PageInBatches<LogEntry<T>>> {
     if (cursor !== undefined) checkName('cursor', cursor);
-    const { slots, actors } = this.access.replica;
-    const { head } = this;
-    // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
-    const { covered: received, foreign } = readCursor(cursor, this.key, actors);
-    const parts = type.since(slots, head, received);
-    const missed = cursor !== undefined && cursor !== '' && type.mayMissEntries(slots, head, received);
-    // The next cursor covers what the reader had, and every write that this log has now.
-    const covered = received.clone();
-    joinDotsInto(slots, head, covered);
-    const nextCursor = writeCursor({ covered, foreign }, this.key, actors);
-    const entries: type.Entry[] = [];
-    for (const part of parts) {
-      for (const entry of part) if (entry.n > received.get(entry.actor)) entries.push(entry);
-      yield;
-    }
-    yield* sortInSteps(entries, (a, b) => a.arrival - b.arrival);
-    return { entries: inBatches([entries]), missed, cursor: nextCursor };
+    return yield* pageSince(this.access, this.key, this.head, cursor, toLogEntry<T>);
   }
 
   size(options?: NoOptions): number {
@@ -146,8 +131,24 @@ export class Log<T = unknown> extends Handle {
   }
 }
 
-/** A log of Merganser itself. */
+/**
+ * A log of Merganser itself. Each append is placed after the entries that its node shows, whatever the clock says. So
+ * the *position* of an entry, its time with the lift (crdt/log.ts), never decreases from one append to the next.
+ */
 export class ReservedLog<T = unknown> extends Log<T> {
+  /** The position of the newest entry; 0 if there is none. */
+  lastPosition(): number {
+    return type.newest(this.access.replica.slots, this.head, 1)[0]?.[0]?.time ?? 0;
+  }
+
+  /** Like `sinceInSteps`, with the position of each entry. */
+  *positionedSinceInSteps(cursor?: string): Steps<PageInBatches<LogEntry<T> & { readonly position: number }>> {
+    return yield* pageSince(this.access, this.key, this.head, cursor, (entry) => {
+      const { at, value } = toLogEntry<T>(entry);
+      return { at, value, position: entry.time };
+    });
+  }
+
   /** Removes all entries except the newest `n`. Concurrent entries with earlier times are lost, as with `clear`. */
   keepNewest(n: number): void {
     if (this.size() <= n) return;
@@ -156,11 +157,39 @@ export class ReservedLog<T = unknown> extends Log<T> {
   }
 }
 
-function* inBatches<T>(parts: readonly (readonly type.Entry[])[]): Batches<LogEntry<T>> {
+type PageInBatches<E> = Omit<LogPage<unknown>, 'entries'> & { readonly entries: Batches<E> };
+
+/** The entries of the log `key` that a cursor does not cover. */
+function* pageSince<E>(
+  access: Access,
+  key: string,
+  head: number,
+  cursor: string | undefined,
+  convert: (entry: type.Entry) => E,
+): Steps<PageInBatches<E>> {
+  const { slots, actors } = access.replica;
+  // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
+  const { covered: received, foreign } = readCursor(cursor, key, actors);
+  const parts = type.since(slots, head, received);
+  const missed = cursor !== undefined && cursor !== '' && type.mayMissEntries(slots, head, received);
+  // The next cursor covers what the reader had, and every write that this log has now.
+  const covered = received.clone();
+  joinDotsInto(slots, head, covered);
+  const nextCursor = writeCursor({ covered, foreign }, key, actors);
+  const entries: type.Entry[] = [];
+  for (const part of parts) {
+    for (const entry of part) if (entry.n > received.get(entry.actor)) entries.push(entry);
+    yield;
+  }
+  yield* sortInSteps(entries, (a, b) => a.arrival - b.arrival);
+  return { entries: inBatches([entries], convert), missed, cursor: nextCursor };
+}
+
+function* inBatches<E>(parts: readonly (readonly type.Entry[])[], convert: (entry: type.Entry) => E): Batches<E> {
   // `Batches` yields at least one array, also for an empty log.
   yield [];
   for (const part of parts)
-    for (let i = 0; i < part.length; i += ITEMS_PER_STEP) yield part.slice(i, i + ITEMS_PER_STEP).map(toLogEntry<T>);
+    for (let i = 0; i < part.length; i += ITEMS_PER_STEP) yield part.slice(i, i + ITEMS_PER_STEP).map(convert);
 }
 
 function toLogEntry<T>(entry: type.Entry): LogEntry<T> {

@@ -7,10 +7,11 @@ import { finish } from '../../../src/base/steps.js';
 import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { MessageInbox } from '../../../src/node/redis/message-inbox.js';
 import { MessageLogs } from '../../../src/node/redis/message-logs.js';
 import { MessageOutbox } from '../../../src/node/redis/message-outbox.js';
 import { realTimers } from '../../../src/node/timers.js';
-import { type Engine, engineOf } from '../../../src/store/engine.js';
+import { Engine, engineOf } from '../../../src/store/engine.js';
 import type { Log } from '../../../src/store/handles/log.js';
 import { Random } from '../../../src/testing/random.js';
 import { store } from '../../store/a-store.js';
@@ -233,6 +234,39 @@ it('publishers ignore a node that sends no receipt for a minute, until it sends 
   logs.receiptsOf(logs.store.replica.node).join('silent', 1);
   expect(send(80)).toBe(true);
 });
+
+it.each([2, 60])(
+  'publishers wait for exactly the undelivered messages after a clock goes back %i minutes',
+  (minutes) => {
+    let now = Date.now() + minutes * 60_000;
+    const engines = ['us', 'eu'].map((node) => new Engine({ node, incarnation: 1, clock: () => now }));
+    const [us, eu] = engines as [Engine, Engine];
+    const timers = { ...realTimers, after: () => () => undefined };
+    const turns: (() => void)[] = [];
+    const queue = { add: (turn: () => void) => void turns.push(turn) } as TurnQueue;
+    const received: number[] = [];
+    const outbox = new MessageOutbox(new MessageLogs(us, timers));
+    new MessageInbox(new MessageLogs(eu, timers), queue, function* ([, channel]) {
+      yield void received.push(Number(channel));
+    }).open();
+    replicate(eu, us);
+    let sent = 0;
+    const send = (count: number): boolean => {
+      for (let i = 0; i < count; i++) outbox.send(['channel', `${sent++}`, ''.padEnd(60_000)]);
+      return outbox.isFull();
+    };
+    const deliver = (): boolean => {
+      replicate(us, eu);
+      while (turns.length > 0) turns.shift()?.();
+      replicate(eu, us);
+      return outbox.isFull();
+    };
+    expect([send(10), deliver()]).toEqual([false, false]);
+    now -= minutes * 60_000;
+    expect([send(80), deliver()]).toEqual([true, false]);
+    expect(received).toEqual(Array.from({ length: sent }, (_, i) => i));
+  },
+);
 
 it('a node whose last subscriber has left during a temporary fence is no receiver afterwards', async () => {
   const { us, eu, subscriber, publisher } = await acrossRegions();
