@@ -21,6 +21,8 @@ import { type ClusterSecret, isEqual } from './secret.js';
 const PROOF_SCHEME = 'Merganser';
 /** How far the clocks of the sender and the node may differ. */
 const PROOF_MS = 60_000;
+/** How long a nonce is kept. A proof from a clock that is ahead is valid for twice the time. */
+const NONCE_MS = 2 * PROOF_MS;
 /** Stands for a port or a body that the proof does not cover. */
 const NOT_COVERED = '-';
 
@@ -54,7 +56,7 @@ export function administratorHeader(secret: ClusterSecret, request: ProvenReques
 
 /** Checks the proofs that a node receives. */
 export class AdministratorProofs {
-  /** The random numbers of accepted proofs, oldest first, and the end of their validity. */
+  /** The random numbers of accepted proofs, usually oldest first, and the end of their validity. */
   readonly #usedNonces = new Map<string, number>();
   readonly #startedAt = Date.now();
 
@@ -91,14 +93,19 @@ export class AdministratorProofs {
     const msBeforeStart = this.#startedAt - Number(time);
     if (channel === '' && msBeforeStart >= 0 && msBeforeStart <= PROOF_MS)
       throw refusal('this request was sent before the node started');
-    for (const [used, until] of this.#usedNonces) {
-      if (until >= now) break;
-      this.#usedNonces.delete(used);
-    }
+    this.#forgetOldNonces(now);
     if (this.#usedNonces.has(nonce)) throw refusal('this request was sent before');
-    // A proof from a clock that is ahead is valid for twice the time.
-    this.#usedNonces.set(nonce, now + 2 * PROOF_MS);
+    this.#usedNonces.set(nonce, now + NONCE_MS);
     return proven;
+  }
+
+  #forgetOldNonces(now: number): void {
+    for (const [nonce, until] of this.#usedNonces) {
+      if (until >= now && until <= now + NONCE_MS) return;
+      this.#usedNonces.delete(nonce);
+      // The clock was set back, so this proof can become valid again. Its nonce moves behind the others.
+      if (until > now) return void this.#usedNonces.set(nonce, until);
+    }
   }
 }
 

@@ -144,6 +144,12 @@ export class Certificates {
     return this.#content.status;
   }
 
+  /** Whether the clock is outside the validity of the certificates that the node has issued, all at the same time. */
+  get areIssuedInvalid(): boolean {
+    const { commandContext } = this.#content;
+    return commandContext !== undefined && !isValidNow(new X509Certificate(String(commandContext.cert)));
+  }
+
   /** The options of TLS, for both sides of a connection. */
   get context(): SecureContextOptions {
     return this.#content.context;
@@ -196,6 +202,10 @@ function isHost(host: string): boolean {
   return isIP(host) !== 0 || /^[\w.-]+$/.test(host);
 }
 
+function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
+  return Date.parse(validFrom) <= Date.now() && Date.now() <= Date.parse(validTo);
+}
+
 function isIssuer(issuer: X509Certificate, issued: X509Certificate): boolean {
   return issuer.ca && issued.checkIssued(issuer) && issued.verify(issuer.publicKey);
 }
@@ -224,9 +234,9 @@ async function read(source: Source, secret: ClusterSecret | undefined): Promise<
     const context = { ...(await source.readContent()), ...SECURE_TLS } as const;
     // Throws if the key does not belong to the certificate.
     createSecureContext(context);
-    const { validFrom, validTo, fingerprint256: fingerprint } = new X509Certificate(context.cert);
-    const [from, until] = [Date.parse(validFrom), Date.parse(validTo)];
-    if (from > Date.now() || until < Date.now())
+    const certificate = new X509Certificate(context.cert);
+    const { validFrom, validTo, fingerprint256: fingerprint } = certificate;
+    if (!isValidNow(certificate))
       throw new Error(`it is valid from ${validFrom} to ${validTo}; renew it, or correct the clock of this machine`);
     const issued = secret && (await issueCertificate(secret, [NODE_NAME], Date.now()));
     const authorities = String(context.ca).match(PEM_CERTIFICATE) ?? [];
@@ -234,7 +244,7 @@ async function read(source: Source, secret: ClusterSecret | undefined): Promise<
       context,
       authorities: authorities.map((text) => new X509Certificate(text)),
       commandContext: issued && { ...issued, ...SECURE_TLS },
-      status: { fingerprint, file, until },
+      status: { fingerprint, file, until: Date.parse(validTo) },
     };
   } catch (error) {
     throw new MerganserError('BAD_CERTIFICATE', `cannot use the certificate ${file}: ${(error as Error).message}`);

@@ -16,6 +16,8 @@ import { ClusterSecret, secretsOfFile, splitSecrets } from './secret.js';
 
 /** Interval for checking whether the files have changed. */
 const CHECK_MS = 5_000;
+/** Interval for checking whether the certificates fit the clock. */
+const VALIDITY_CHECK_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** `status` warns about a certificate this long before it expires. */
 const WARNING_MS = 10 * DAY_MS;
@@ -38,7 +40,7 @@ export class Credentials {
   /** Why the new content of a file is not used. */
   readonly #failures = new Map<CredentialKind, string>();
   readonly #reload = (): void => void this.reload();
-  #daily: NodeJS.Timeout | undefined;
+  #timers: readonly NodeJS.Timeout[] = [];
 
   private constructor(
     { secretFile, log }: LoggingOptions,
@@ -82,11 +84,19 @@ export class Credentials {
   /** Begins to watch the files. A certificate that the node issues by itself is renewed every day. */
   watch(): void {
     for (const file of this.#files) watchFile(file, { interval: CHECK_MS, persistent: false }, this.#reload);
-    this.#daily = setInterval(this.#reload, DAY_MS).unref();
+    this.#timers = [
+      setInterval(this.#reload, DAY_MS).unref(),
+      setInterval(() => this.#reloadIfInvalid(), VALIDITY_CHECK_MS).unref(),
+    ];
+  }
+
+  /** A wrong clock makes the node refuse a file, or issue certificates that are invalid after its correction. */
+  #reloadIfInvalid(): void {
+    if (this.certificates?.areIssuedInvalid === true || this.#failures.has('certificate')) this.#reload();
   }
 
   unwatch(): void {
-    clearInterval(this.#daily);
+    for (const timer of this.#timers) clearInterval(timer);
     for (const file of this.#files) unwatchFile(file, this.#reload);
   }
 
@@ -104,10 +114,11 @@ export class Credentials {
       if (this.certificates === undefined) return;
       const before = this.certificates.status;
       await this.certificates.renew();
-      const { fingerprint, file } = this.certificates.status;
-      if (fingerprint === before.fingerprint) return;
+      // Also for an unchanged file, because the certificate for the command line is new.
       this.renewed();
-      if (file !== undefined) this.#log.info({ audit: 'certificate', fingerprint }, 'the certificate was replaced');
+      const { fingerprint, file } = this.certificates.status;
+      if (file !== undefined && fingerprint !== before.fingerprint)
+        this.#log.info({ audit: 'certificate', fingerprint }, 'the certificate was replaced');
     });
   }
 

@@ -19,6 +19,7 @@ import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { administratorHeader } from '../../../src/node/access/administrator-proof.js';
 import { authorityCertificates, issueCertificate } from '../../../src/node/access/authority.js';
 import { NODE_NAME } from '../../../src/node/access/certificates.js';
+import { Credentials } from '../../../src/node/access/credentials.js';
 import { ClusterSecret, newSecret } from '../../../src/node/access/secret.js';
 import { SECRET } from './credentials.js';
 
@@ -429,6 +430,26 @@ describe('a node with a certificate', () => {
     vi.useRealTimers();
     const node = await aNode({ ...tls('short') });
     expect(node.status().problems).toContainEqual(expect.stringMatching(/^BAD_CERTIFICATE: .* ends on/));
+  });
+
+  it.each([
+    ['for clients', 3, false],
+    ['for clients', -200, false],
+    ['for the command line, beside one from a file,', 3, true],
+  ])('%s is issued again after a clock that was wrong by %i days is corrected', async (_, days, hasFile) => {
+    const now = Date.now();
+    vi.useFakeTimers({ toFake: ['Date', 'setInterval', 'clearInterval'], now: now + days * 86_400_000 });
+    atTheEnd(() => void vi.useRealTimers());
+    const node = await aNode({ secret: SECRET, ...(hasFile ? tls('one') : { tls: true }) });
+    const reload = vi.spyOn(Credentials.prototype, 'reload');
+    atTheEnd(() => reload.mockRestore());
+    vi.setSystemTime(now);
+    vi.advanceTimersByTime(60_000);
+    await reload.mock.results[0]?.value;
+    const socket = await openWith('one', urlOf(node), hasFile ? NODE_NAME : 'localhost');
+    const { valid_from: from, valid_to: until } = socket.getPeerCertificate();
+    socket.destroy();
+    expect([Date.parse(from) < now, now < Date.parse(until)]).toEqual([true, true]);
   });
 
   it('is refused by a client whose clock is outside its validity', async () => {

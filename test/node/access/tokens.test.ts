@@ -607,6 +607,29 @@ describe('the HTTP interface of a node with a secret', () => {
     expect(proofs.accept(secret, request)).toBe(secret.fingerprints[0]);
   });
 
+  it('forgets old nonces although its clock was once ahead, and still accepts each proof once', () => {
+    const start = Date.now();
+    const secret = new ClusterSecret([SECRET]);
+    const proofs = new AdministratorProofs();
+    const clock = vi.spyOn(Date, 'now');
+    atTheEnd(() => clock.mockRestore());
+    const acceptAt = (minute: number, sent?: string): string => {
+      clock.mockReturnValue(start + minute * 60_000);
+      const authorization = sent ?? administratorHeader(secret, { target: '/status' });
+      const request = { method: 'GET', url: '/status', socket: new Socket(), headers: { authorization } };
+      proofs.accept(secret, request as IncomingMessage);
+      return authorization;
+    };
+    const early = acceptAt(1000);
+    const set = vi.spyOn(Map.prototype, 'set');
+    const [, , nonce] = acceptAt(1).split(' ');
+    const nonces = set.mock.contexts[set.mock.calls.findIndex(([key]) => key === nonce)] as Map<string, number>;
+    set.mockRestore();
+    for (let minute = 2; minute < 50; minute++) acceptAt(minute);
+    expect(nonces.size).toBeLessThan(10);
+    expect(() => acceptAt(1000, early)).toThrow('this request was sent before');
+  });
+
   it('delays the answer to wrong credentials, but not to a request without any', async () => {
     const warn = vi.fn<NodeLog['warn']>();
     const node = await aClosedNode({ log: { ...silentLog, warn } });
