@@ -9,8 +9,8 @@
  * millisecond borrow from the next one. 53 bits last until 2089.
  *
  * Invariants: a timestamp is larger than all previous and observed ones, but at most one minute ahead of the wall
- * clock. If the wall clock is set back further, the hybrid clock follows, so that a temporarily wrong clock has no
- * lasting effect.
+ * clock. If the wall clock is set back further, the hybrid clock follows, so that it recovers from a clock that was
+ * ahead. A timestamp from a wrong clock stays wrong, which matters wherever timestamps alone decide an order.
  * Source: Kulkarni et al. 2014.
  * Cost: one clock call per event.
  */
@@ -47,7 +47,7 @@ export class HybridClock {
    */
   next(): number {
     const now = this.#now();
-    const wasSetBack = now + MAX_AHEAD_TICKS < this.#last;
+    const wasSetBack = isFarAhead(this.#last, now);
     this.#last = now > this.#last || wasSetBack ? now : this.#last + 1;
     return this.#backdating === 0 ? this.#last : Math.max(FIRST_TIMESTAMP, this.#last - this.#backdating);
   }
@@ -88,6 +88,11 @@ export class HybridClock {
   #now(): number {
     return Math.min(LATEST, Math.max(FIRST_TIMESTAMP, Math.floor(toTimestamp(this.#wall()))));
   }
+}
+
+/** Whether a timestamp is so far ahead of the timestamp `now` that one of them comes from a wrong clock. */
+export function isFarAhead(timestamp: number, now: number): boolean {
+  return timestamp > now + MAX_AHEAD_TICKS;
 }
 
 /** Converts milliseconds since 1970 to a timestamp. */

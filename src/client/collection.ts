@@ -7,7 +7,7 @@ import { checkCollectionName, documentKey, documentPrefix } from '../base/collec
 import { checkElement } from '../base/element.js';
 import type { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
-import { toTimestamp } from '../base/hlc.js';
+import { isFarAhead, toTimestamp } from '../base/hlc.js';
 import { checkKnown } from '../base/known-options.js';
 import { withoutInfiniteLimit } from '../base/query-options.js';
 import { deepCopy, isSame } from './same.js';
@@ -164,6 +164,8 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
 
   /** Like `set`, under a new id, with which the promise resolves. Ids ascend with the time of their writers' clocks. */
   async add(doc: T, options?: KeyWriteOptions): Promise<string> {
+    // Recovers from a clock that was ahead. A web page does so when it is loaded again.
+    if (!IN_PAGE && isFarAhead(lastTimestamp, toTimestamp(Date.now()))) lastTimestamp = 0;
     lastTimestamp = Math.max(lastTimestamp + 1, toTimestamp(Date.now()));
     let id = newIdOf(lastTimestamp, randomId().slice(0, RANDOM_CHARACTERS));
     if (!IN_PAGE) id = idInParts(documentPrefix(this.name), id, this.calls.sink.partsForNewIds ?? NO_PARTS);

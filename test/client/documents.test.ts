@@ -287,6 +287,14 @@ describe('a collection of the SDK', () => {
     expect(embedded.keys()).toEqual(ids);
   });
 
+  it('makes ids by the present time after the correction of a clock that was ahead', async () => {
+    const calls = (await aClient(urlOf(await aNode()))).collection('calls');
+    const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 3_600_000);
+    const ahead = calls.add({ n: 1 });
+    clock.mockRestore();
+    expect((await calls.add({ n: 2 })) < (await ahead)).toBe(true);
+  });
+
   it('gives each document to one caller if the queries read all documents in steps', async () => {
     const node = await aNode();
     for (let at = 0; at < 3000; at++) node.store.collection('jobs').set(`${at}`, { at });
