@@ -11,6 +11,9 @@ import { aClosedNode, aToken, SECRET } from '../node/access/credentials.js';
 import { RawClient } from '../node/redis/raw-client.js';
 import { COMMAND, run } from './run.js';
 
+const WARNING =
+  'Write to the target only after this command has ended: it replaces whole keys there, so writes to them are lost\n';
+
 /** A connection to a new node. Like those of the command, it waits for a server that is down. */
 async function aServer(): Promise<Redis> {
   const redis = new Redis(Number(new URL(urlOf(await aNode())).port), { maxRetriesPerRequest: null });
@@ -52,6 +55,7 @@ it('an import copies all keys, and follows changes until it is stopped', async (
   let output = '';
   program.stdout.on('data', (text: Buffer) => (output += text.toString()));
   while (!output.includes('following changes')) await once(program.stdout, 'data');
+  expect(output).toContain(WARNING);
   // Other users do not see the address, which can contain a password.
   expect(await readFile(`/proc/${program.pid}/cmdline`, 'utf8')).toMatch(/^merganser import\0*$/);
   expect(await target.call('MGET', 'a', 'b')).toEqual(['1', '2']);
@@ -81,9 +85,10 @@ it('an import continues after its connection broke, and copies the keys that hav
   server.store.register('a').set('1');
   const program = spawn(process.execPath, [COMMAND, 'import', `redis://127.0.0.1:${port}`, '--at', urlOf(node)]);
   atTheEnd(() => void program.kill());
-  let errors = '';
+  let [output, errors] = ['', ''];
+  program.stdout.on('data', (text: Buffer) => (output += text.toString()));
   program.stderr.on('data', (text: Buffer) => (errors += text.toString()));
-  await once(program.stdout, 'data');
+  while (!output.includes('following changes')) await once(program.stdout, 'data');
   link.cut();
   server.store.register('a').set('2');
   link.heal();
@@ -115,37 +120,17 @@ it('a source without writes leaves the writes at the target alone', async () => 
   expect([await target.xlen('events'), await target.get('session'), isComplete]).toEqual([2, 'renewed', true]);
 });
 
-it('a key that a client has changed at the target is reported, and not replaced', async () => {
+it('a change at the source is copied whatever the target has under that name', async () => {
   const { source, target } = await twoServers();
-  await source.mset('written', '1', 'deleted', '1', 'renewed', '1', 'unchanged', '1', 'expired', '1');
-  for (const key of ['renewed', 'expired']) await source.expire(key, 1000);
-  await source.xadd('events', '1-1', 'call', 'began');
+  await target.set('leftover', 'of an earlier run');
+  await source.set('resent', '1');
   const { copier } = await afterFirstCopy(source, target);
-  await target.mset('written', 'mine', 'created', 'mine');
-  await target.del('deleted', 'expired');
-  await target.expire('renewed', 5000);
-  const changed = ['created', 'deleted', 'renewed', 'written'];
-  for (const key of [...changed, 'unchanged', 'expired']) await source.set(key, '2');
-  await source.xadd('events', '2-1', 'call', 'ended');
+  // The target has executed a copy whose reply was lost.
+  await target.set('resent', '2');
+  await source.mset('leftover', '3', 'resent', '3');
   copier.stop();
   await copier.follow();
-  expect(await target.mget(...changed, 'unchanged', 'expired')).toEqual(['mine', null, '1', 'mine', '2', '2']);
-  expect([[...copier.refused.keys()].sort(), await target.xlen('events')]).toEqual([changed, 2]);
-});
-
-it('a write at the target just before the replacement of its key is reported', async () => {
-  const { source, target } = await twoServers();
-  await source.set('a', '1');
-  const { copier } = await afterFirstCopy(source, target);
-  await source.set('a', '2');
-  const multi = target.multi.bind(target);
-  vi.spyOn(target, 'multi').mockImplementationOnce(() => {
-    void target.set('a', 'mine');
-    return multi();
-  });
-  copier.stop();
-  await copier.follow();
-  expect([...copier.refused]).toEqual([['a', expect.stringContaining('may be lost')]]);
+  expect([await target.mget('leftover', 'resent'), copier.refused.size]).toEqual([['3', '3'], 0]);
 });
 
 it('a key that is copied in its last millisecond expires', async () => {
@@ -199,7 +184,7 @@ it('an import copies functions only when asked, and replaces none', async () => 
     const address = `redis://${new URL(urlOf(server)).host}`;
     return run(['import', address, '--once', '--at', urlOf(node), ...options], { MERGANSER_TOKEN: token });
   };
-  const out = '1 of 1 keys copied, and 0 that changed meanwhile\n';
+  const out = `${WARNING}1 of 1 keys copied, and 0 that changed meanwhile\n`;
   await source.call('SET', 'a', '1');
   await load(1);
   expect(await copy(mover)).toEqual({ code: 0, out, err: '' });
@@ -245,7 +230,7 @@ it('an export copies the keys that Redis can have, and names the others', async 
   const done = await run(['export', `redis://${new URL(urlOf(server)).host}`, '--once', '--at', urlOf(node)]);
   expect(done).toEqual({
     code: 1,
-    out: '1 of 2 keys copied, and 0 that changed meanwhile\n',
+    out: `${WARNING}1 of 2 keys copied, and 0 that changed meanwhile\n`,
     err: expect.stringContaining('1 keys were not copied:\n  calls: ERR Redis has no form for a log') as string,
   });
   expect(server.store.register('a').get()).toBe('1');

@@ -24,6 +24,8 @@ const RETRY_MS = 500;
 const REFRESH_MS = 250;
 /** The most refused keys that the report lists. */
 const MAX_LISTED_KEYS = 10;
+const WARNING =
+  'Write to the target only after this command has ended: it replaces whole keys there, so writes to them are lost\n';
 const INCOMPLETE =
   'the copy is incomplete: it was interrupted, a connection broke, or clients still write to the source. Repeat it before clients write to the target\n';
 /** Ports if an address names none. */
@@ -88,6 +90,7 @@ type Server = readonly [address: string, options: Options];
 async function copy(from: Server, to: Server, { once = false, functions = false }: RedisFlags): Promise<void> {
   const source = await connectTo(from);
   const target = await connectTo(to);
+  process.stdout.write(WARNING);
   const copier = new KeyCopier(source, target);
   const line = new ProgressLine(process.stderr);
   const refresh = setInterval(() => line.show(textOf(copier)), REFRESH_MS);

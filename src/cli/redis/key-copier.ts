@@ -1,8 +1,8 @@
 /**
  * Copies all keys of one server with the Redis protocol to another one, and then each key that changes. Either can be a
  * Redis server or a node. A key is copied as a whole (DUMP and RESTORE), so a key that changes often is copied once
- * for many changes. Two versions of a key cannot be merged, so a key that a client has changed at the target is refused
- * (guarded-target.ts).
+ * for many changes. Each copy replaces what clients have written to that key at the target: they must not write there
+ * before the end. Comparing DUMPs cannot detect such writes, because equal sets and hashes can have different DUMPs.
  *
  * Changes are found through keyspace notifications. Notifications are lost while the connection is broken, so all keys
  * are then copied again. A key stays in the target if it is deleted without a notification: while the connection is
@@ -12,7 +12,6 @@ import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
-import { type Copy, GuardedTarget } from './guarded-target.js';
 
 /** Keys that are copied together. */
 const BATCH = 100;
@@ -51,10 +50,6 @@ export class KeyCopier {
   readonly #changed = new Map<number, Set<string>>();
   /** Database → stream → the hash of its last copy. */
   readonly #streams = new Map<number, Map<string, string>>();
-  /** Defined while changes are followed. Otherwise each key is written only once. */
-  #guardedTarget: GuardedTarget | undefined;
-  /** Whether all keys were copied once. Until then, keys that the target had before are replaced. */
-  #hasCopiedAll = false;
   /** The selected database. */
   #database = 0;
   /** Wakes `follow`, which waits for the next change. */
@@ -68,7 +63,7 @@ export class KeyCopier {
   #visited = 0;
   #copied = 0;
   #followed = 0;
-  /** The keys that a server has refused, or that a client has changed at the target, with the reason. */
+  /** The keys that a server has refused, with its error. */
   readonly refused: Map<string, string> = new Map();
   /** Gives up waiting for the servers. */
   abandon: () => void = () => undefined;
@@ -103,7 +98,6 @@ export class KeyCopier {
       this.#hasMissedChanges = true;
       this.#notifyChange?.();
     });
-    this.#guardedTarget = await GuardedTarget.open(this.#target);
   }
 
   #noteChange(channel: string): void {
@@ -150,7 +144,6 @@ export class KeyCopier {
     }
     // The first total also counted keys that were deleted or have expired meanwhile.
     this.#total = this.#visited;
-    this.#hasCopiedAll = true;
     return true;
   }
 
@@ -227,8 +220,8 @@ export class KeyCopier {
   }
 
   /**
-   * Copies a key with its expiry, or deletes it in the target if the source no longer has it. Returns false if the key
-   * is refused.
+   * Copies a key with its expiry, or deletes it in the target if the source no longer has it. Returns false if a server
+   * refuses.
    * @param skipped the values that need no copy
    */
   async #copyKey(key: Buffer, skipped?: Hashes): Promise<boolean> {
@@ -243,13 +236,9 @@ export class KeyCopier {
       const hash = STREAM_FORMS.has(value?.[0]) ? createHash('sha256').update(dump).digest('base64') : undefined;
       // A stream that is gone without a notification has expired, or was flushed.
       if (skipped !== undefined && (value === null || skipped.get(name) === hash)) return true;
+      if (value === null) await this.#target.del(key);
       // For "no expiry", PTTL has -1 and RESTORE 0. PTTL is 0 in the last millisecond of a key.
-      const copy = value === null ? undefined : { payload: value, ttl: ttl === -1 ? 0 : Math.max(1, ttl) };
-      const conflict = await this.#write(key, copy);
-      if (conflict !== undefined) {
-        this.refused.set(shownName, conflict);
-        return false;
-      }
+      else await this.#target.restore(key, ttl === -1 ? 0 : Math.max(1, ttl), value, 'REPLACE');
       if (hash === undefined) streams.delete(name);
       else streams.set(name, hash);
       this.refused.delete(shownName);
@@ -259,15 +248,6 @@ export class KeyCopier {
       this.refused.set(shownName, error.message);
       return false;
     }
-  }
-
-  /** As `GuardedTarget.write`. */
-  async #write(key: Buffer, copy: Copy | undefined): Promise<string | undefined> {
-    if (this.#guardedTarget !== undefined)
-      return this.#guardedTarget.write(this.#database, key, copy, !this.#hasCopiedAll);
-    if (copy === undefined) await this.#target.del(key);
-    else await this.#target.restore(key, copy.ttl, copy.payload, 'REPLACE');
-    return undefined;
   }
 }
 
