@@ -6,7 +6,8 @@
  * The target must get 106, and the source must lose the field.
  *
  * Invariant: no function here overwrites a later write to the target. It adds to that write, or leaves the write to the
- * source where it is.
+ * source where it is. The exception is a write that arrives before the last part of the copy, and leaves a field or
+ * member with its copied value: `updateCopy` cannot tell it from the copy.
  */
 import { MAX_TRANSACTION_WRITES } from '../base/limits.js';
 import { finish, ITEMS_PER_STEP, listAll, type Steps } from '../base/steps.js';
@@ -38,7 +39,7 @@ export interface Move {
   readonly snapshot: Access;
   /** Covers the writes that were copied. */
   readonly copied: VersionVector;
-  /** Covers the writes that made the copy. */
+  /** Covers the writes that made the copy, and all others up to its last part. */
   readonly written: VersionVector;
 }
 

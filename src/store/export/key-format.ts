@@ -57,7 +57,8 @@ export interface ElementFormat {
   /**
    * Returns a check of the conditions between the elements of a key (element-checks.ts); undefined if none is needed.
    * @param first the first object of the key
-   * @param isReplacement whether the key exists. Otherwise a write may fail instead, because nothing is lost then
+   * @param isReplacement whether the key exists. A new key needs fewer checks, because no old content is lost: a write
+   *   fails instead, or treats an earlier element like one of another writer (`KeyFormat.write`)
    */
   newCheck?(first: PlainKey, isReplacement: boolean, access: Access): ElementCheck | undefined;
 }

@@ -6,13 +6,13 @@
  *                     `abandon` removes the key
  *   an existing key   the objects are checked and kept in memory. The last one replaces the key. Until then, other
  *                     nodes and the disk have the old content. If a write fails after all, the old content is written
- *                     again
+ *                     again, without the writes that others have made to the key meanwhile
  *
  * Invariant: each key is created completely or not at all. If the process ends while a new key grows, a part of it
  * remains. So the key is marked as incomplete from its first write to its last, and a later import writes a marked key
- * anew.
+ * anew. A key is marked as well if both its replacement and its old content fail.
  */
-import { MerganserError } from '../../base/error.js';
+import { asMerganserError, MerganserError } from '../../base/error.js';
 import { describeValue } from '../../base/argument.js';
 import { checkExpiryTime, NEVER } from '../../base/expiry-time.js';
 import { MAX_TRANSACTION_CHANGES, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
@@ -243,6 +243,7 @@ export class KeyImport {
       replica.replacements.delete(steps);
       this.#keysInImport.delete(last.key);
     }
+    if (errors.length > 1) throw failedRestoration(errors);
     if (errors.length > 0) throw errors[0];
   }
 
@@ -251,8 +252,8 @@ export class KeyImport {
    * size limit of a key, and other writers continue. Adds errors to `errors` instead of throwing them.
    */
   *#rewriteOrRestore(last: PlainKey, writes: readonly (() => void)[], errors: unknown[]): Steps<void> {
-    const { key } = last;
     const before = new SnapshotView(this.#access);
+    before.pin();
     let hasChanged = false;
     try {
       for (const step of this.#rewrite(last, writes)) {
@@ -264,15 +265,33 @@ export class KeyImport {
     }
     try {
       // Without a pause, only the first transaction has run, and it was undone.
-      if (errors.length === 0 || !hasChanged) return;
-      const old = yield* listInSteps(readPlainKey(yield* before.accessInSteps(key), key));
-      const lastOld = old.at(-1);
-      if (lastOld === undefined || !isImportable(lastOld.type)) yield* this.#delete(key);
-      else yield* this.#rewrite(lastOld, this.#writesOf(old));
+      if (errors.length > 0 && hasChanged) yield* this.#restore(last.key, before);
     } catch (error) {
       errors.push(error);
     } finally {
       before.close();
+    }
+  }
+
+  /** Gives a key the content and expiry that it has in a snapshot. Marks the key if only a part of it results. */
+  *#restore(key: string, before: SnapshotView): Steps<void> {
+    const { guard } = this.#access;
+    let isComplete = false;
+    try {
+      const snapshot = yield* before.accessInSteps(key);
+      const old = yield* listInSteps(readPlainKey(snapshot, key));
+      const last = old.at(-1);
+      if (last === undefined || !isImportable(last.type)) yield* this.#delete(key);
+      else {
+        yield* this.#rewrite(last, this.#writesOf(old));
+        // The key was created anew, so it may have got the default expiry.
+        if (last.expireAt === undefined) guard.withReservedMemory(() => this.#store.persist(key));
+      }
+      isComplete = !isIncomplete(snapshot, key);
+    } finally {
+      const type = this.#store.type(key);
+      const hasParts = type !== undefined && dataTypeOf(type).format?.elements !== undefined;
+      if (!isComplete && hasParts) guard.withReservedMemory(() => markIncomplete(this.#access, key));
     }
   }
 
@@ -339,4 +358,11 @@ export class KeyImport {
     const handle: unknown = type === undefined || !isImportable(type) ? undefined : this.#store.open(type, key);
     return handle instanceof ContainerHandle && handle.size() > MAX_TRANSACTION_WRITES;
   }
+}
+
+/** The error for a replacement after which the old content has failed as well. */
+function failedRestoration([ofNew, ofOld]: readonly unknown[]): MerganserError {
+  const { code, message } = asMerganserError(ofNew);
+  const cause = `the old content could not be written again either (${asMerganserError(ofOld).code})`;
+  return new MerganserError(code, `${message}; ${cause}, so the key is now incomplete or missing`);
 }

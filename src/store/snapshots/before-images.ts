@@ -73,9 +73,9 @@ export class BeforeImages {
     this.#closed.push(images);
   }
 
-  /** Closes the snapshot that takes the most memory, because memory is short. */
+  /** Closes the unpinned snapshot that takes the most memory, because memory is short. */
   closeLargest(): void {
-    const [first, ...others] = this.#open;
+    const [first, ...others] = this.#open.filter(({ isPinned }) => !isPinned);
     if (first === undefined) return;
     const largest = others.reduce((max, images) => (images.bytes > max.bytes ? images : max), first);
     largest.isForcedClosed = true;

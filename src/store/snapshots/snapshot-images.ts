@@ -65,6 +65,8 @@ export class SnapshotImages {
   isClosed = false;
   /** Whether they were released because they took too much memory. */
   isForcedClosed = false;
+  /** Whether the snapshot stays open although memory is short. */
+  isPinned = false;
   /** Called when a cell is dropped, after which its number may be reused. */
   onDrop: (cell: number) => void = () => undefined;
 

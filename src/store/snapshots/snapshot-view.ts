@@ -76,6 +76,11 @@ export class SnapshotView {
     return this.#images.time;
   }
 
+  /** Keeps the view open although memory is short. Only for brief work that would otherwise lose data. */
+  pin(): void {
+    this.#images.isPinned = true;
+  }
+
   /** Releases the memory. Copied keys remain readable through `Access` objects that were handed out. */
   close(): void {
     this.present.guard.closeSnapshot(this.#images);

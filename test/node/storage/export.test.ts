@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
-import { finish } from '../../../src/base/steps.js';
+import { finish, type Steps } from '../../../src/base/steps.js';
 import { TYPE_NAMES } from '../../../src/crdt/schema.js';
 import { set } from '../../../src/crdt/set.js';
 import { exportKeys, ImportMemory, importKeys } from '../../../src/node/storage/export.js';
@@ -330,18 +330,65 @@ it('a replacement succeeds although clients and other regions write the old key 
   expect([db.sorted('k').size(), db.conflicts.size]).toEqual([1200, 0]);
 });
 
-it.each([false, true])('the old key returns if its replacement fails halfway (fenced: %s)', async (isFenced) => {
+/** Begins to replace the key `k` with a log. Each part of the log fits, but not all of them. */
+function failingReplacement(db: Engine): Steps<void> {
+  db.replica.maxCellBytes = 200_000;
+  const value = Array.from({ length: 3000 }, () => [NOW, 'x'.repeat(100)]);
+  return db.importKeys(true, false).add({ key: 'k', type: 'log', cap: 5000, value });
+}
+
+/** Does what a node does when its memory is full. */
+function fillMemory(db: Engine): void {
+  db.replica.beforeImages.closeLargest();
+  db.admitWrites = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+}
+
+const TOO_LARGE = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
+
+it.each<[string, (db: Engine) => void]>([
+  ['nothing else happens', () => undefined],
+  ['writes are refused', (db) => db.fence(new MerganserError('EVICTED', 'refused'))],
+  ['the memory is full', fillMemory],
+])('the old key returns if its replacement fails halfway, and %s', async (_, interfere) => {
   const db = withLargeSet();
   db.expire('k', 5000);
   const before = await exported(db);
-  // Each part of the log fits, but not all of them.
-  db.replica.maxCellBytes = 200_000;
-  const value = Array.from({ length: 3000 }, () => [NOW, 'x'.repeat(100)]);
-  const steps = db.importKeys(true, false).add({ key: 'k', type: 'log', cap: 5000, value });
+  const steps = failingReplacement(db);
   while (db.type('k') !== 'log') steps.next();
-  if (isFenced) db.fence(new MerganserError('EVICTED', 'refused'));
-  expect(() => finish(steps)).toThrow(expect.objectContaining({ code: 'VALUE_TOO_LARGE' }));
-  expect([await exported(db), db.replica.unmergedCells]).toEqual([before, 0]);
+  interfere(db);
+  expect(() => finish(steps)).toThrow(TOO_LARGE);
+  expect([await exported(db), db.replica.unmergedCells, db.replica.beforeImages.open]).toEqual([before, 0, []]);
+});
+
+it.each<[string, (db: Engine) => void]>([
+  ['set', (db) => db.set('k').add('old')],
+  ['register', (db) => db.register('k').set('old')],
+])('a %s that returns after a failed replacement does not get the default expiry', async (_, create) => {
+  const db = store();
+  create(db);
+  db.defaultTtls = { k: 60_000 };
+  const before = await exported(db);
+  expect(() => finish(failingReplacement(db))).toThrow(TOO_LARGE);
+  expect(await exported(db)).toBe(before);
+});
+
+it('an incomplete key is still incomplete after a failed replacement', async () => {
+  const part = JSON.stringify({ key: 'k', type: 'set', value: ['a'], more: true });
+  const db = importUntilKilled(store(), [part], false, 0) as Engine;
+  expect(() => finish(failingReplacement(db))).toThrow(TOO_LARGE);
+  await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a","b"]}'), MERGE);
+  expect(db.set('k').size()).toBe(2);
+});
+
+it('a key is incomplete if its old content fails as well, and the error says so', async () => {
+  const db = store();
+  const log = db.log('k', { cap: 5000 });
+  for (let i = 0; i < 2000; i++) log.append('y'.repeat(100));
+  expect(() => finish(failingReplacement(db))).toThrow('the key is now incomplete or missing');
+  const summary = await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a"]}'), MERGE);
+  expect([summary.imported, db.set('k').values()]).toEqual([1, ['a']]);
 });
 
 it('a large map remains if its replacement would overflow the sum that a field had before', async () => {
