@@ -18,17 +18,18 @@ import { packedSchema } from './packed-schema.js';
  */
 const INTERNAL_NAMES = `
   abandon acked addWrite answeredUpTo any areWaiting attach beginSession buffered byte calledAt calls cancel
-  cancelTimeout catchUp check closed closeSnapshot closingError conditions confirm connectionProblem declaration
-  declareCollection define deliver dependentCalls detach document done drop dropIfUnwanted effect emit encoded end endMove endTurn
-  events executedUpTo expiry failed failures field finish flush flushSoon flushWhenRoom forget found handle
-  highestAnswered ignore int interrupt isAlwaysOn isBusy isCancelled isCollected isConnected isEmpty isInternal
-  isKnown isNested isObject isResumed keep keyOf kind label lastId lastProblem listener newBatch noteCall noteCalled
-  noteExecuted noteReceived numberOf operation partsForNewIds pause ping pong position problem problems promise promised readDone
-  readFailed readOfKey readToken ready received refusalOf refuse refused release removeAbortListener removeCall repeatShare
-  repeatShares request rest restart result resume scheduleSearch sendBye sent sequence setDocument settle shareRecord
-  silent sink snapshotRead start stateSum stop string subscriptionInterrupted subscriptionRefused subscriptionValue
-  sumRecord target targetNumber turn uint unanswered unpause unsubscribe updateDocument waitForRoom welcome welcomed
-  whenIdle why whyUnsent withNewStack write writeFailed writeResult writesDone`;
+  cancelTimeout check closed closeSnapshot closingError conditions confirm connectionProblem declaration
+  declareCollection define deliver dependentCalls detach document done drop dropIfUnwanted effect emit encoded end
+  endTurn events executedUpTo expiry failed failures field finish flush flushSoon flushWhenRoom forget found handle
+  hello highestAnswered ignore int interrupt isBusy isCancelled isCollected isConnected isEmpty isInternal isKnown
+  isNested isObject isResumed keep keyOf kind label lastId lastProblem lastProcess lastToken listener ms newBatch
+  noteCalled noteExecuted noteReceived numberOf operation partsForNewIds ping pong position prepareMove probe
+  problem problems promise promised readDone readFailed readOfKey ready received refusalOf refuse refused release
+  removeAbortListener removeCall repeatShare repeatShares repetitions replaceItems request rest restart result resume
+  scheduleSearch sendBatch sendBye sent sequence sessionToken setDocument settle shareRecord silent sink snapshotRead
+  start stateSum stop string subscriptionInterrupted subscriptionRefused subscriptionValue target targetNumber turn
+  uint unanswered unpause unsubscribe updateDocument waitForRoom wantsTokens welcome welcomed whenIdle why whyUnsent
+  withNewStack write writeFailed writeResult writesDone`;
 
 /** States and kinds that the client only compares, and that become numbers. None may be part of the API or of a message. */
 const INTERNAL_STRINGS = 'accepted dialling greeted new paused pausing read stopped subscription waiting write'.split(
@@ -68,10 +69,33 @@ const forPages: Plugin = {
       .replaceAll(/^const [A-Z_\d]+ = /gm, 'export $&'),
 };
 
+/**
+ * Turns the functions of the module into arrow functions, and puts them first, where they exist before any code runs.
+ * They then compress about 180 bytes better than between the classes.
+ */
+const arrowFunctions: Plugin = {
+  name: 'arrow functions',
+  renderChunk(code) {
+    const [functions, others]: [string[], string[]] = [[], []];
+    for (const node of this.parse(code).body) {
+      const text = code.slice(node.start, node.end);
+      // Arrow functions cannot yield, and have no `this` or `arguments`.
+      if (node.type !== 'FunctionDeclaration' || node.generator || /\b(?:this|arguments)\b/.test(text))
+        others.push(text);
+      else {
+        const head = code.slice(node.id?.end, node.body?.start);
+        const body = code.slice(node.body?.start, node.end);
+        functions.push(`var ${node.id?.name} = ${node.async ? 'async ' : ''}${head.trim()} => ${body};`);
+      }
+    }
+    return [...functions, ...others].join('\n');
+  },
+};
+
 export default defineConfig({
   logLevel: 'warn',
   publicDir: false,
-  plugins: [forPages],
+  plugins: [forPages, arrowFunctions],
   // Otherwise tsconfig.json decides how class fields are compiled.
   oxc: false,
   build: {

@@ -1,6 +1,7 @@
 /** The options with which writes set the expiry of a key, for the store and its clients. */
 import { describeValue, wrongArgument } from './argument.js';
 import { MerganserError } from './error.js';
+import { IN_PAGE } from './in-page.js';
 
 /** When a key expires. Without either option a write leaves the expiry as it is; `register.set` removes it. */
 export interface ExpiryOptions {
@@ -57,8 +58,9 @@ export function checkExpiryTime(time: number): number {
 
 /** Errors: BAD_ARGUMENT. */
 export function checkExpireAt(time: number): number {
-  if (typeof time === 'number' && time >= EARLIEST) return time;
-  const isInSeconds = typeof time === 'number' && time * 1000 >= EARLIEST;
+  // Pages leave a time in seconds to the node.
+  if (typeof time === 'number' && time >= (IN_PAGE ? EARLIEST / 1000 : EARLIEST)) return time;
+  const isInSeconds = !IN_PAGE && typeof time === 'number' && time * 1000 >= EARLIEST;
   const remedy = isInSeconds ? `; for a time in seconds, pass ${time} * 1000` : '';
   const message = `a key expires at a time in milliseconds since 1970, not ${describeValue(time)}${remedy}`;
   throw new MerganserError('BAD_ARGUMENT', message);

@@ -33,18 +33,20 @@ export interface Transaction {
 }
 
 /**
- * Why an operation cannot be part of a transaction; undefined if it can. Shares (writes to a gauge or presence) belong
- * to the session, not to the store, and changes of a doc (shared text) are merged in several steps. `take` has a result,
- * which a transaction cannot return.
+ * Refuses an operation that cannot be part of a transaction. Shares (writes to a gauge or presence) belong to the
+ * session, not to the store, and changes of a doc (shared text) are merged in several steps. `take` has a result, which
+ * a transaction cannot return. Errors: BAD_ARGUMENT.
+ * @param count the number of writes, including this one
  */
-export function whyExcluded(code: number): string | undefined {
-  // The transactions of the SDK have no methods for these operations.
-  if (!IN_PAGE) {
-    if (!isWrite(code) || code === Op.store.transaction) return 'a transaction contains writes only';
-    if (code === Op.store.take) return 'take cannot be part of a transaction';
-  }
-  if (isShare(code) || typeOf(code) === 'doc') return `a ${typeOf(code) ?? 'share'} cannot be part of a transaction`;
-  return undefined;
+function checkWrite(code: number, count: number): void {
+  if (count > MAX_TRANSACTION_WRITES) refuse(`a transaction has at most ${MAX_TRANSACTION_WRITES} writes`);
+  if (!isWrite(code) || code === Op.store.transaction) refuse('a transaction contains writes only');
+  if (code === Op.store.take) refuse('take cannot be part of a transaction');
+  if (isShare(code) || typeOf(code) === 'doc') refuse(`a ${typeOf(code) ?? 'share'} cannot be part of a transaction`);
+}
+
+function refuse(reason: string): never {
+  throw new MerganserError('BAD_ARGUMENT', reason);
 }
 
 /** Encodes a transaction write by write. */
@@ -62,10 +64,8 @@ export class TransactionWriter {
 
   /** Errors: BAD_ARGUMENT if the operation cannot be part of a transaction, or if there are too many. */
   add(target: KeyTarget, operation: Operation): void {
-    const reason = whyExcluded(operation.code);
-    if (reason !== undefined) throw new MerganserError('BAD_ARGUMENT', reason);
-    if (++this.#count > MAX_TRANSACTION_WRITES)
-      throw new MerganserError('BAD_ARGUMENT', `a transaction has at most ${MAX_TRANSACTION_WRITES} writes`);
+    // Pages leave the check to the node.
+    if (!IN_PAGE) checkWrite(operation.code, ++this.#count);
     writeTarget(this.#writer, target);
     encodeWrite(this.#writer, operation);
   }
@@ -85,8 +85,7 @@ export function* readTransaction(bytes: Uint8Array): Steps<Transaction> {
     const target = readTarget(reader);
     const operation = blankOperation();
     decodeWrite(reader, reader.byte(), operation);
-    const reason = writes.length === MAX_TRANSACTION_WRITES ? 'too many writes' : whyExcluded(operation.code);
-    if (reason !== undefined) throw new MerganserError('MALFORMED_MESSAGE', reason);
+    checkWrite(operation.code, writes.length + 1);
     writes.push({ target, operation });
     if (writes.length % ITEMS_PER_STEP === 0 || reader.position - pausedAt >= STEP_BYTES) {
       pausedAt = reader.position;

@@ -161,12 +161,18 @@ it('checks the changes of take with the schema', async () => {
   expect(outcomes).toEqual(['BAD_VALUE', 'BAD_VALUE']);
 });
 
-it('receives the error for wrong settings of a key from the node', async () => {
+it('receives the errors for wrong settings, transactions and times from the node', async () => {
   const mistakes: ((db: forNode.Database) => Promise<unknown>)[] = [
     async (db) => db.log('a', { cap: 0 }).size(),
     async (db) => db.register('b', { ttl: 5 } as never).get(),
     async (db) => db.bounded('c', { min: 5, max: 1 }).value(),
     async (db) => db.window('d', { bucket: 1, keep: 1e9 }).add(),
+    (db) => db.transaction((tx) => void (tx as unknown as forNode.Database).gauge('e').set(1)),
+    (db) => db.transaction((tx) => void Array.from({ length: 1_001 }, () => tx.counter('f').increment())),
+    (db) => db.transaction((tx) => tx.counter('f').increment(), { if: { f: 'latest' } }),
+    (db) => db.counter('f').increment(1, { expireAt: 1_800_000_000 }),
+    (db) => db.expireAt('missing', 1_800_000_000),
+    (db) => db.collection('g').update('missing', {}, { expireAt: 1_800_000_000 }),
   ];
   const [inPage, inNode] = await withBoth((db) =>
     Promise.all(mistakes.map((call) => call(db).catch((error: forNode.MerganserError) => [error.code, error.message]))),
