@@ -79,7 +79,8 @@ export const ERRORS = {
     'Another process continues this session, as after cloning a running process. Connect again in each of them.',
   SESSION_EXPIRED:
     'The client had no connection for too long, and the nodes have ended its session. It begins a new one by itself. Whether the rejected writes were executed is unknown.',
-  QUEUE_FULL: 'Too many operations wait for the connection. Await the earlier ones, or raise `maxQueued`.',
+  QUEUE_FULL:
+    'Too many operations wait for the connection, or at the node for other nodes or a backing store. Await the earlier ones. For the connection, you can also raise `maxQueued`.',
   DISCONNECTED:
     'The connection ended before the operation was answered, and the client cannot repeat it. Its outcome is unknown.',
   CONNECT_FAILED: 'No endpoint could be reached. Check the address, and that the server runs.',

@@ -2,12 +2,14 @@
  * Keeps a session connected. When an attempt fails, or the connection ends or falls silent (heartbeat.ts), the client
  * tries again after a pause. It gives up only after an error that every further attempt would meet as well.
  *
- * If a much nearer node answers (nearer-node.ts), the session moves there between two calls.
+ * If a much nearer node answers (nearer-node.ts), the session moves there between two calls. It leaves its node only
+ * after a *probe* has shown that the nearer one accepts the access token, and has the same data.
  */
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
-import { readNodeMessage, type Welcome } from '../protocol/answer.js';
+import { readGreeting, readNodeMessage, type Welcome } from '../protocol/answer.js';
 import { backoffMs } from './backoff.js';
+import { isFulfilledWithin } from './call-options.js';
 import type { Settings } from './connect-options.js';
 import { Dial } from './dial.js';
 import { Heartbeat } from './heartbeat.js';
@@ -62,7 +64,7 @@ const FIRST_REFUSAL_CODES: ReadonlySet<string> = new Set([
 
 /** After an interruption, the node that was used last is tried this long before the others. */
 const HEAD_START_MS = 250;
-/** How long a move to a nearer node waits for the answers to the calls that were sent. */
+/** How long each probe of a nearer node may take, including the wait for the answers to the calls that were sent. */
 const MOVE_TIMEOUT_MS = 1_000;
 
 /** Interval for checking whether a full socket has room again. */
@@ -82,8 +84,10 @@ export class Connection {
   #parts: Uint8Array[] = [];
   /** The address of the connection, or the one that the next attempt begins with. */
   #url: string;
+  /** The address that a planned move has left, until the nearer node has accepted the session. */
+  #formerUrl: string | undefined;
   /** The furthest state that any attempt of this client has reached. */
-  #furthestState: 'none' | 'greeted' | 'accepted' = 'none';
+  #furthestState: 'new' | 'greeted' | 'accepted' = 'new';
   /** Number of attempts since a node last accepted the session. */
   #failures = 0;
   /** Whether a connection has ended before its welcome. If it has sent HELLO, that may still displace a later one. */
@@ -121,7 +125,7 @@ export class Connection {
   /** Finds a node: the nearest one at first, and the last one again after an interruption. */
   #connect(): void {
     this.#state = 'dialling';
-    const headStart = this.#furthestState === 'none' ? undefined : { url: this.#url, ms: HEAD_START_MS };
+    const headStart = this.#furthestState === 'new' ? undefined : { url: this.#url, ms: HEAD_START_MS };
     this.#dial = new Dial(this.#urls, this.#settings, headStart, {
       found: (url, socket) => this.#useSocket(url, socket),
       failed: (errors) => this.#unreachable(errors),
@@ -152,6 +156,7 @@ export class Connection {
   welcomed(welcome: Welcome, missing: number): void {
     this.#state = this.#furthestState = 'accepted';
     this.#failures = 0;
+    this.#formerUrl = undefined;
     this.#nearer.start(this.#url);
     this.#events.connected(this.#url, welcome, missing);
   }
@@ -159,6 +164,8 @@ export class Connection {
   /** Records the error with which the node closes the connection. */
   refused(error: MerganserError): void {
     this.#problem = `${error.code}: ${error.message}`;
+    // No refusal of a planned move ends the client, because it can return to its former node.
+    if (this.#formerUrl !== undefined) return;
     // Only once, because two clones of a process would otherwise displace each other for ever.
     if (error.code === 'SESSION_TAKEN' && this.#hasAbandonedHello) return void (this.#hasAbandonedHello = false);
     // If the option `token` is a function, it may return a valid token next time.
@@ -177,7 +184,7 @@ export class Connection {
     this.#problem = `${url} has not accepted the session yet`;
     this.#url = url;
     this.#state = 'greeted';
-    if (this.#furthestState === 'none') this.#furthestState = 'greeted';
+    if (this.#furthestState === 'new') this.#furthestState = 'greeted';
     this.#socket = socket;
     this.#parts = [];
     socket.events = {
@@ -185,37 +192,51 @@ export class Connection {
       closed: (reason) => this.#closed(reason),
     };
     this.#heartbeat.start();
-    const { token } = this.#settings;
-    if (typeof token === 'function') void this.#attachWithToken(token, socket);
-    else this.#session.attach(socket, token);
+    void this.#attach(socket);
   }
 
-  /** Moves to a nearer node, once everything that was sent to the current one is answered. */
+  /** Moves to a nearer node, once it shows everything that the current one has answered. */
   async #moveTo(url: string, socket: Socket): Promise<void> {
-    const oldSocket = this.#socket;
-    let isNewSocketOpen = true;
-    socket.events = { received: () => undefined, closed: () => (isNewSocketOpen = false) };
-    const isAllAnswered = await this.#session.pause(MOVE_TIMEOUT_MS);
-    // The connection may have ended or been replaced meanwhile. `stop` changes only the state, not `#socket`.
-    const isCurrent = oldSocket !== undefined && this.#socket === oldSocket && this.#state === 'accepted';
-    if (isCurrent && isAllAnswered && isNewSocketOpen) {
+    const oldSocket = this.#socket as Socket;
+    // The connection may end or be replaced meanwhile. `stop` changes only the state, not `#socket`.
+    const isCurrent = (): boolean => this.#socket === oldSocket && this.#state === 'accepted';
+    const token = this.#accessToken();
+    const passes = async (pauses: boolean): Promise<boolean> =>
+      isCurrent() && isFulfilledWithin({ timeout: MOVE_TIMEOUT_MS }, this.#probe(socket, token, pauses));
+    // The session continues during the first probe, so a node that is cut off from the others delays no call.
+    if ((await passes(false)) && (await passes(true)) && isCurrent()) {
       oldSocket.ignore();
       oldSocket.close();
       this.#session.detach();
-      this.#useSocket(url, socket);
-      return;
+      this.#formerUrl = this.#url;
+      return this.#useSocket(url, socket);
     }
     // The move has failed, so the session stays at its node.
-    socket.close();
-    if (!isCurrent) return;
+    socket.abandon();
+    if (!isCurrent()) return;
     this.#session.unpause();
     this.#nearer.scheduleSearch();
   }
 
+  /** Fulfils if the session could continue on this socket (`ClientHello.probe`). If not, it rejects or hangs. */
+  async #probe(socket: Socket, token: Promise<string | undefined>, pauses: boolean): Promise<void> {
+    const [sessionToken, accessToken] = await Promise.all([this.#session.prepareMove(pauses), token]);
+    return new Promise((resolve, reject) => {
+      if (sessionToken === undefined) return reject();
+      socket.events = { received: (bytes) => (readGreeting(bytes) ? reject() : resolve()), closed: reject };
+      socket.send(this.#session.hello(accessToken, sessionToken));
+    });
+  }
+
+  async #accessToken(): Promise<string | undefined> {
+    const { token } = this.#settings;
+    return typeof token === 'function' ? token() : token;
+  }
+
   /** Requests the access token from the application, and sends HELLO if the socket is still in use by then. */
-  async #attachWithToken(token: () => string | Promise<string>, socket: Socket): Promise<void> {
+  async #attach(socket: Socket): Promise<void> {
     try {
-      const text = await token();
+      const text = await this.#accessToken();
       if (this.#socket === socket && this.#state === 'greeted') this.#session.attach(socket, text);
     } catch (error) {
       if (this.#socket === socket) this.#abandon(`the function for the access token failed: ${String(error)}`);
@@ -260,14 +281,16 @@ export class Connection {
     this.#nearer.stop();
     this.#socket = undefined;
     this.#session.detach();
-    if (this.#state === 'accepted') {
-      this.#problem = reason;
-      this.#events.disconnected(reason);
-    } else {
+    const formerUrl = this.#formerUrl;
+    this.#formerUrl = undefined;
+    if (this.#state === 'accepted') this.#problem = reason;
+    else {
       this.#hasAbandonedHello = true;
-      // This node has not accepted the session, so the next address gets the head start.
-      this.#url = this.#urls[(this.#urls.indexOf(this.#url) + 1) % this.#urls.length] as string;
+      // This node has not accepted the session, so another address gets the head start.
+      this.#url = formerUrl ?? (this.#urls[(this.#urls.indexOf(this.#url) + 1) % this.#urls.length] as string);
     }
+    const wasConnected = this.#state === 'accepted' || (this.#state === 'greeted' && formerUrl !== undefined);
+    if (wasConnected) this.#events.disconnected(reason);
     this.#pause();
   }
 

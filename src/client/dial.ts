@@ -1,7 +1,8 @@
 /**
  * Finds the nearest node that serves this client: it tries all addresses at once, and uses the first one that sends a
- * greeting. So an address that hangs costs nothing. If the session was at one of them before, that one gets a head
- * start, because other nodes may not have the last writes of the session yet.
+ * greeting. An address that fails is tried again while others hang, so these delay nothing but the report that all have
+ * failed. If the session was at one of the addresses before, that one gets a head start, because other nodes may not
+ * have the last writes of the session yet.
  *
  * Example: node A greets the client after 40 ms, B after 10 ms, and C does not answer. The client stays at B and closes
  * the other connections. When the connection to B breaks, the client tries B first, and A and C a moment later.
@@ -12,6 +13,7 @@
 import { MerganserError } from '../base/error.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
 import { readGreeting } from '../protocol/answer.js';
+import { backoffMs } from './backoff.js';
 import type { Settings } from './connect-options.js';
 import { loadPlatform, type Platform } from './platform.js';
 import { Socket } from './socket.js';
@@ -30,111 +32,105 @@ export interface HeadStart {
 }
 
 export class Dial {
-  readonly #settings: Settings;
-  readonly #headStart: HeadStart | undefined;
+  readonly #urls: readonly string[];
   readonly #events: DialEvents;
-  /** The attempts that are under way, by address. The socket is undefined just before it is created. */
-  readonly #opening = new Map<string, Socket | undefined>();
+  /** The attempts that are under way, by address. */
+  readonly #opening = new Map<string, Socket>();
+  /** The last error of each address that has failed. */
   readonly #errors = new Map<string, MerganserError>();
+  readonly #timers = new Set<ReturnType<typeof setTimeout>>();
   #platform: Platform | undefined;
-  #untried: readonly string[];
-  #headStartTimer: ReturnType<typeof setTimeout> | undefined;
-  #timeout: ReturnType<typeof setTimeout> | undefined;
   #isOver = false;
 
+  /** @param urls without duplicates */
   constructor(urls: readonly string[], settings: Settings, headStart: HeadStart | undefined, events: DialEvents) {
-    this.#untried = urls;
-    this.#settings = settings;
-    this.#headStart = headStart;
+    this.#urls = urls;
     this.#events = events;
-    void this.#start();
+    void this.#start(settings, headStart);
   }
 
   /** Cancels all attempts. */
   stop(): void {
     this.#isOver = true;
-    clearTimeout(this.#headStartTimer);
-    clearTimeout(this.#timeout);
-    for (const socket of this.#opening.values()) socket?.abandon();
+    for (const timer of this.#timers) clearTimeout(timer);
+    for (const socket of this.#opening.values()) socket.abandon();
     this.#opening.clear();
   }
 
   /** Describes for each address why there is no connection yet. */
   get problems(): string {
-    const failed = Array.from(this.#errors.values(), ({ message }) => message);
-    const silent = Array.from(this.#opening.keys(), (url) => `${url} does not answer`);
-    const untried = this.#untried.map((url) => `${url} was not tried yet`);
-    return [...failed, ...silent, ...untried].join('; ');
+    const problemOf = (url: string): string =>
+      this.#errors.get(url)?.message ?? `${url} ${this.#opening.has(url) ? 'does not answer' : 'was not tried yet'}`;
+    return this.#urls.map(problemOf).join('; ');
   }
 
-  async #start(): Promise<void> {
-    const { connectTimeout, ca } = this.#settings;
-    const onTimeout = (): void => this.#failAll(`no answer within ${connectTimeout} ms`);
-    this.#timeout = setTimeout(onTimeout, Math.min(connectTimeout, MAX_TIMER_MS));
+  async #start({ connectTimeout, ca }: Settings, headStart: HeadStart | undefined): Promise<void> {
+    this.#after(Math.min(connectTimeout, MAX_TIMER_MS), () => this.#failAll(`no answer within ${connectTimeout} ms`));
     try {
       this.#platform = await loadPlatform(ca);
-      if (!this.#isOver) this.#begin();
     } catch (error) {
-      this.#failAll(String(error));
+      return this.#failAll(String(error));
     }
+    if (headStart === undefined) return this.#tryAll();
+    this.#after(headStart.ms, () => this.#tryAll());
+    this.#try(headStart.url);
   }
 
-  /** Ends the attempts that have not failed yet. */
+  #after(ms: number, work: () => void): void {
+    if (this.#isOver) return;
+    const timer = setTimeout(() => {
+      this.#timers.delete(timer);
+      work();
+    }, ms);
+    this.#timers.add(timer);
+  }
+
+  /** Gives the reason to the addresses that have not failed yet, which ends all attempts. */
   #failAll(reason: string): void {
-    const urls = [...this.#opening.keys(), ...this.#untried];
-    this.#untried = [];
-    for (const url of urls) this.#failed(url, reason);
+    for (const url of this.#urls) if (!this.#errors.has(url)) this.#noteError(url, reason, 'CONNECT_FAILED');
   }
 
-  #begin(): void {
-    if (this.#headStart === undefined || this.#untried.length === 1) return this.#tryAll();
-    const { url, ms } = this.#headStart;
-    this.#untried = this.#untried.filter((other) => other !== url);
-    this.#headStartTimer = setTimeout(() => this.#tryAll(), ms);
-    this.#try(url);
-  }
-
+  /** Tries the addresses that were not tried yet. */
   #tryAll(): void {
-    clearTimeout(this.#headStartTimer);
-    const urls = this.#untried;
-    this.#untried = [];
-    // Registers all attempts first. If one failed at once, `#failed` would otherwise take it for the last one.
-    for (const url of urls) this.#opening.set(url, undefined);
-    for (const url of urls) this.#try(url);
+    for (const url of this.#urls) if (!this.#opening.has(url) && !this.#errors.has(url)) this.#try(url);
   }
 
-  #try(url: string): void {
+  /** @param failures the number of earlier attempts at this address */
+  #try(url: string, failures = 0): void {
+    if (this.#isOver) return;
+    const failed = (reason: string, code: MerganserError['code']): void => {
+      const socket = this.#opening.get(url);
+      socket?.ignore();
+      socket?.abandon();
+      this.#opening.delete(url);
+      this.#noteError(url, reason, code);
+      this.#after(backoffMs(failures), () => this.#try(url, failures + 1));
+      // The failure of the preferred address ends its head start.
+      this.#tryAll();
+    };
     try {
-      const socket = new Socket(this.#platform as Platform, url, {
-        received: (bytes) => this.#greeted(url, socket, bytes),
-        closed: (reason, code) => this.#failed(url, reason, code),
-      });
+      const received = (bytes: Uint8Array): void => {
+        if (this.#isOver) return;
+        const refusal = readGreeting(bytes);
+        if (refusal !== undefined) return failed(`${refusal.code}: ${refusal.message}`, refusal.code);
+        this.#opening.delete(url);
+        this.stop();
+        this.#events.found(url, socket);
+      };
+      const socket = new Socket(this.#platform as Platform, url, { received, closed: failed });
       this.#opening.set(url, socket);
     } catch (error) {
       // For example, a page from an https address may not open a ws address.
-      this.#failed(url, String(error), 'BAD_ARGUMENT');
+      failed(String(error), 'BAD_ARGUMENT');
     }
   }
 
-  #greeted(url: string, socket: Socket, bytes: Uint8Array): void {
+  /** Ends all attempts once each address has failed. */
+  #noteError(url: string, reason: string, code: MerganserError['code']): void {
     if (this.#isOver) return;
-    const refusal = readGreeting(bytes);
-    if (refusal !== undefined) return this.#failed(url, `${refusal.code}: ${refusal.message}`, refusal.code);
-    this.#opening.delete(url);
-    this.stop();
-    this.#events.found(url, socket);
-  }
-
-  #failed(url: string, reason: string, code: MerganserError['code'] = 'CONNECT_FAILED'): void {
-    if (this.#isOver || this.#errors.has(url)) return;
     this.#errors.set(url, new MerganserError(code, `${url}: ${reason}`));
-    this.#opening.get(url)?.abandon();
-    this.#opening.delete(url);
-    // The failure of the preferred address ends its head start.
-    if (this.#untried.length > 0) this.#tryAll();
-    else if (this.#opening.size === 0) {
-      this.stop();
-      this.#events.failed([...this.#errors.values()]);
-    }
+    if (this.#errors.size < this.#urls.length) return;
+    this.stop();
+    this.#events.failed([...this.#errors.values()]);
   }
 }

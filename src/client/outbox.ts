@@ -8,12 +8,12 @@
  * Example: one turn calls `increment()`, `increment(1, { durable: 1 })` and `value()`. The first batch contains the
  * first increment, the second one the other two calls.
  */
-import type { Operation } from '../protocol/operands.js';
 import { BatchWriter } from '../protocol/request.js';
 import type { Call } from './pending.js';
 import type { PendingWrites } from './pending-writes.js';
+import type { Repetition } from './shares.js';
 import type { Subscription } from './subscriptions.js';
-import { TargetNumbers, type Target } from './target.js';
+import { TargetNumbers } from './target.js';
 
 /** The connection, as a session uses it. */
 export interface Channel {
@@ -22,7 +22,7 @@ export interface Channel {
   readonly buffered: number;
 }
 
-/** A queued subscription stands for its start, or for its end if it `isCancelled`. */
+/** A queued subscription or read stands for its start, or for its end if it `isCancelled`. */
 export type Item = Call | Subscription;
 
 /** A batch of this size takes no calls of a further turn, which keeps the node's work per batch short. */
@@ -43,7 +43,7 @@ export class Outbox {
     this.#writes = writes;
   }
 
-  /** Notes the turn of an item, and queues it if there is a connection. Otherwise `restart` receives the item later. */
+  /** Notes the turn of an item, and queues it if there is a connection. Otherwise `replaceItems` gets it later. */
   push(item: Item, isConnected: boolean): void {
     item.turn = this.#turn;
     if (isConnected) this.#items.push(item);
@@ -53,9 +53,14 @@ export class Outbox {
     this.#turn += 1;
   }
 
-  /** Starts with a new connection, which knows no targets, and queues these calls again. */
-  restart(items: Item[]): void {
+  /** Empties the queue for a new connection, which knows no targets. */
+  restart(): void {
     this.#targets = new TargetNumbers();
+    this.#items = [];
+  }
+
+  /** Queues these calls again, after a welcome. */
+  replaceItems(items: Item[]): void {
     this.#items = items;
   }
 
@@ -63,13 +68,13 @@ export class Outbox {
   flush(channel: Channel): boolean {
     const items = this.#items;
     let sent = 0;
-    while (sent < items.length && channel.buffered < MAX_BUFFERED_BYTES) sent = this.#sendBatch(channel, items, sent);
+    while (sent < items.length && channel.buffered < MAX_BUFFERED_BYTES) sent = this.sendBatch(channel, items, sent);
     this.#items = sent === items.length ? [] : items.slice(sent);
     return this.#items.length === 0;
   }
 
-  /** Sends the session's shares of gauges and presences again (shares.ts). These operations have no write numbers. */
-  repeatShares(channel: Channel, shares: Iterable<readonly [target: Target, operation: Operation]>): void {
+  /** Sends the session's shares, sums and policies again (shares.ts). These operations have no write numbers. */
+  repeatShares(channel: Channel, shares: readonly Repetition[]): void {
     let batch = this.newBatch();
     const emptySize = batch.size;
     for (const [target, operation] of shares) {
@@ -92,7 +97,7 @@ export class Outbox {
   /**
    * Sends one batch, beginning with the item at `from`. Returns the index of the first item that it does not contain.
    */
-  #sendBatch(channel: Channel, items: readonly Item[], from: number): number {
+  sendBatch(channel: Channel, items: readonly Item[], from: number): number {
     // The head of the batch has the number and the `durable` of the first write that is not dropped, if there is one.
     let at = from;
     while (at < items.length && (items[at]?.kind !== 'write' || this.#writes.dropIfUnwanted(items[at] as Call)))
@@ -104,9 +109,8 @@ export class Outbox {
     let nextWriteId = firstWrite?.id;
     for (; i < items.length; i += 1) {
       const item = items[i] as Item;
-      // A cancelled call is left out. The end of a subscription must be sent.
-      if (item.kind === 'write' ? this.#writes.dropIfUnwanted(item) : item.kind === 'read' && item.isCancelled)
-        continue;
+      // A cancelled item is left out, unless a node must learn the end of a subscription or read.
+      if (item.kind === 'write' ? this.#writes.dropIfUnwanted(item) : item.isCancelled && !item.sent) continue;
       // The writes of a batch are numbered consecutively. Repeated or cancelled writes can leave gaps, which start a
       // new batch.
       if (item.kind === 'write' && (item.durable !== firstWrite?.durable || item.id !== nextWriteId)) break;

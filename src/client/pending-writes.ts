@@ -24,25 +24,47 @@ import { errorOf, type Welcome } from '../protocol/answer.js';
 import { isShare, Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import { type Call, PendingCalls } from './pending.js';
-import { Shares } from './shares.js';
+import { applyPolicy, applyShare, applySum, type Repetition, SUM_CODES, WriteRecord } from './shares.js';
 import type { Target } from './target.js';
 
 export class PendingWrites extends PendingCalls {
   /** The errors and results of the writes up to this number have arrived, even if their answers have not. */
   executedUpTo = 0;
   highestAnswered = 0;
-  /** The session's *shares*: its contributions to gauges and presences. It must send them again to a new node. */
-  readonly shareRecord: Shares = new Shares();
-  /** With `exactlyOnce`: the sum of the session's increments of each counter, sent again in the same way. */
-  sumRecord: Shares | undefined;
+  /** The session's *shares*, its contributions to gauges and presences. shares.ts explains the three records. */
+  readonly shareRecord: WriteRecord = new WriteRecord(applyShare);
+  readonly #policyRecord = new WriteRecord(applyPolicy);
+  /** Only with `exactlyOnce`. */
+  #sumRecord: WriteRecord | undefined;
   /** The errors of refused declarations of policies, by their promises (`Target.declaration`). */
   readonly #refusedPolicies = new WeakMap<Promise<unknown>, MerganserError>();
 
   addWrite(target: Target, operation: Operation, durable: number): Call {
     const write = this.add('write', target, operation, durable);
     if (isShare(operation.code)) this.shareRecord.noteCalled(write);
-    else if (operation.code === Op.counter.increment) this.sumRecord?.noteCalled(write);
+    else if (operation.code === Op.store.declareCollection) this.#policyRecord.noteCalled(write);
+    else this.#noteForSums(write);
     return write;
+  }
+
+  #noteForSums(write: Call): void {
+    if (this.#sumRecord !== undefined && SUM_CODES.includes(write.operation.code)) this.#sumRecord.noteCalled(write);
+  }
+
+  /**
+   * What the node that has just accepted the session receives before any write. A share or sum that it has already
+   * changes nothing. A policy could restore an index that was removed since, so only missing ones are repeated.
+   */
+  repetitions(): Repetition[] {
+    return [
+      ...this.#policyRecord.all().filter(([, { at }]) => (at as number) > this.executedUpTo),
+      ...this.shareRecord.all(),
+      // The node receives the time that is left, because its clock differs.
+      ...(this.#sumRecord?.all() ?? []).map(([target, sum]): Repetition => [
+        target,
+        { ...sum, step: sum.step - performance.now() },
+      ]),
+    ];
   }
 
   /** Resolves the writes `from` to `to`, except those that have failed or were answered before. */
@@ -89,11 +111,11 @@ export class PendingWrites extends PendingCalls {
    * whether they were executed. Writes of shares stay, because the shares of the old session end with it.
    */
   beginSession(): void {
-    this.sumRecord = new Shares();
+    this.#sumRecord = new WriteRecord(applySum);
     this.highestAnswered = 0;
     const message = 'the nodes have ended the session; the write may be done';
     this.drop('SESSION_EXPIRED', message, ({ sent, operation }) => sent && !isShare(operation.code));
-    for (const write of this.all()) if (write.operation.code === Op.counter.increment) this.sumRecord.noteCalled(write);
+    for (const write of this.all()) this.#noteForSums(write);
   }
 
   /** The error with which the node has refused the policy of a target's collection, if it has. */
@@ -112,16 +134,18 @@ export class PendingWrites extends PendingCalls {
     return write.isCancelled;
   }
 
-  /** Removes and returns a write. Unless it is known to be executed, it does not count for the shares and sums. */
+  /** Removes and returns a write. Unless it is known to be executed, it does not count for the records. */
   forget(id: number): Call | undefined {
     this.shareRecord.forget(id);
-    this.sumRecord?.forget(id);
+    this.#policyRecord.forget(id);
+    this.#sumRecord?.forget(id);
     return this.removeCall(id);
   }
 
   #noteExecuted(id: number): void {
     this.executedUpTo = Math.max(this.executedUpTo, id);
     this.shareRecord.noteExecuted(id);
-    this.sumRecord?.noteExecuted(id);
+    this.#policyRecord.noteExecuted(id);
+    this.#sumRecord?.noteExecuted(id);
   }
 }

@@ -10,7 +10,7 @@
  *   the turn ends                  `flush`: sends the queued calls
  *   the node answers               `writesDone`, `readDone` and the other handlers: settle the promises
  *   a connection opens or ends     `attach`, then `welcome` and `#resume`; `detach`
- *   the client changes its node    `pause`, then `detach` or `unpause`
+ *   the client changes its node    `prepareMove` and `hello`, then `detach` or `unpause`
  *
  * Invariants: writes are sent in the order of their numbers; at most `maxQueued` calls of the application wait for an
  * answer.
@@ -24,7 +24,7 @@ import { CLIENT_PROTOCOL, encodeBye, encodeHello, ON_DISK } from '../protocol/re
 import { Op } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import type { Operation } from '../protocol/operands.js';
-import { type CallOptions, isFulfilledWithin, type KeyWriteOptions } from './call-options.js';
+import type { CallOptions, KeyWriteOptions } from './call-options.js';
 import { CallTimeouts } from './call-timeouts.js';
 import { randomId, type Settings } from './connect-options.js';
 import { Outbox, type Channel } from './outbox.js';
@@ -83,8 +83,6 @@ export class Session implements NodeMessageHandler {
   readonly position: Readonly<Pick<PendingWrites, 'lastId' | 'answeredUpTo'>> = this.#writes;
   readonly #reads = new PendingCalls();
   readonly #sessionReads: SessionReads;
-  /** Whether the node may lack the shares and sums (shares.ts). A pong proves that their repetition arrived. */
-  #areSharesInDoubt = false;
   readonly #subscriptions: SubscriptionTable;
   readonly #outbox = new Outbox(this.#writes);
   #channel: Channel | undefined;
@@ -112,7 +110,7 @@ export class Session implements NodeMessageHandler {
     this.#options = options;
     this.#events = events;
     if (options.exactlyOnce) this.#writes.beginSession();
-    this.#sessionReads = new SessionReads(options.read === 'session', {
+    this.#sessionReads = new SessionReads({
       request: (code, operands) => this.#request(code, operands),
       release: (waiting, error) => this.#release(waiting, error),
     });
@@ -148,17 +146,23 @@ export class Session implements NodeMessageHandler {
   attach(channel: Channel, token?: string): void {
     if (this.#nodeProcess !== undefined && Date.now() - this.#receivedAt > RENEW_AFTER_MS) this.#renew();
     this.#channel = channel;
-    channel.send(
-      encodeHello({
-        version: CLIENT_PROTOCOL,
-        session: this.#id,
-        page: this.#options.session,
-        acked: this.#writes.answeredUpTo,
-        isResumed: this.#nodeProcess !== undefined && this.#writes.lastId > 0,
-        exactlyOnce: this.#options.exactlyOnce,
-        token,
-      }),
-    );
+    channel.send(this.hello(token));
+  }
+
+  /** @param probe a session token, with which the message only asks whether the session could move to the node */
+  hello(token: string | undefined, probe?: string): Uint8Array {
+    return encodeHello({
+      version: CLIENT_PROTOCOL,
+      session: this.#id,
+      page: this.#options.session,
+      acked: this.#writes.answeredUpTo,
+      isResumed: this.#nodeProcess !== undefined && this.#writes.lastId > 0,
+      exactlyOnce: this.#options.exactlyOnce,
+      wantsTokens: this.#options.read === 'session',
+      lastProcess: this.#nodeProcess,
+      probe,
+      token,
+    });
   }
 
   /** Called when the connection has ended. Unanswered calls stay, and are queued again after the next welcome. */
@@ -167,7 +171,7 @@ export class Session implements NodeMessageHandler {
     if (!IN_PAGE) this.partsForNewIds = undefined;
     this.#channel = undefined;
     this.#state = 'waiting';
-    this.#outbox.restart([]);
+    this.#outbox.restart();
   }
 
   /** Ends the session at the node, which then deletes its results. */
@@ -231,7 +235,9 @@ export class Session implements NodeMessageHandler {
   ): () => void {
     // `maxQueued` does not limit subscriptions.
     if (this.#closeError !== undefined) throw this.#closeError.withNewStack();
-    const subscription = this.#subscriptions.open(target, operation, (this.#lastSequence += 1), (value) => {
+    // Reads and subscriptions share their ids, because the same item of a batch ends both.
+    const id = (this.#reads.lastId += 1);
+    const subscription = this.#subscriptions.open(id, target, operation, (this.#lastSequence += 1), (value) => {
       const refusal = this.#writes.refusalOf(target);
       // Other refusals do not concern a subscription, such as that of a token that may only read.
       if (refusal?.code !== 'CONFIG_CONFLICT') return listener(value);
@@ -269,7 +275,6 @@ export class Session implements NodeMessageHandler {
   /** Queues a call of the application, and applies its timeout and its signal. */
   #startCall<T>(call: Call, { timeout, signal }: CallOptions = {}): Promise<T> {
     call.sequence = this.#lastSequence += 1;
-    this.#sessionReads.noteCall();
     // `#queue` schedules a flush, which sets `#turnTime`.
     this.#queue(call);
     call.calledAt = this.#turnTime as number;
@@ -289,7 +294,7 @@ export class Session implements NodeMessageHandler {
     return call.promise as Promise<T>;
   }
 
-  /** Queues a call, or the start or end of a subscription. With the welcome, all open ones are queued again. */
+  /** Queues a call or a subscription, or the end of one. With the welcome, all open ones are queued again. */
   #queue(item: Call | Subscription): void {
     this.#scheduleFlush();
     // While a new node catches up, `keep` holds back reads and subscriptions. `#release` sends them later.
@@ -306,7 +311,6 @@ export class Session implements NodeMessageHandler {
   /** Sends queued calls, as far as the socket accepts them. */
   flush(): void {
     this.#turnTime = undefined;
-    if (this.#isAccepted) this.#sessionReads.endTurn();
     this.#outbox.endTurn();
     if (this.#channel === undefined || this.#state !== 'accepted') return;
     const isAllSent = this.#outbox.flush(this.#channel);
@@ -315,40 +319,33 @@ export class Session implements NodeMessageHandler {
     this.#noteAnswer();
   }
 
-  /** Queues a read for the session's own use. A reconnect drops the read, and its promise then never settles. */
+  /** Sends a read for the session's own use, ahead of the queue. It never settles if the connection is lost. */
   #request<T>(code: number, operands: readonly unknown[]): Promise<T> {
+    if (!this.#isAccepted) return new Promise(() => undefined);
     const read = this.#reads.add('read', STORE_TARGET, operationOf(code, operands));
     read.isInternal = true;
-    const isConnected = true;
-    this.#outbox.push(read, isConnected);
-    // Only `flush` and `pause` request a token, and both send it at once.
-    if (code !== Op.store.token) this.#scheduleFlush();
+    this.#outbox.sendBatch(this.#channel as Channel, [read], 0);
     return read.promise as Promise<T>;
   }
 
   /**
-   * Prepares a planned move to another node: sends nothing more, and waits until everything that was sent is answered.
-   * Returns whether all answers arrived within `ms`. A session with shares of gauges or presences does not move,
-   * because they would count at both nodes for a while.
+   * Prepares a planned move, and resolves with a session token that the other node must cover. Resolves with undefined
+   * if the session cannot move: its node is catching up, or its shares would count at both nodes for a while.
+   * @param pauses whether the session sends no further calls, and the token covers the answers to all sent ones
    */
-  async pause(ms: number): Promise<boolean> {
-    if (!this.#isAccepted || this.#sessionReads.areWaiting || !this.#writes.shareRecord.isEmpty) return false;
-    const tokenRead = this.#sessionReads.readToken();
-    this.flush();
-    this.#state = 'paused';
-    // `isEnough` scans all calls after each answer. It is also true once the pause has ended, which stops these scans.
-    const isEnough = (): boolean => this.#state !== 'paused' || !this.#unanswered().some(({ sent }) => sent);
-    // The token can arrive after the move was given up.
-    const allAnswered = tokenRead.then(() =>
-      this.#state === 'paused' ? this.#whenAnswered(isEnough) : this.#sessionReads.endMove(),
-    );
-    return isFulfilledWithin({ timeout: ms }, allAnswered);
+  async prepareMove(pauses: boolean): Promise<string | undefined> {
+    if (!this.#isAccepted || this.#sessionReads.areWaiting || !this.#writes.shareRecord.isEmpty) return undefined;
+    if (pauses) {
+      this.#state = 'paused';
+      // This scans all calls after each answer, but only until the pause has ended.
+      await this.#whenAnswered(() => this.#state !== 'paused' || !this.#unanswered().some(({ sent }) => sent));
+    }
+    return this.#request(Op.store.token, []);
   }
 
-  /** Continues after `pause`, at the same node. */
+  /** Continues after `prepareMove`, at the same node. */
   unpause(): void {
     if (this.#state === 'paused') this.#state = 'accepted';
-    this.#sessionReads.endMove();
     this.#scheduleFlush();
   }
 
@@ -367,8 +364,11 @@ export class Session implements NodeMessageHandler {
   /** Removes a cancelled call. A write that was sent stays until it is known whether the node has executed it. */
   #cancel(call: Call): void {
     call.isCancelled = true;
-    if (call.kind === 'read') this.#reads.removeCall(call.id);
-    else if (!call.sent || call.id <= this.#writes.executedUpTo) this.#writes.forget(call.id);
+    if (call.kind === 'read') {
+      this.#reads.removeCall(call.id);
+      // Queued once more, the read ends its wait at the node, which keeps only so many.
+      if (call.sent) this.#queue(call);
+    } else if (!call.sent || call.id <= this.#writes.executedUpTo) this.#writes.forget(call.id);
     this.#noteAnswer();
   }
 
@@ -386,11 +386,8 @@ export class Session implements NodeMessageHandler {
     this.#scheduleFlush();
   }
 
-  /**
-   * Sends everything that the node lacks after a reconnect. `done` is the last write that the node has executed, and
-   * `isKnown` whether its process already holds this session.
-   */
-  #resume(channel: Channel, { node, incarnation, isKnown, done }: Welcome): void {
+  /** Sends everything that the node lacks after a reconnect. `done` is the last write that the node has executed. */
+  #resume(channel: Channel, { node, incarnation, done }: Welcome): void {
     for (const read of this.#reads.all()) if (read.isInternal) this.#reads.removeCall(read.id);
     const process = `${node}@${incarnation}`;
     const isOtherProcess = process !== this.#nodeProcess;
@@ -399,26 +396,13 @@ export class Session implements NodeMessageHandler {
     const missing = this.#writes.all().filter(({ id }) => id > done);
     // A repeated write can have another result, or none.
     for (const write of missing) write.result = undefined;
-    this.#queueAgain(missing, isOtherProcess);
-    // A process that does not know the session lacks its shares. If the session returns to an earlier process, the
-    // shares there may be outdated.
-    this.#areSharesInDoubt ||= !isKnown || isOtherProcess;
-    if (this.#areSharesInDoubt)
-      for (const shares of [this.#writes.shareRecord, this.#writes.sumRecord])
-        if (shares) this.#outbox.repeatShares(channel, shares.all());
-    this.#confirm(channel, executed);
-    if (this.#sessionReads.areWaiting) void this.#sessionReads.catchUp();
-  }
-
-  /**
-   * Queues these writes, all reads and all subscriptions in the order of their calls. If reads must wait until
-   * the node has caught up, queues only the writes.
-   */
-  #queueAgain(writes: Call[], isOtherProcess: boolean): void {
     const reads = [...this.#subscriptions.all(), ...this.#reads.all()];
     this.#sessionReads.resume(isOtherProcess, reads);
-    const items = this.#sessionReads.areWaiting ? writes : [...reads, ...writes];
-    this.#outbox.restart(items.sort((a, b) => a.sequence - b.sequence));
+    // If reads must wait until the node has caught up, only the writes are queued.
+    const items = this.#sessionReads.areWaiting ? missing : [...reads, ...missing];
+    this.#outbox.replaceItems(items.sort((a, b) => a.sequence - b.sequence));
+    this.#outbox.repeatShares(channel, this.#writes.repetitions());
+    this.#confirm(channel, executed);
   }
 
   /** Sends the reads that waited for the node. @param error rejects them instead */
@@ -489,9 +473,6 @@ export class Session implements NodeMessageHandler {
   }
 
   subscriptionValue(subscription: number, value: unknown): void {
-    // The value counts as a read. With `read: 'session'`, the next flush requests a session token that covers it.
-    this.#sessionReads.noteCall();
-    if (this.#sessionReads.isAlwaysOn) this.#scheduleFlush();
     this.#subscriptions.deliver(subscription, value);
   }
 
@@ -511,9 +492,13 @@ export class Session implements NodeMessageHandler {
     this.#events.closingError(errorOf(code, message));
   }
 
-  pong(): void {
-    this.#areSharesInDoubt = false;
+  sessionToken(token: string): void {
+    // A node that refuses the session must not replace the token of the previous one.
+    if (this.#isAccepted) this.#sessionReads.lastToken = token;
   }
+
+  /** Nothing to do: the heartbeat notes every message. */
+  pong(): void {}
 
   /** Nothing to do: dial.ts reads the greeting. */
   ready(): void {}

@@ -1,34 +1,39 @@
 /**
- * Records the shares of this session. A share is the part of a gauge or presence that belongs to one session. The node
- * that serves the session holds the shares only until its process ends. After a reconnect to another process, the
- * client therefore sends its shares again from this record. With `exactlyOnce`, a second instance does the same for the
- * sums of the session's increments of counters.
+ * Records what a session must repeat after a reconnect, because the node may lack it:
+ *
+ *   shares     the parts of gauges and presences that belong to the session. They end with the node's process
+ *   sums       with `exactlyOnce`, the sum of the session's increments of each counter
+ *   policies   the indexes, the expiry and the backing store that the session has declared for collections
  *
  * Example: the client sets the gauge `calls` to 3 at node A. A crashes, and the share of 3 ends with it. The client
  * connects to node B and sets its share there to 3 again.
  *
- * Invariant: the record is the effect of exactly those writes that a node has executed. Writes are executed in the
- * order of their numbers, so these are all writes up to the highest executed number, except the refused ones.
+ * Invariant: a record is the effect of exactly those writes that a node has executed. Writes are executed in the order
+ * of their numbers, so these are all writes up to the highest executed number, except the refused ones.
  */
+import type { EncodedValue } from '../base/encoded-value.js';
 import { Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import type { Call } from './pending.js';
 import type { Target } from './target.js';
 
-/** A key, and the operation that creates the share there at a node which has lost it. */
-type Share = readonly [target: Target, operation: Operation];
+/** A key, and the operation that restores something there. */
+export type Repetition = readonly [target: Target, operation: Operation];
+type Repetitions = Map<string, Repetition>;
 
-export class Shares {
-  /**
-   * By type, key and member. A presence has a share for each member that the session has announced. A gauge or a
-   * counter has a single share.
-   */
-  readonly #shares = new Map<string, Share>();
-  /** Writes of shares that may not be executed yet, by number, oldest first. */
+export class WriteRecord {
+  readonly #repetitions: Repetitions = new Map();
+  /** The writes that may not be executed yet, by number, oldest first. */
   readonly #waiting = new Map<number, Call>();
+  readonly #apply: (repetitions: Repetitions, write: Call) => void;
+
+  /** @param apply `applyShare`, `applySum` or `applyPolicy` */
+  constructor(apply: (repetitions: Repetitions, write: Call) => void) {
+    this.#apply = apply;
+  }
 
   get isEmpty(): boolean {
-    return this.#shares.size === 0 && this.#waiting.size === 0;
+    return this.#repetitions.size === 0 && this.#waiting.size === 0;
   }
 
   /** Records a write of the caller that no node has executed yet. */
@@ -45,31 +50,72 @@ export class Shares {
   noteExecuted(id: number): void {
     for (const write of this.#waiting.values()) {
       if (write.id > id) break;
-      this.#apply(write);
+      this.#apply(this.#repetitions, write);
       this.#waiting.delete(write.id);
     }
   }
 
-  /** The operations for a node that does not know the session, each with its key. */
-  all(): Iterable<Share> {
-    return this.#shares.values();
+  all(): Repetition[] {
+    return [...this.#repetitions.values()];
   }
+}
 
-  #apply({ id, target, operation }: Call): void {
-    const { code, value } = operation;
-    // The operand of `leave` is the name of the member.
-    const member = code === Op.presence.leave ? value : operation.name;
-    const name = JSON.stringify([target.type, target.key, member]);
-    // `n` is the number in an operation. `gauge.set` replaces the recorded number; other writes add to it.
-    const before = code === Op.gauge.set ? 0 : (this.#shares.get(name)?.[1].n ?? 0);
-    // A sum has no expiry, unlike an increment.
-    const sum = { ...operation, expiry: undefined, n: before + operation.n };
-    if (code === Op.presence.join) this.#shares.set(name, [target, operation]);
-    // `at` is the number of the last write that the sum includes.
-    else if (code === Op.counter.increment)
-      this.#shares.set(name, [target, { ...sum, code: Op.store.stateSum, at: id }]);
-    // A member has left, or the share of a gauge is back at 0.
-    else if (sum.n === 0) this.#shares.delete(name);
-    else this.#shares.set(name, [target, { ...sum, code: Op.gauge.set }]);
+/** A gauge has a single share. A presence has one for each member that the session has announced. */
+export function applyShare(shares: Repetitions, { target, operation }: Call): void {
+  const { code, value } = operation;
+  // The operand of `leave` is the name of the member.
+  const name = JSON.stringify([target.type, target.key, code === Op.presence.leave ? value : operation.name]);
+  // `gauge.set` replaces the recorded number, and `add` adds to it.
+  const n = operation.n + (code === Op.gauge.set ? 0 : (shares.get(name)?.[1].n ?? 0));
+  if (code === Op.presence.join) shares.set(name, [target, operation]);
+  // A member has left, or the share of a gauge is back at 0.
+  else if (n === 0) shares.delete(name);
+  else shares.set(name, [target, { ...operation, code: Op.gauge.set, n }]);
+}
+
+/** The writes that `applySum` needs. */
+export const SUM_CODES: readonly number[] = [
+  Op.counter.increment,
+  Op.counter.reset,
+  Op.counter.delete,
+  Op.store.delete,
+  Op.store.expire,
+];
+
+/**
+ * In a recorded sum, `at` is the number of the last increment, and `step` is the time (`performance.now`) at which the
+ * sum ends: by the session's own expiry, reset or deletion. The sum never starts again from 0, because nodes merge it
+ * with earlier versions. Instead, the last sum that has ended is repeated before it, and the node subtracts that one.
+ *
+ * Example: write 1 adds 1,000, write 2 resets the counter, and write 3 adds 1. The record is "1,000 at write 1, ended"
+ * and "1,001 at write 3".
+ */
+export function applySum(sums: Repetitions, { id, target, operation, calledAt }: Call): void {
+  const { key } = target;
+  const recorded = sums.get(key);
+  const before = recorded?.[1];
+  // The write was executed between its call and now. In doubt, the sum has not ended.
+  const hasEnded = recorded !== undefined && recorded[1].step <= calledAt;
+  const { code, expiry } = operation;
+  const end = expiry && performance.now() + (expiry.ttl ?? (expiry.expireAt as number) - Date.now());
+  if (code !== Op.counter.increment) {
+    // Only `expire` has an expiry. The others end the sum at once.
+    if (before && !hasEnded) before.step = end ?? 0;
+    return;
   }
+  if (hasEnded) {
+    // No key begins with U+0000. The deletion puts the new sum behind the ended one.
+    sums.set(`\u0000${key}`, recorded).delete(key);
+  }
+  const step = end ?? (before && !hasEnded ? before.step : Infinity);
+  const n = operation.n + (before?.n ?? 0);
+  sums.set(key, [target, { ...operation, expiry: undefined, code: Op.store.stateSum, n, at: id, step }]);
+}
+
+/** Each policy is recorded once, with the number of its last declaration in `at`. `configure` ends the earlier ones. */
+export function applyPolicy(policies: Repetitions, { id, target, operation }: Call): void {
+  const policy = (operation.value as EncodedValue).decode() as { name: string; replaces?: boolean };
+  const { name } = policy;
+  if (policy.replaces) for (const [text, [, earlier]] of policies) if (earlier.name === name) policies.delete(text);
+  policies.set(JSON.stringify(policy), [target, { ...operation, name, at: id }]);
 }

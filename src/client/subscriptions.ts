@@ -33,7 +33,6 @@ export interface Subscription {
 export class SubscriptionTable {
   readonly #subscriptions = new Map<number, Subscription>();
   readonly #report: (error: Error) => void;
-  #lastId = 0;
 
   /** @param report receives the errors of refused subscriptions and exceptions of listeners */
   constructor(report: (error: Error) => void) {
@@ -48,11 +47,16 @@ export class SubscriptionTable {
     return this.#subscriptions.values();
   }
 
-  open(target: Target, operation: Operation, sequence: number, listener: (value: never) => void): Subscription {
+  open(
+    id: number,
+    target: Target,
+    operation: Operation,
+    sequence: number,
+    listener: (value: never) => void,
+  ): Subscription {
     if (!IN_PAGE && this.size >= MAX_SUBSCRIPTIONS) {
       throw new MerganserError('TOO_MANY_SUBSCRIPTIONS', `${this.size} subscriptions are open`);
     }
-    const id = (this.#lastId += 1);
     const subscription: Subscription = { kind: 'subscription', id, target, operation, sequence, listener, turn: 0 };
     this.#subscriptions.set(id, subscription);
     return subscription;

@@ -7,6 +7,9 @@
  * before the WRITES_DONE that covers it, so the client learns of the error without waiting for durability. WRITE_RESULT
  * precedes the WRITES_DONE of a write that has a result.
  *
+ * If the client asks for it in HELLO, a message that shows data ends with a SESSION_TOKEN that covers this data, unless
+ * the previous token does. The client handles a message as a whole, so it has seen nothing that its token lacks.
+ *
  * Example: of the writes 1 to 1,000, number 7 is refused. The answers are WRITE_FAILED for 7, and WRITES_DONE up to
  * 1,000.
  */
@@ -15,6 +18,7 @@ import { joinBytes } from '../base/byte-array.js';
 import { truncate } from '../base/text.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { type ErrorCode, MerganserError } from '../base/error.js';
+import { IN_PAGE } from '../base/in-page.js';
 import { MAX_ANSWER_BYTES, MAX_NAME_BYTES, MAX_ERROR_BYTES } from '../base/limits.js';
 import { PIECE_BYTES, type Pieces, PieceWriter } from './pieces.js';
 import { checkAnswer } from './value-encoder.js';
@@ -36,6 +40,7 @@ const FRAGMENT = 12;
 const LAST_FRAGMENT = 13;
 const WRITE_RESULT = 14;
 const PARTS_FOR_NEW_IDS = 15;
+const SESSION_TOKEN = 16;
 
 /** Consecutive writes that were refused with the same error. */
 export interface FailedRun {
@@ -77,6 +82,8 @@ export interface NodeMessageHandler {
   pong(): void;
   /** The greeting: the node serves clients. */
   ready(): void;
+  /** Receives a session token that covers all answers so far. */
+  sessionToken(token: string): void;
   /** Receives the parts in which `add` should choose its ids (store/collections/key-parts.ts). */
   partsForNewIds?: number | undefined;
 }
@@ -84,9 +91,16 @@ export interface NodeMessageHandler {
 /** Collects the answers of one turn of the event loop in one message. */
 export class AnswerWriter {
   readonly #out = new PieceWriter();
+  /** The number of pongs in the message, which take one byte each. */
+  #pongs = 0;
 
   get #writer(): Writer {
     return this.#out.writer;
+  }
+
+  /** Whether the message is more than a sign of life. */
+  get hasAnswers(): boolean {
+    return this.size > this.#pongs;
   }
 
   welcome(welcome: Welcome): void {
@@ -175,10 +189,16 @@ export class AnswerWriter {
 
   pong(): void {
     this.#writer.byte(PONG);
+    this.#pongs += 1;
   }
 
   ready(): void {
     this.#writer.byte(READY);
+  }
+
+  sessionToken(token: string): void {
+    this.#writer.byte(SESSION_TOKEN);
+    this.#writer.string(token);
   }
 
   partsForNewIds(parts: number): void {
@@ -199,6 +219,7 @@ export class AnswerWriter {
 
   /** Returns the message so far and starts the next one. */
   take(): Pieces {
+    this.#pongs = 0;
     return this.#out.take();
   }
 }
@@ -218,7 +239,7 @@ export function* fragmentsOf(message: Pieces): Generator<Uint8Array, void, undef
   }
 }
 
-/** Reads the first message of a node. Returns the error if the node does not serve this client. */
+/** Reads the first message of a node, or its answer to a probe. Returns the error if the node refuses the client. */
 export function readGreeting(bytes: Uint8Array): MerganserError | undefined {
   const reader = new Reader(bytes);
   try {
@@ -235,9 +256,10 @@ export function readGreeting(bytes: Uint8Array): MerganserError | undefined {
 /**
  * Creates the error that a node has sent. Any code in capitals is accepted, because a newer node may have new codes. A
  * check against the table of codes would also add its texts to the client, a sixth of its size in a browser.
+ * Pages accept any code.
  */
 export function errorOf(code: string, message: string): MerganserError {
-  return /^[A-Z_]+$/.test(code)
+  return IN_PAGE || /^[A-Z_]+$/.test(code)
     ? new MerganserError(code as ErrorCode, message)
     : new MerganserError('MALFORMED_MESSAGE', `${code}: ${message}`);
 }
@@ -282,6 +304,8 @@ function readAnswer(reader: Reader, handler: NodeMessageHandler): void {
       return handler.pong();
     case READY:
       return handler.ready();
+    case SESSION_TOKEN:
+      return handler.sessionToken(reader.string(MAX_ANSWER_BYTES));
     case PARTS_FOR_NEW_IDS:
       handler.partsForNewIds = reader.uint();
       return;

@@ -66,9 +66,9 @@ const STORE = {
     take: { code: 21, takes: 'fields', effect: 'delete' },
     /**
      * For sessions with `exactlyOnce`: tells the node the sum of the session's increments of a counter. The operands
-     * are that sum, and the number of the last write that it includes.
+     * are that sum, the number of the last write that it includes, and the milliseconds until the counter expires.
      */
-    stateSum: { code: 22, takes: 'integer at' },
+    stateSum: { code: 22, takes: 'series' },
   },
   reads: {
     keys: { code: 44, takes: 'page' },
@@ -128,11 +128,12 @@ export const ItemCode = {
   /** Gives a key a number, which later operations use instead of its name. */
   define: 64,
   subscribe: 65,
+  /** Ends a subscription, or a read that the client no longer waits for. */
   unsubscribe: 66,
   ping: 67,
   /** Asks for the answers to writes that were executed before the client reconnected. */
   confirm: 68,
-  /** Restores a share of the session at a node that does not have it. */
+  /** Restores a share, a sum or a policy of the session at a node that may not have it. */
   repeatShare: 69,
   /** Precedes the code of a write with an expiry. */
   expiringWrite: 79,

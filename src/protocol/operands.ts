@@ -130,7 +130,7 @@ const NUMBERS: Operand = {
   check(numbers, label) {
     const list = checkArray(`${label} must be an array of numbers`, numbers as readonly unknown[]);
     // Copied first, because the array may have holes.
-    return Array.from(list, (n) => checkFinite(`each of ${label}`, n));
+    return toOperand(Array.from(list, (n) => checkFinite(`each of ${label}`, n)));
   },
 };
 

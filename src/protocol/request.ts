@@ -3,9 +3,9 @@
  *
  * A connection starts with HELLO, continues with BATCH messages and ends with BYE. A batch is a header with any mix of
  * items: definitions of targets, writes, reads and subscriptions. Writes are numbered consecutively within the session,
- * starting at the batch's `first`; reads and subscriptions have ids of their own. answer.ts describes the replies.
+ * starting at the batch's `first`; reads and subscriptions share another series of ids. answer.ts has the replies.
  *
- *   HELLO = 1, version, session, page, acked, flags, [access token]
+ *   HELLO = 1, version, session, page, acked, flags, last process, probe, [access token]
  *   BATCH = 2, first, acked, durable, items…
  *   BYE   = 3
  *
@@ -20,8 +20,9 @@
  */
 import { MerganserError } from '../base/error.js';
 import { Reader, Writer } from '../base/bytes.js';
+import { MAX_NAME_BYTES, MAX_TOKEN_CHARACTERS } from '../base/limits.js';
 import type { TypeName } from '../crdt/crdt.js';
-import { beginsWrite, isRead, isShare, ItemCode } from './methods.js';
+import { beginsWrite, isRead, isShare, ItemCode, Op } from './methods.js';
 import { decodeOperands, decodeWrite, encodeOperands, encodeWrite } from './operation-codec.js';
 import { blankOperation, type Operation } from './operands.js';
 import { type HandleOptions, readTarget, writeTarget } from './key-target.js';
@@ -32,6 +33,8 @@ export const CLIENT_PROTOCOL = 1;
 /** Maximum lengths of an access token and of a session id. */
 const MAX_ACCESS_TOKEN_BYTES = 512;
 const MAX_SESSION_BYTES = 64;
+/** Room for `node@incarnation`. */
+const MAX_PROCESS_BYTES: number = 2 * MAX_NAME_BYTES;
 
 /** Format of session ids: long enough to be unguessable and unique, short enough for a key. */
 const SESSION_ID = /^[\w-]{16,64}$/;
@@ -43,6 +46,7 @@ export function isSessionId(id: string): boolean {
 /** Flags for the properties of a session in HELLO. */
 const RESUMED = 1;
 const EXACTLY_ONCE = 2;
+const WANTS_TOKENS = 4;
 
 /** Kinds of messages. */
 const HELLO = 1;
@@ -61,12 +65,21 @@ export interface ClientHello {
    * presences of its earlier session at once.
    */
   readonly page?: string | undefined;
-  /** All writes up to this number have been answered; the node may delete their results. */
+  /** No write up to this number waits for an answer; the node may delete their results. */
   readonly acked: number;
   /** Whether some node has accepted this session before and so holds its results. */
   readonly isResumed: boolean;
   /** Whether each increment of a counter counts once, also if several nodes execute it. */
   readonly exactlyOnce?: boolean;
+  /** Whether the node adds session tokens to its answers (answer.ts), for the option `read: 'session'`. */
+  readonly wantsTokens?: boolean;
+  /** The process that accepted the session last, as `node@incarnation`. Any other one has outdated shares. */
+  readonly lastProcess?: string | undefined;
+  /**
+   * A session token, with which the client only asks whether it could move here. The node opens no session. It greets
+   * the client again once it has accepted the access token, and shows everything that this token covers.
+   */
+  readonly probe?: string | undefined;
   /** The access token, if the client has one. It is never a part of a URL, which proxies log. */
   readonly token?: string | undefined;
 }
@@ -77,7 +90,8 @@ export interface ClientMessageHandler {
   /**
    * Begins a batch.
    * @param first the number of its first write
-   * @param acked as in `ClientHello`
+   * @param acked the client has the errors and results of the writes up to this number, so the node may delete them.
+   *   Some of these writes may still wait for their durability
    * @param durable the number of other regions that must have its writes before they are answered, or ON_DISK
    */
   batch(first: number, acked: number, durable: number): void;
@@ -90,10 +104,11 @@ export interface ClientMessageHandler {
   write(operation: Operation, bytes: number): void;
   read(id: number, operation: Operation): void;
   subscribe(id: number, operation: Operation): void;
+  /** Ends a subscription, or a read that the client no longer waits for. */
   unsubscribe(id: number): void;
   /** Requests an answer once the writes `from` to `to`, which were executed earlier, are durable. */
   confirm(from: number, to: number): void;
-  /** Repeats the session's share of a gauge or presence to a node that did not know the session. */
+  /** Repeats a share, a sum or a policy of the session after a reconnect (client/shares.ts). */
   repeatShare(operation: Operation): void;
   ping(): void;
   bye(): void;
@@ -117,7 +132,11 @@ export function encodeHello(hello: ClientHello): Uint8Array {
   writer.string(hello.session);
   writer.string(hello.page ?? '');
   writer.uint(hello.acked);
-  writer.byte((hello.isResumed ? RESUMED : 0) + (hello.exactlyOnce === true ? EXACTLY_ONCE : 0));
+  writer.byte(
+    (hello.isResumed ? RESUMED : 0) + (hello.exactlyOnce ? EXACTLY_ONCE : 0) + (hello.wantsTokens ? WANTS_TOKENS : 0),
+  );
+  writer.string(hello.lastProcess ?? '');
+  writer.string(hello.probe ?? '');
   if (hello.token !== undefined) writer.string(hello.token);
   return writer.finish();
 }
@@ -172,7 +191,7 @@ export class BatchWriter {
     this.#writer.uint(to);
   }
 
-  /** Repeats the session's share of a gauge or presence. It takes no number in the sequence of writes. */
+  /** Repeats a share, a sum or a policy of the session. It takes no number in the sequence of writes. */
   repeatShare(operation: Operation): void {
     this.#writer.byte(ItemCode.repeatShare);
     this.write(operation);
@@ -259,6 +278,9 @@ function readHello(reader: Reader): ClientHello {
     acked,
     isResumed: (properties & RESUMED) !== 0,
     exactlyOnce: (properties & EXACTLY_ONCE) !== 0,
+    wantsTokens: (properties & WANTS_TOKENS) !== 0,
+    lastProcess: reader.string(MAX_PROCESS_BYTES) || undefined,
+    probe: reader.string(MAX_TOKEN_CHARACTERS) || undefined,
     token: reader.done ? undefined : reader.string(MAX_ACCESS_TOKEN_BYTES),
   };
 }
@@ -308,7 +330,7 @@ function readRareItem(code: number, reader: Reader, operation: Operation, handle
     }
     case ItemCode.repeatShare:
       operation.code = reader.byte();
-      if (!isShare(operation.code))
+      if (!isShare(operation.code) && operation.code !== Op.store.declareCollection)
         throw new MerganserError('MALFORMED_MESSAGE', `operation ${operation.code} is not a share`);
       decodeOperands(reader, operation);
       handler.repeatShare(operation);

@@ -223,10 +223,19 @@ export class Engine extends Store {
 
   /**
    * Sets the sum of a session's increments up to a write. A client reports this sum when it moves to this node, which
-   * may lack some of the increments. Errors: as `incrementOnce`.
+   * may lack some of the increments. If it lacks none, nothing changes. Errors: as `incrementOnce`.
+   * @param ttl the expiry for a counter that this call creates. Zero or less: the sum was reset or has expired. It then
+   *   creates no counter, but is stored, because the session's later increments continue it
    */
-  stateSum(counter: Counter, session: string, write: number, sum: number): void {
-    this.#changeSums(counter, session, (sums) => sums.state(session, write, checkCount(sum)));
+  stateSum(counter: Counter, session: string, write: number, sum: number, ttl: number = Infinity): void {
+    const sums = new SessionSums(this.#access, counter.key);
+    if (sums.includes(session, write)) return;
+    const isReset = ttl <= 0;
+    const state = (): void => sums.state(session, write, checkCount(sum), isReset);
+    const change = (): void => this.#changeSums(counter, session, state);
+    if (this.type(counter.key) !== undefined || ttl === Infinity) change();
+    else if (isReset) this.#access.guard.atomically(state);
+    else this.writeExpiring('counter', counter.key, { ttl }, change);
   }
 
   #changeSums(counter: Counter, session: string, change: (sums: SessionSums) => void): void {

@@ -48,6 +48,13 @@ describe('a client with several addresses', () => {
     expect(node.store.counter('c').value()).toBe(1);
   });
 
+  it('tries an address again while another one hangs', async () => {
+    const wire = await Wire.to(urlOf(await aNode()));
+    wire.statuses.push(503, 503);
+    const db = await aClient([wire.url, await aHangingAddress()], { connectTimeout: Number.POSITIVE_INFINITY });
+    expect(db.status().connected?.url).toContain(wire.url);
+  });
+
   it('names the reason for each address if it cannot connect', async () => {
     const addresses = [REFUSING, await aHangingAddress(), await aSilentProxy()];
     const error = await connect(addresses, { connectTimeout: 1_000 }).catch((refusal: Error) => refusal.message);

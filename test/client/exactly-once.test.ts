@@ -60,6 +60,47 @@ describe('with exactlyOnce, increments', () => {
       expect([store.counter('calls').value(), store.counter('seconds').value()]).toEqual([11, 60]);
   });
 
+  it('do not bring back a counter that another program has deleted', async () => {
+    const { us, wire, db } = await setUp();
+    await db.counter('calls').increment(7);
+    us.store.delete('calls');
+    wire.cut();
+    expect(await db.keys()).toEqual([]);
+  });
+
+  it('keep their expiry in a region that lacks them', async () => {
+    const { wire, db } = await setUp();
+    await db.counter('rate').increment(5, { ttl: 600_000 });
+    await db.counter('rate').increment();
+    await Promise.all([db.counter('later').increment(), db.expire('later', 600_000)]);
+    await Promise.all([db.counter('kept').increment(1, { ttl: 600_000 }), db.persist('kept')]);
+    await move(db, wire);
+    expect(await db.counter('rate').value()).toBe(6);
+    expect(await db.ttl('rate')).toBeLessThanOrEqual(600_000);
+    expect(await db.ttl('later')).toBeLessThanOrEqual(600_000);
+    expect(await db.ttl('kept')).toBe(Infinity);
+  });
+
+  it.each<[string, (db: Database, key: string) => Promise<unknown>]>([
+    ['a reset', (db, key) => db.counter(key).reset()],
+    ['a deletion', (db, key) => db.delete(key)],
+    ['their expiry', (db, key) => db.counter(key).increment(1, { expireAt: Date.now() - 60_000 })],
+  ])('do not return after %s in a region that lacks them, and later ones count once', async (_, end) => {
+    const { us, eu, wire, db } = await setUp();
+    for (const key of ['ended', 'continued']) {
+      await db.counter(key).increment(1000);
+      await end(db, key);
+    }
+    await db.counter('continued').increment();
+    await move(db, wire);
+    expect(await db.keys()).toEqual(['continued']);
+    expect(await db.counter('continued').value()).toBe(1);
+    await db.counter('ended').increment(2);
+    expect(await db.counter('ended').value()).toBe(2);
+    await connectRegions(us, eu);
+    expect([us, eu].map(({ store }) => store.counter('continued').value())).toEqual([1, 1]);
+  });
+
   it('leave nothing of their session behind when the client closes it', async () => {
     const { us, eu, db } = await setUp();
     await connectRegions(us, eu);

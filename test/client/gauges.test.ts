@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
-import { aClient, aCluster, aNode, urlOf } from '../node/nodes.js';
+import { aClient, aCluster, aNode, holdMessages, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
+import { Driver } from '../../src/node/driver.js';
 import { engineOf } from '../../src/store/engine.js';
 
 describe("a client's share of a gauge", () => {
@@ -92,6 +93,28 @@ describe("a client's share of a gauge", () => {
     await db.counter('mark').increment();
     expect(db.status().connected).toMatchObject({ region: 'us', known: false });
     expect(us!.store.gauge('calls').share()).toBe(7);
+  });
+
+  it('stays removed after a return to its former node, while a write there waits for another region', async () => {
+    const started = vi.spyOn(Driver.prototype, 'start');
+    const [us, eu] = await aCluster('us', 'eu');
+    const drivers = [...started.mock.contexts] as Driver[];
+    started.mockRestore();
+    const wires = [await Wire.to(urlOf(us!)), await Wire.to(urlOf(eu!))] as const;
+    const db = await aClientAt(wires[0].url, wires[1].url, { recheck: Infinity });
+    await db.gauge('calls').set(3);
+    const deliveries = drivers.map(holdMessages);
+    const durable = db.counter('mark').increment(1, { durable: 1 });
+    await db.counter('mark').value();
+    await moves(wires[0]);
+    await db.gauge('calls').set(0);
+    wires[0].refusing = false;
+    await moves(wires[1]);
+    await db.counter('mark').value();
+    const share = us!.store.gauge('calls').share();
+    for (const deliver of deliveries) deliver();
+    await durable;
+    expect(share).toBe(0);
   });
 
   it("is correct even if the nodes have no information about each other's time", async () => {

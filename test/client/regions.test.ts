@@ -1,8 +1,13 @@
 /** Tests which region a client uses, and what it shows after it has moved to another one. */
-import { describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { MerganserError } from '../../src/base/error.js';
 import type { Connected, Database } from '../../src/client/index.js';
-import { DelayedLink } from '../../src/node/index.js';
-import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { AccessControl } from '../../src/node/access/access-control.js';
+import { Gateway } from '../../src/node/clients/gateway.js';
+import { Driver } from '../../src/node/driver.js';
+import { DelayedLink, type MerganserNode } from '../../src/node/index.js';
+import { Waits } from '../../src/node/waits.js';
+import { aClient, aCluster, aNode, atTheEnd, holdMessages, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 
 /** The address of a node that is far away. */
@@ -22,6 +27,8 @@ function connectionTo(db: Database, region: string): Promise<Connected> {
     });
   });
 }
+
+afterEach(() => void vi.restoreAllMocks());
 
 describe('a client with addresses in several regions', () => {
   it('connects to the nearest one, in whatever order they are listed', async () => {
@@ -61,6 +68,60 @@ describe('a client with addresses in several regions', () => {
     expect(db.status().connected?.region).toBe('us');
     await db.gauge('calls').set(0);
     await back;
+  });
+});
+
+describe('a client that finds a nearer node', () => {
+  /** A client of the distant node. It finds the near one after a call of `reveal`. */
+  async function aDistantClient(
+    far: MerganserNode,
+    near: MerganserNode,
+  ): Promise<{ db: Database; events: string[]; reveal: () => void }> {
+    const wire = await Wire.to(urlOf(near));
+    wire.refusing = true;
+    const db = await aClient([await fromAfar(urlOf(far)), wire.url], { recheck: 1 });
+    const events: string[] = [];
+    db.on('connected', ({ region }) => events.push(region));
+    db.on('disconnected', () => events.push('disconnected'));
+    db.on('error', ({ message }) => events.push(message));
+    return { db, events, reveal: () => void (wire.refusing = false) };
+  }
+
+  it('stays at its node until the nearer one has its writes', async () => {
+    const [us, eu] = [await aNode({ region: 'us' }), await aNode({ region: 'eu' })];
+    const { db, events, reveal } = await aDistantClient(us, eu);
+    await db.set('blocked').add('x');
+    const waits = vi.spyOn(Waits.prototype, 'waitForToken');
+    reveal();
+    await vi.waitFor(() => expect(waits).toHaveBeenCalled());
+    await db.set('blocked').delete('x');
+    expect(events).toEqual([]);
+    const moved = connectionTo(db, 'eu');
+    await eu.join(urlOf(us));
+    await moved;
+    expect(events).toEqual(['eu']);
+    expect(await db.set('blocked').has('x')).toBe(false);
+  });
+
+  it('stays at its node if the nearer one refuses its access token', async () => {
+    const { db, events, reveal } = await aDistantClient(await aNode(), await aNode({ secret: 's'.repeat(43) }));
+    const checks = vi.spyOn(AccessControl.prototype, 'identify');
+    reveal();
+    await vi.waitFor(() => expect(checks).toHaveBeenCalled());
+    await db.counter('calls').increment();
+    expect(events).toEqual([]);
+  });
+
+  it('reports the interruption and connects again if the nearer one refuses its session', async () => {
+    const [us, eu] = await aCluster('us', 'eu');
+    const { events, reveal } = await aDistantClient(us!, eu!);
+    vi.spyOn(Gateway.prototype, 'openSession').mockImplementationOnce(() => {
+      throw new MerganserError('NOT_ALLOWED', 'refused');
+    });
+    reveal();
+    await vi.waitFor(() => expect(events).not.toEqual([]));
+    expect(events[0]).toBe('disconnected');
+    await vi.waitFor(() => expect(events).toContain('eu'));
   });
 });
 
@@ -116,6 +177,103 @@ describe('a client that has moved to a region without its last writes', () => {
     await db.register('r').set('written');
     await link();
     expect(await reading).toBe(2);
+  });
+});
+
+describe('a client that loses its node before the next one has its data', () => {
+  async function twoRegions(read: 'local' | 'session' = 'local'): Promise<{
+    us: MerganserNode;
+    eu: MerganserNode;
+    db: Database;
+    move: () => Promise<Connected>;
+  }> {
+    const [us, eu] = [await aNode({ region: 'us' }), await aNode({ region: 'eu' })];
+    const wire = await Wire.to(urlOf(us));
+    const db = await aClientAt(wire.url, urlOf(eu), { read, recheck: Infinity });
+    const move = (): Promise<Connected> => {
+      wire.refusing = true;
+      wire.cut();
+      return connectionTo(db, 'eu');
+    };
+    return { us, eu, db, move };
+  }
+
+  it("waits with read: 'session' for the very last value of a subscription", async () => {
+    const started = vi.spyOn(Driver.prototype, 'start');
+    const { us, eu, db, move } = await twoRegions('session');
+    // The other node has everything that the first token covers.
+    await eu.join(urlOf(us));
+    await Promise.all([eu.waitFor(us.store.token()), us.waitFor(eu.store.token())]);
+    const deliveries = (started.mock.contexts as Driver[]).map(holdMessages);
+    const shown: number[] = [];
+    const moved = new Promise((resolve) => {
+      db.counter('calls').subscribe((calls) => {
+        if (shown.push(calls) === 2) resolve(move());
+      });
+    });
+    await vi.waitFor(() => expect(shown).toEqual([0]));
+    us.store.counter('calls').increment(5);
+    await moved;
+    const reading = db.counter('calls').value();
+    await db.register('r').set('written');
+    await db.register('r').set('again');
+    expect(shown).toEqual([0, 5]);
+    for (const deliver of deliveries) deliver();
+    expect(await reading).toBe(5);
+  });
+
+  it('declares the policies of its collections again, before its writes', async () => {
+    const { eu, db, move } = await twoRegions();
+    const pages = db.collection('pages', { ttl: 600_000, indexes: ['site'] });
+    await db.collection('pages', { indexes: ['title'] }).count();
+    await Promise.all([move(), pages.set('b', { site: 1 })]);
+    expect(await pages.policy()).toEqual({ ttl: 600_000, indexes: [['site'], ['title']] });
+    expect(eu.store.ttl('pages:b')).toBeLessThanOrEqual(600_000);
+  });
+
+  it('does not declare a policy again that it has replaced', async () => {
+    const { eu, db, move } = await twoRegions();
+    eu.store.collection('pages', { indexes: ['owner'] });
+    const pages = db.collection('pages', { ttl: 600_000, indexes: ['site'] });
+    await pages.configure({ indexes: ['title'] });
+    await move();
+    expect(await pages.policy()).toEqual({ indexes: [['owner'], ['title']] });
+  });
+});
+
+it('a reconnect does not restore an index that another program has removed', async () => {
+  const node = await aNode({ region: 'us' });
+  const wire = await Wire.to(urlOf(node));
+  const db = await aClient(wire.url);
+  const pages = db.collection('pages', { indexes: ['site'] });
+  await pages.count();
+  node.store.collection('pages').configure({ indexes: [] });
+  wire.cut();
+  expect(await pages.policy()).toEqual({ indexes: [] });
+});
+
+describe('the waits of one client', () => {
+  const many = <T>(count: number, call: () => Promise<T>): Promise<T>[] => Array.from({ length: count }, call);
+
+  it('can be hundreds of calls of fresh, and any number for tokens that are covered', async () => {
+    const [us] = await aCluster('us', 'eu');
+    const db = await aClient(urlOf(us!));
+    const token = await db.token();
+    await expect(Promise.all(many(150, () => db.fresh()))).resolves.toHaveLength(150);
+    await expect(Promise.all(many(1_100, () => db.waitFor(token)))).resolves.toHaveLength(1_100);
+  });
+
+  it('are limited, but take no room once the client has given them up', async () => {
+    const [us, eu] = [await aNode({ region: 'us' }), await aNode({ region: 'eu' })];
+    const db = await aClient(urlOf(eu));
+    us.store.counter('calls').increment();
+    const token = us.store.token();
+    const abort = new AbortController();
+    const givenUp = Promise.allSettled(many(1_000, () => db.waitFor(token, { signal: abort.signal })));
+    await expect(db.waitFor(token)).rejects.toMatchObject({ code: 'QUEUE_FULL' });
+    abort.abort();
+    await givenUp;
+    await expect(db.fresh()).resolves.toEqual({ unreachable: [] });
   });
 });
 

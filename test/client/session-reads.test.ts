@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { MerganserError } from '../../src/base/error.js';
 import { SessionReads } from '../../src/client/session-reads.js';
-import { Op } from '../../src/protocol/methods.js';
 import { nextTurn } from '../next-turn.js';
 
 interface Request {
@@ -13,7 +13,7 @@ interface Request {
 /** The reads of a session, and the requests that it has sent for them. */
 function readsOf(): { reads: SessionReads; requests: Request[] } {
   const requests: Request[] = [];
-  const reads = new SessionReads(true, {
+  const reads = new SessionReads({
     request: (code, operands) =>
       new Promise((resolve, reject) => {
         requests.push({ code, operands, resolve, reject });
@@ -23,62 +23,38 @@ function readsOf(): { reads: SessionReads; requests: Request[] } {
   return { reads, requests };
 }
 
-async function answer(request: Request | undefined, value?: string): Promise<void> {
-  request?.resolve(value as never);
+async function answer(request: Request | undefined): Promise<void> {
+  request?.resolve(undefined as never);
   await nextTurn();
 }
 
 describe("a session with read: 'session'", () => {
-  it('requests a token again after an error, and keeps the previous one', async () => {
-    const { reads, requests } = readsOf();
-    reads.noteCall();
-    reads.endTurn();
-    await answer(requests[0], 'first');
-    reads.noteCall();
-    reads.endTurn();
-    requests[1]?.reject(new Error('refused'));
-    await nextTurn();
-    reads.endTurn();
-    expect(requests.map(({ code }) => code)).toEqual([Op.store.token, Op.store.token, Op.store.token]);
-    reads.resume(true, []);
-    expect(reads.areWaiting).toBe(true);
-  });
-
-  it('requests a token again after a reconnect, which may have lost the last request', () => {
-    const { reads, requests } = readsOf();
-    reads.noteCall();
-    reads.endTurn();
+  it('does not wait after a reconnect to the same process', () => {
+    const { reads } = readsOf();
+    reads.lastToken = 'of a';
     reads.resume(false, []);
-    reads.endTurn();
-    expect(requests.map(({ code }) => code)).toEqual([Op.store.token, Op.store.token]);
+    expect(reads.areWaiting).toBe(false);
   });
 
   it('also waits for what it wrote at a node that had not caught up', async () => {
     const { reads, requests } = readsOf();
-    reads.noteCall();
-    reads.endTurn();
-    await answer(requests.at(-1), 'of a');
+    reads.lastToken = 'of a';
     reads.resume(true, []);
-    reads.noteCall();
-    reads.endTurn();
-    await answer(requests.at(-1), 'of b');
+    reads.lastToken = 'of b';
     reads.resume(true, []);
-    void reads.catchUp();
     await answer(requests.at(-1));
     expect(requests.slice(-2).map(({ operands }) => operands)).toEqual([['of a'], ['of b']]);
   });
 
-  it('waits at a third node if the second one is lost before it has sent a token', async () => {
+  it('waits at a third node for the second one, after the writes of the first were lost', async () => {
     const { reads, requests } = readsOf();
-    reads.noteCall();
-    reads.endTurn();
-    await answer(requests[0], 'first');
+    reads.lastToken = 'of a';
     reads.resume(true, []);
-    const caughtUp = reads.catchUp();
-    await answer(requests[1]);
-    await caughtUp;
-    reads.endTurn();
+    reads.lastToken = 'of b';
+    requests[0]?.reject(new MerganserError('LOST_WRITES', 'lost'));
+    await nextTurn();
+    expect(reads.areWaiting).toBe(false);
     reads.resume(true, []);
-    expect(reads.areWaiting).toBe(true);
+    expect(requests.map(({ operands }) => operands)).toEqual([['of a'], ['of b']]);
   });
 });

@@ -145,7 +145,7 @@ it('a write that is aborted between a welcome and its repetition is neither pend
   expect(client.items).toEqual([]);
 });
 
-it('shares are sent again until a node has answered behind them', async () => {
+it('shares are sent again after each reconnect, because the node may have dropped their repetition', async () => {
   const client = new Client();
   await client.connect('a');
   void client.write('gauge', Op.gauge.add);
@@ -156,26 +156,49 @@ it('shares are sent again until a node has answered behind them', async () => {
   expect(client.items).toEqual(['share 1']);
   client.session.pong();
   await client.connect('b', 1, true);
+  expect(client.items).toEqual(['share 1']);
+});
+
+it.each(['TIMEOUT', 'SHUTTING_DOWN'])("with read: 'session', the wait for a node continues after %s", async (code) => {
+  const client = new Client({ read: 'session' });
+  await client.connect('a');
+  client.session.sessionToken('token');
+  await client.connect('b');
+  client.session.readFailed(client.lastRead, code, '');
+  await nextTurn();
+  expect(client.items.filter((item) => item === `read ${Op.store.waitFor}`)).toHaveLength(2);
+});
+
+it("with read: 'session', the token of a node that has not accepted the session is ignored", async () => {
+  const client = new Client({ read: 'session' });
+  await client.connect('a');
+  client.session.detach();
+  client.session.sessionToken('token');
+  await client.connect('b');
   expect(client.items).toEqual([]);
 });
 
-it("with read: 'session', the wait for a node continues after that node has ended it", async () => {
-  const client = new Client({ read: 'session' });
+it('the token for a move is requested after the answers to all calls that were sent', async () => {
+  const client = new Client();
   await client.connect('a');
-  client.session.subscriptionValue(1, 'any');
+  void client.session.read(STORE_TARGET, operationOf(Op.store.fresh, []), undefined);
   await nextTurn();
+  const token = client.session.prepareMove(true);
+  void client.write('register', Op.register.set);
+  await nextTurn();
+  expect(client.items).toEqual([`read ${Op.store.fresh}`]);
+  client.session.readDone(client.lastRead, {});
+  await nextTurn();
+  expect(client.items).toEqual([`read ${Op.store.fresh}`, `read ${Op.store.token}`]);
   client.session.readDone(client.lastRead, 'token');
-  await nextTurn();
-  await client.connect('b');
-  client.session.readFailed(client.lastRead - 1, 'TIMEOUT', '');
-  await nextTurn();
-  expect(client.items.filter((item) => item === `read ${Op.store.waitFor}`)).toHaveLength(2);
+  expect(await token).toBe('token');
 });
 
 it.each([false, true])('a move that was given up does not make reads wait later (late token: %s)', async (isLate) => {
   const client = new Client();
   await client.connect('a');
-  const paused = client.session.pause(Infinity);
+  const paused = client.session.prepareMove(true);
+  await nextTurn();
   if (isLate) client.session.unpause();
   client.session.readDone(client.lastRead, 'token');
   await paused;

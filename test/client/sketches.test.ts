@@ -48,3 +48,11 @@ it('sketches refuse invalid values', async () => {
   await expect(db.top('t').add('a', 0)).rejects.toMatchObject(refused);
   expect(() => db.top('t', { items: 1e6 })).toThrow(expect.objectContaining(refused));
 });
+
+it('a read of too many quantiles fails alone', async () => {
+  const [node] = await aCluster('us');
+  const waits = (await aClient(urlOf(node!))).quantiles('waits');
+  const shares = Array.from({ length: 600_000 }, () => 0.1);
+  await expect(waits.quantiles(shares)).rejects.toMatchObject({ code: 'VALUE_TOO_LARGE' });
+  await expect(waits.add(1)).resolves.toBeUndefined();
+});

@@ -111,6 +111,7 @@ export class ClientConnection implements RequestConnection {
         this.isActive = true;
       },
       ready: () => this.#continue(),
+      finishing: () => this.#requests.addSessionToken(),
     });
     this.answers = this.#outlet.answers;
     this.#requests = new ClientRequests(gateway, this);

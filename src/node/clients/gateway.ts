@@ -197,7 +197,7 @@ export class Gateway implements ConnectionGateway {
     const error = this.refusal;
     if (error !== undefined) throw error;
     // `isCurrent`: this process was the last one to serve the session.
-    const { session, isCurrent } = this.sessions.find(hello.session, hello.acked);
+    const { session, isCurrent } = this.sessions.find(hello.session, hello.acked, hello.lastProcess);
     session.checkOwner(owner);
     session.checkOpen();
     session.reportCloseReason();

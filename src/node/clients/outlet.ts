@@ -42,6 +42,8 @@ export interface OutletEvents {
   progressed(): void;
   /** Called when the next request can be executed, after `isBusy` was true. */
   ready(): void;
+  /** Called before a message with answers is sent, so that more can be added to its end. */
+  finishing(): void;
 }
 
 export class Outlet {
@@ -126,6 +128,7 @@ export class Outlet {
         this.#sendFragment(this.#unsentFragments);
         continue;
       }
+      if (this.answers.hasAnswers) this.#events.finishing();
       const bytes = this.answers.size;
       if (bytes === 0) return;
       const message = this.answers.take();

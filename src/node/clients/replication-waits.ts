@@ -2,13 +2,16 @@
  * Requests of a client that wait for replication: until this node shows everything that a session token covers, or
  * everything that any node had acknowledged. Requests to the backing store of a collection wait in the same way. The
  * client's other requests continue meanwhile.
+ *
+ * Cost: the node checks each wait for replication after each step of the driver, so their number is limited.
  */
 import type { BackingRequest } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
-import { MAX_TOKEN_CHARACTERS } from '../../base/limits.js';
+import { MAX_TIMER_MS, MAX_TOKEN_CHARACTERS } from '../../base/limits.js';
 import { readBackingRequest } from '../../protocol/collections.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
+import type { Engine } from '../../store/engine.js';
 import type { Fresh, WaitOptions } from '../waits.js';
 
 /** The waits of the node (node/waits.ts). */
@@ -21,12 +24,13 @@ export interface NodeWaits {
   useBacking(request: BackingRequest, signal: AbortSignal): Promise<unknown>;
 }
 
-/** The timeout of a call is usually shorter, so this only ends waits that it has given up. */
-const MAX_WAIT_MS = 60_000;
-/** The most waits of one connection at a time. */
-const MAX_WAITS = 100;
+/** After this time, `fresh` names the regions whose writes have not arrived. */
+const FRESH_MS = 60_000;
+/** The most waits of one connection at a time: for replication, and for backing stores. */
+const MAX_WAITS = 1_000;
+const MAX_BACKING_REQUESTS = 100;
 /** Limit for the total length of their session tokens. In most clusters, a token has a few hundred characters. */
-const MAX_CHARACTERS = 4 * MAX_TOKEN_CHARACTERS;
+const MAX_CHARACTERS = 16 * MAX_TOKEN_CHARACTERS;
 
 /** Whether an operation waits for replication or a backing store. */
 export function isWait({ code }: Operation): boolean {
@@ -35,37 +39,82 @@ export function isWait({ code }: Operation): boolean {
 
 export class ReplicationWaits {
   readonly #waits: NodeWaits;
+  readonly #store: Engine;
   readonly #closed = new AbortController();
-  /** The number of waits in progress, and the total length of their tokens. */
-  #count = 0;
+  /** The waits for replication, by the id of their read, each with the length of its token. */
+  readonly #open = new Map<number, { readonly abort: AbortController; readonly length: number }>();
+  /** The total length of these tokens. */
   #characters = 0;
+  #backingRequests = 0;
 
-  constructor(waits: NodeWaits) {
+  constructor(waits: NodeWaits, store: Engine) {
     this.#waits = waits;
+    this.#store = store;
   }
 
-  /** The `value` of `waitFor` is a session token. Errors: those of the wait; QUEUE_FULL. */
-  async wait(operation: Operation): Promise<unknown> {
-    const { code, value } = operation;
-    const length = typeof value === 'string' ? value.length : 0;
-    if (this.#count >= MAX_WAITS || this.#characters + length > MAX_CHARACTERS)
-      throw new MerganserError('QUEUE_FULL', `${this.#count} calls already wait for writes or a backing store`);
-    this.#count++;
+  /**
+   * Never settles after `cancel` or `close`. The `value` of `waitFor` is a session token. Errors: those of the wait;
+   * QUEUE_FULL.
+   */
+  async wait(id: number, operation: Operation): Promise<unknown> {
+    if (operation.code === Op.store.backing) return this.#useBacking(operation);
+    const token = operation.code === Op.store.waitFor ? (operation.value as string) : undefined;
+    if (token !== undefined && this.#store.coverageOf(token).check() === 'yes') return undefined;
+    // Only a faulty client uses an id twice.
+    this.cancel(id);
+    const length = token?.length ?? 0;
+    if (this.#open.size >= MAX_WAITS || this.#characters + length > MAX_CHARACTERS)
+      throw queueFull(this.#open.size, 'the writes of other nodes');
+    const abort = new AbortController();
+    const { signal } = abort;
+    this.#open.set(id, { abort, length });
     this.#characters += length;
+    const waiting: Promise<unknown> =
+      token === undefined
+        ? this.#waits.fresh({ timeoutMs: FRESH_MS, signal })
+        : this.#waits.waitForToken(token, { timeoutMs: MAX_TIMER_MS, signal });
+    return unlessAborted(signal, waiting).finally(() => this.#remove(id));
+  }
+
+  /** A request cannot be cancelled, because the backing store would still work on it. */
+  async #useBacking(operation: Operation): Promise<unknown> {
+    if (this.#backingRequests >= MAX_BACKING_REQUESTS) throw queueFull(this.#backingRequests, 'a backing store');
+    const { signal } = this.#closed;
+    this.#backingRequests++;
     try {
-      const options = { timeoutMs: MAX_WAIT_MS, signal: this.#closed.signal };
-      if (code === Op.store.fresh) return await this.#waits.fresh(options);
-      if (code === Op.store.backing) return await this.#waits.useBacking(readBackingRequest(operation), options.signal);
-      await this.#waits.waitForToken(value as string, options);
-      return undefined;
+      return await unlessAborted(signal, this.#waits.useBacking(readBackingRequest(operation), signal));
     } finally {
-      this.#count--;
-      this.#characters -= length;
+      this.#backingRequests--;
     }
+  }
+
+  /** Ends a wait for replication that the client has given up. Does nothing if there is none with this id. */
+  cancel(id: number): void {
+    this.#open.get(id)?.abort.abort();
+    this.#remove(id);
   }
 
   /** Ends all waits, because the connection is closed. */
   close(): void {
     this.#closed.abort();
+    for (const id of this.#open.keys()) this.cancel(id);
   }
+
+  #remove(id: number): void {
+    this.#characters -= this.#open.get(id)?.length ?? 0;
+    this.#open.delete(id);
+  }
+}
+
+/** Has the outcome of the promise, but never settles once the signal is aborted. */
+async function unlessAborted<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
+  await Promise.allSettled([promise]);
+  return signal.aborted ? new Promise(() => undefined) : promise;
+}
+
+function queueFull(count: number, awaited: string): MerganserError {
+  return new MerganserError(
+    'QUEUE_FULL',
+    `${count} calls of this client already wait for ${awaited}; await them first`,
+  );
 }

@@ -13,15 +13,17 @@ import { isSteps, ITEMS_PER_STEP } from '../../base/steps.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import type { PartSet } from '../../crdt/escrow-parts.js';
 import type { HandleOptions } from '../../protocol/key-target.js';
-import type { Operation } from '../../protocol/operands.js';
+import { Op } from '../../protocol/methods.js';
+import { blankOperation, type Operation } from '../../protocol/operands.js';
 import type { ClientHello, ClientMessageHandler } from '../../protocol/request.js';
 import type { Pieces } from '../../protocol/pieces.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
+import { writeToken } from '../../store/tokens/session-token.js';
 import type { AccessControl, Identity } from '../access/access-control.js';
 import { checkOperation } from '../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../access/permissions.js';
 import type { NodeLog } from '../log.js';
-import { isCollectionRead } from './collections.js';
+import { declareCollection, isCollectionRead } from './collections.js';
 import { concernsSnapshots, performRead } from './operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { isWait, type NodeWaits, ReplicationWaits } from './replication-waits.js';
@@ -58,6 +60,8 @@ export interface RequestGateway extends WriteGateway {
 const LONG_READ_MS = 1;
 /** The key of operations that concern the whole store. */
 const NO_KEY = '';
+/** The id under which a probe waits. The reads of clients are numbered from 1. */
+const PROBE_ID = 0;
 
 export class ClientRequests implements ClientMessageHandler, SessionConnection {
   readonly #gateway: RequestGateway;
@@ -68,7 +72,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   /** The session with its writes; undefined before HELLO and after the end of the session. */
   #writes: ClientWrites | undefined;
   readonly #waits: ReplicationWaits;
-  #isClosed = false;
+  /** The last session token that was sent; '' before the first, undefined if the client wants none. */
+  #sentToken: string | undefined;
   /** The last value that `#sendPartsIfChanged` has sent. Before the first, the client may have that of another node. */
   #sentParts: PartSet | undefined;
   /** Whether a failure of `repeatShare` was logged. */
@@ -79,7 +84,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   constructor(gateway: RequestGateway, connection: RequestConnection) {
     this.#gateway = gateway;
     this.#connection = connection;
-    this.#waits = new ReplicationWaits(gateway.waits);
+    this.#waits = new ReplicationWaits(gateway.waits, gateway.store);
     this.#subscriptions = new Subscriptions(gateway.topics, connection.answers, () => connection.requestPush());
   }
 
@@ -102,9 +107,11 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     if (this.#writes !== undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a second hello');
     const identity = this.#identify(hello.token);
     if (identity === undefined) return;
+    if (hello.probe !== undefined) return void this.#answerProbe(hello.probe);
     this.#connection.onCredentials?.();
     const { session, isCurrent } = this.#gateway.openSession(hello, this, identity);
     this.#permissions = identity.permissions;
+    this.#sentToken = hello.wantsTokens === true ? '' : undefined;
     // The connection may have had another session before.
     this.#unfollowToken?.();
     this.#unfollowToken = identity.follow('SDK client', (error) => {
@@ -118,6 +125,27 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     // The previous connection completes its write first. Otherwise the client would repeat it meanwhile.
     const failed = (error: MerganserError): void => this.#connection.fail(error);
     this.#connection.runInSteps({ steps: this.#gateway.longWrites.waitFor(session), done: welcome, failed });
+  }
+
+  /** Greets the client again once this node shows everything that the token covers (`ClientHello.probe`). */
+  async #answerProbe(token: string): Promise<void> {
+    try {
+      await this.#waits.wait(PROBE_ID, { ...blankOperation(), code: Op.store.waitFor, value: token });
+      this.#connection.answers.ready();
+      this.#connection.push();
+    } catch (error) {
+      this.#connection.fail(this.#gateway.internalErrors.report(error));
+    }
+  }
+
+  /** Ends a message with a session token that covers its answers, if the client wants one and the last is outdated. */
+  addSessionToken(): void {
+    if (this.#sentToken === undefined) return;
+    // Not `store.token`, which throws after an eviction. The message may have answers from before.
+    const { vv, actors } = this.#gateway.store.replica;
+    const token = writeToken(vv, actors);
+    if (token !== this.#sentToken) this.#connection.answers.sessionToken(token);
+    this.#sentToken = token;
   }
 
   /** Errors: NOT_ALLOWED if the session has a result that the client may not read. */
@@ -173,7 +201,6 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
 
   /** Cleans up after the connection has closed. */
   closed(): void {
-    this.#isClosed = true;
     this.#waits.close();
     this.#unfollowToken?.();
     this.#subscriptions.closeAll();
@@ -238,10 +265,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const { answers } = this.#connection;
     try {
       checkOperation(this.#permissions, NO_KEY, operation);
-      answers.readDone(id, await this.#waits.wait(operation));
+      answers.readDone(id, await this.#waits.wait(id, operation));
     } catch (error) {
-      // The wait was aborted because the connection has closed.
-      if (this.#isClosed) return;
       const { code, message } = this.#gateway.internalErrors.report(error);
       answers.readFailed(id, code, message);
     }
@@ -278,6 +303,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
 
   unsubscribe(id: number): void {
     this.#subscriptions.close(id);
+    this.#waits.cancel(id);
   }
 
   get hasChangedValue(): boolean {
@@ -296,17 +322,21 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     );
   }
 
-  /** Restores the client's part (share) of a gauge or presence, after it has moved here from another process. */
+  /** Restores the client's part (share) of a gauge or presence, its sum of a counter, or a policy that it has set. */
   repeatShare(operation: Operation): void {
     const target = this.#targets.of(operation);
     try {
       checkOperation(this.#permissions, target.key, operation);
-      this.#writesOfSession().session.writeShare(target, operation);
+      const { session } = this.#writesOfSession();
+      // A repeated `configure` only declares its policy, because others may have replaced that policy since.
+      const mayReplace = false;
+      if (operation.code === Op.store.declareCollection) declareCollection(this.#gateway.store, operation, mayReplace);
+      else session.writeShare(target, operation);
     } catch (error) {
       const { code } = this.#gateway.internalErrors.report(error);
       // Logged once, because a message can contain hundreds of thousands of shares.
       if (!this.#hasLoggedLostShare)
-        this.#gateway.log.warn({ key: target.key, code }, 'a session could not restore its share in a key, or several');
+        this.#gateway.log.warn({ key: target.key, code }, 'a session could not restore a share or policy, or several');
       this.#hasLoggedLostShare = true;
     }
   }

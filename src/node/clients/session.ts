@@ -12,7 +12,7 @@
  * first two, together with the result window "2 are done". The client continues there and repeats only write 3.
  *
  * The client owns its shares. This node holds a copy, which counts as part of the node's own share and ends with this
- * process. The client sends its shares again to every process that has no current copy.
+ * process. The client sends its shares again after each reconnect.
  *
  * This class holds state, and other files act on it: writes.ts raises `done` and fills `failures` and `results`;
  * sessions.ts assigns `connection`, and decides when the session ends.
@@ -274,11 +274,11 @@ export class ClientSession {
   }
 
   /** Sets the session's sum of a counter to the value that the client has computed up to one of its writes. */
-  #stateSum(target: Target, { n: sum, at: writeNumber = 0 }: Operation): void {
+  #stateSum(target: Target, { n: sum, at: writeNumber = 0, step: ttl }: Operation): void {
     if (target.type !== 'counter') throw new MerganserError('MALFORMED_MESSAGE', 'only counters have sums of sessions');
     this.ensureStored();
     const { store } = this.#context;
-    store.stateSum(target.handle(store) as Counter, this.id, writeNumber, sum);
+    store.stateSum(target.handle(store) as Counter, this.id, writeNumber, sum, ttl);
   }
 
   /** Removes all shares of this session. */

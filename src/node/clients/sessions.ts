@@ -120,12 +120,13 @@ export class ClientSessions {
    * Returns the session with everything that the store has about it.
    * @param acked the client has received the answers up to this write. If that write is not visible here, another node
    *   has served the session, and its data may still arrive
+   * @param lastProcess the process that has served the session last, if the client names one
    */
-  find(id: string, acked: number = 0): FoundSession {
+  find(id: string, acked: number = 0, lastProcess: string = this.#context.process): FoundSession {
     const session = this.#sessions.get(id);
     if (session === undefined) return { session: new ClientSession(this.#context, id), isCurrent: false };
     const wasWrittenElsewhere = session.refresh();
-    const isCurrent = !wasWrittenElsewhere && acked <= session.done;
+    const isCurrent = !wasWrittenElsewhere && acked <= session.done && lastProcess === this.#context.process;
     if (!isCurrent) session.dropShares();
     return { session, isCurrent };
   }

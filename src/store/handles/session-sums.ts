@@ -54,14 +54,19 @@ export class SessionSums extends ContainerHandle {
     this.#store(cell, { ...entry, write, sum });
   }
 
+  /** Whether the entry of a session includes this write. */
+  includes(session: string, write: number): boolean {
+    return this.has(session) && write <= this.#read(this.#entry(session)).write;
+  }
+
   /**
-   * Sets the sum of a session up to a write, as its client reports it. Does nothing if the entry includes that write
-   * already. Errors: those of a write that needs memory.
+   * Sets the sum of a session up to a write that its entry does not include, as its client reports it. Errors: those of
+   * a write that needs memory.
+   * @param isReset whether the sum no longer counts, because the counter was reset or has expired after that write
    */
-  state(session: string, write: number, sum: number): void {
+  state(session: string, write: number, sum: number, isReset: boolean): void {
     const cell = this.#writableEntry(session);
-    const entry = this.#read(cell);
-    if (write > entry.write) this.#store(cell, { ...entry, write, sum });
+    this.#store(cell, { ...this.#read(cell), write, sum, ...(isReset && { resetWrite: write, resetSum: sum }) });
   }
 
   /** Removes everything that sessions have added so far. Later and concurrent increments survive. */

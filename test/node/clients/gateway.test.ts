@@ -99,7 +99,11 @@ it('confirms no write when it closes a connection and drops the message with the
     resume: ignore,
     close: ignore,
   };
-  const outlet = new Outlet(fullSocket as never, { add: ignore }, { progressed: ignore, ready: ignore });
+  const outlet = new Outlet(
+    fullSocket as never,
+    { add: ignore },
+    { progressed: ignore, ready: ignore, finishing: ignore },
+  );
   outlet.answers.writeFailed(1, 'VERSION_CHANGED', '');
   outlet.answers.readDone(1, 'x'.repeat(500_000));
   outlet.send();
