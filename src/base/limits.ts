@@ -73,7 +73,10 @@ export const MAX_META_BYTES: number = 4096;
  */
 export const MAX_DOC_BYTES: number = 64 << 20;
 export const MAX_EDITOR_MESSAGE_BYTES: number = 4 * MAX_DOC_BYTES;
-/** Nesting of a `doc` that is read as plain data, far below the depth at which the stack overflows. */
+/**
+ * Nesting of a plain value in a `doc`, and of a whole `doc` that is read as plain data. It is far below the depth at
+ * which the stack overflows.
+ */
 export const MAX_DOC_DEPTH: number = 500;
 
 // Clients of the SDK, by the scope of the limit. Each comment ends with the file that enforces the limit, and with the

@@ -11,8 +11,16 @@ import { isBytes } from '../base/byte-array.js';
 import { MerganserError } from '../base/error.js';
 import { finish, type Steps } from '../base/steps.js';
 import { notAStateVector } from './doc-encoder.js';
+import { FlawError, RepairingReader, UpdateReader } from './doc-flaws.js';
 import { isGap, skipOperation } from './doc-operations.js';
-import { decodeAtOnce, type DecodedUpdate, decodeInSteps, type Reserve, type UpdateChecks } from './doc-update.js';
+import {
+  decodeAtOnce,
+  type DecodedUpdate,
+  decodeInSteps,
+  isDecodedAtOnce,
+  type Reserve,
+  type UpdateChecks,
+} from './doc-update.js';
 
 /** Bytes that a scan reads in one step. */
 export const SCANNED_PER_STEP: number = 4096;
@@ -20,7 +28,7 @@ export const SCANNED_PER_STEP: number = 4096;
 /** Empty deletions are refused: Yjs accepts them, but throws when it passes them on. */
 const CHECKS: UpdateChecks = { operation: checkOperation, deletion: checkRange };
 
-/** Decodes an update that every replica can merge and apply. Errors: BAD_VALUE. */
+/** Decodes an update, without looking for flaws (doc-flaws.ts): `checkUpdate` does that. Errors: BAD_VALUE. */
 export function decodeUpdate(bytes: Uint8Array): DecodedUpdate {
   try {
     return decodeAtOnce(bytes, CHECKS);
@@ -29,8 +37,9 @@ export function decodeUpdate(bytes: Uint8Array): DecodedUpdate {
   }
 }
 
-/** Like `decodeUpdate`, with pauses. Errors: also those of `reserve`. */
+/** Decodes an update that every replica can merge and apply. Errors: BAD_VALUE; those of `reserve`. */
 export function* decodeUpdateInSteps(bytes: Uint8Array, reserve?: Reserve): Steps<DecodedUpdate> {
+  if (isDecodedAtOnce(bytes)) checkUpdate(bytes);
   try {
     return yield* decodeInSteps(bytes, CHECKS, reserve);
   } catch (error) {
@@ -41,35 +50,42 @@ export function* decodeUpdateInSteps(bytes: Uint8Array, reserve?: Reserve): Step
 /** Receives the clocks of a client from `start` to `end` (exclusive). */
 export type OnRange = (client: number, start: number, end: number) => void;
 
-/**
- * Checks an update like `decodeUpdate`, but much faster, and reports the ranges of its operations and of its deletions.
- * It can report a range twice. Errors: BAD_VALUE.
- */
-export function scanUpdate(bytes: Uint8Array, onOperations: OnRange, onDeletion: OnRange): void {
-  finish(scanInSteps(bytes, onOperations, onDeletion));
+/** Checks an update like `decodeUpdate`, but much faster, and also refuses flaws. Errors: BAD_VALUE. */
+export function checkUpdate(bytes: Uint8Array): void {
+  finish(scanInSteps(bytes, ignore, ignore));
 }
 
-/** Like `scanUpdate`, with pauses. */
-export function* scanInSteps(bytes: Uint8Array, onOperations: OnRange, onDeletion: OnRange): Steps<void> {
+/** Checks an update that a node has accepted, and returns it without flaws. Errors: BAD_VALUE. */
+export function repairUpdate(bytes: Uint8Array): Uint8Array {
+  const reader = new RepairingReader(bytes);
+  finish(scan(reader, ignore, ignore));
+  return reader.repaired();
+}
+
+function ignore(): void {}
+
+/**
+ * Like `checkUpdate`, with pauses, and reports the ranges of the operations and of the deletions. It can report a range
+ * twice.
+ */
+export function scanInSteps(bytes: Uint8Array, onOperations: OnRange, onDeletion: OnRange): Steps<void> {
+  return scan(new UpdateReader(bytes), onOperations, onDeletion);
+}
+
+function* scan(reader: UpdateReader, onOperations: OnRange, onDeletion: OnRange): Steps<void> {
   try {
-    const reader = decoding.createDecoder(bytes);
     yield* scanOperations(reader, onOperations);
     yield* scanDeletions(reader, onDeletion);
-  } catch {
-    // The scan refuses some oddities that Yjs accepts, and that may be stored already. So Yjs decides.
-    const { structs, ds } = decodeUpdate(bytes);
-    for (const struct of structs)
-      if (!(struct instanceof Y.Skip)) onOperations(struct.id.client, struct.id.clock, struct.id.clock + struct.length);
-    for (const [client, ranges] of ds.clients)
-      for (const { clock, len } of ranges) onDeletion(client, clock, clock + len);
+  } catch (error) {
+    throw notAnUpdate(error);
   }
 }
 
-function* scanOperations(reader: decoding.Decoder, onOperations: OnRange): Steps<void> {
+function* scanOperations(reader: UpdateReader, onOperations: OnRange): Steps<void> {
   const pace = new Pace(reader);
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
     const count = decoding.readVarUint(reader);
-    const position = { client: decoding.readVarUint(reader), clock: decoding.readVarUint(reader) };
+    const position = { client: reader.client(), clock: decoding.readVarUint(reader) };
     for (let left = count; left > 0; left--) {
       const { clock } = position;
       const isMissing = isGap(reader);
@@ -82,10 +98,10 @@ function* scanOperations(reader: decoding.Decoder, onOperations: OnRange): Steps
   }
 }
 
-function* scanDeletions(reader: decoding.Decoder, onDeletion: OnRange): Steps<void> {
+function* scanDeletions(reader: UpdateReader, onDeletion: OnRange): Steps<void> {
   const pace = new Pace(reader);
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
-    const client = decoding.readVarUint(reader);
+    const client = reader.client();
     for (let left = decoding.readVarUint(reader); left > 0; left--) {
       const clock = decoding.readVarUint(reader);
       const length = decoding.readVarUint(reader);
@@ -99,10 +115,10 @@ function* scanDeletions(reader: decoding.Decoder, onDeletion: OnRange): Steps<vo
 
 /** Ends a step whenever a reader has advanced by `SCANNED_PER_STEP`. */
 class Pace {
-  readonly #reader: decoding.Decoder;
+  readonly #reader: UpdateReader;
   #start: number;
 
-  constructor(reader: decoding.Decoder) {
+  constructor(reader: UpdateReader) {
     this.#reader = reader;
     this.#start = reader.pos;
   }
@@ -115,6 +131,7 @@ class Pace {
 }
 
 function notAnUpdate(error: unknown): MerganserError {
+  if (error instanceof FlawError) return error;
   if (error instanceof MerganserError && error.code !== 'BAD_VALUE') return error;
   return new MerganserError('BAD_VALUE', `not an update of a Yjs document: ${(error as Error).message}`);
 }

@@ -20,7 +20,7 @@ import type { StateParts, WireContext } from './crdt.js';
 import { checkGeneration } from './generation.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
-import { SCANNED_PER_STEP, scanInSteps, scanUpdate } from './doc-checks.js';
+import { repairUpdate, SCANNED_PER_STEP, scanInSteps } from './doc-checks.js';
 import { addUpdate, bytesOf, copyState, type DocState, type UpdateRange } from './doc-state.js';
 
 const NO_STATE = 0;
@@ -128,14 +128,11 @@ function readUpdateRange(r: Reader, actor: number, context: WireContext, previou
     throw new MerganserError('MALFORMED_MESSAGE', 'the updates of a document are out of order');
   const bytes = r.bytes(r.left);
   try {
-    scanUpdate(bytes, ignore, ignore);
+    return { from, dot, bytes: repairUpdate(bytes) };
   } catch (error) {
     throw new MerganserError('MALFORMED_MESSAGE', (error as Error).message);
   }
-  return { from, dot, bytes };
 }
-
-function ignore(): void {}
 
 /** Encodes the operations per client and the deletions, regardless of how they are divided into updates. */
 export function canonical(slots: Slots, head: number, w: Writer): void {

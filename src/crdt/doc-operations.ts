@@ -4,14 +4,19 @@
  * tenth of the time that Yjs takes (doc-checks.ts).
  *
  * An operation consists of a byte with flags and the kind of its content, its place in the document, and the content.
- * Each `skip…` function advances the reader, and returns the memory of what it has skipped, in bytes.
+ * Each `skip…` function advances the reader, and returns the memory of what it has skipped, in bytes. The reader
+ * decides what happens to flaws (doc-flaws.ts).
  *
  * Source: version 1 of the encoding of Yjs 13.
  */
 import * as decoding from 'lib0/decoding';
-import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING } from '../base/bytes.js';
+import { joinBytes } from '../base/byte-array.js';
+import { ANY_ARRAY, ANY_BYTES, ANY_NULL, ANY_OBJECT, ANY_STRING, ANY_UNDEFINED } from '../base/bytes.js';
 import { BYTE_ARRAY_BYTES, CONTAINER_BYTES, FIELD_BYTES, ITEM_BYTES } from '../base/limited-decoding.js';
-import { fromUtf8, isUtf8 } from '../base/text.js';
+import { MAX_DOC_DEPTH } from '../base/limits.js';
+import { PROTO } from '../base/storable.js';
+import { fromUtf8, isUtf8, utf8 } from '../base/text.js';
+import { LAST_NUMBER, type UpdateReader } from './doc-flaws.js';
 
 /** Measured memory of an operation without its content, and of an empty document. */
 export const OPERATION_BYTES = 400;
@@ -52,6 +57,26 @@ const JSON_BYTES: Readonly<Record<number, number>> = {
   [','.charCodeAt(0)]: ITEM_BYTES,
 };
 
+const [QUOTE, BACKSLASH] = [0x22, 0x5c];
+/** What each of these characters adds to the depth of a JSON text. */
+const JSON_LEVELS: Readonly<Record<number, number>> = {
+  ['['.charCodeAt(0)]: 1,
+  ['{'.charCodeAt(0)]: 1,
+  [']'.charCodeAt(0)]: -1,
+  ['}'.charCodeAt(0)]: -1,
+};
+
+const TOO_DEEP = `a value that is nested deeper than ${MAX_DOC_DEPTH} levels`;
+/** Yjs overflows the stack long before this depth, so no node has accepted such a value. */
+const UNDECODABLE_DEPTH = 100_000;
+
+/** The replacements of flaws. A field `__proto__` that is undefined has no effect. */
+const UNDEFINED = Uint8Array.of(ANY_UNDEFINED);
+const NULL = Uint8Array.of(ANY_NULL);
+const JSON_NULL = Uint8Array.of(4, ...utf8('null'));
+const EMPTY_OBJECT = Uint8Array.of(ANY_OBJECT, 0);
+const EMPTY_TEXT = Uint8Array.of(0);
+
 /** The identity of an operation: its client (editor), and its position among the operations of that client. */
 export interface Position {
   readonly client: number;
@@ -64,7 +89,7 @@ type OnJson = (text: string) => unknown;
  * Skips an operation, and advances `position` to the next one. Throws if the operation is invalid.
  * @param onJson receives the texts in JSON, which are not checked, because parsing takes their memory
  */
-export function skipOperation(reader: decoding.Decoder, position: Position, onJson?: OnJson): number {
+export function skipOperation(reader: UpdateReader, position: Position, onJson?: OnJson): number {
   const flags = decoding.readUint8(reader);
   const kind = flags & KIND_MASK;
   const hasOnlyLength = flags === Kind.gap || kind === Kind.discarded;
@@ -94,7 +119,7 @@ export interface Sequence {
 }
 
 /** If the next operation is a text or an array of plain values, advances to its content. Throws if it is invalid. */
-export function openSequence(reader: decoding.Decoder, position: Position): Sequence | undefined {
+export function openSequence(reader: UpdateReader, position: Position): Sequence | undefined {
   const start = reader.pos;
   const kind = (reader.arr[start] ?? 0) & KIND_MASK;
   if (kind !== Kind.text && kind !== Kind.plainValues) return undefined;
@@ -106,7 +131,7 @@ export function openSequence(reader: decoding.Decoder, position: Position): Sequ
 }
 
 /** Skips whole characters or values of a sequence, until the reader has reached `end`. */
-export function skipPiece(reader: decoding.Decoder, sequence: Sequence, end: number): number {
+export function skipPiece(reader: UpdateReader, sequence: Sequence, end: number): number {
   const { arr, pos: start } = reader;
   if (sequence.isText) {
     const textEnd = start + sequence.left;
@@ -117,17 +142,17 @@ export function skipPiece(reader: decoding.Decoder, sequence: Sequence, end: num
     return OPERATION_BYTES + reader.pos - start;
   }
   let bytes = OPERATION_BYTES;
-  for (; sequence.left > 0 && reader.pos < end; sequence.left--) bytes += ITEM_BYTES + skipValue(reader);
+  for (; sequence.left > 0 && reader.pos < end; sequence.left--) bytes += ITEM_BYTES + skipValue(reader, 0);
   return bytes;
 }
 
 /** Whether the next operation only stands for others that the update lacks. */
-export function isGap({ arr, pos }: decoding.Decoder): boolean {
+export function isGap({ arr, pos }: UpdateReader): boolean {
   return arr[pos] === Kind.gap;
 }
 
 /** Skips the origins of an operation or, if it has none, its parent. */
-function skipPlace(reader: decoding.Decoder, flags: number, position: Position): void {
+function skipPlace(reader: UpdateReader, flags: number, position: Position): void {
   if ((flags & HAS_LEFT_ORIGIN) !== 0) skipReference(reader, position);
   if ((flags & HAS_RIGHT_ORIGIN) !== 0) skipReference(reader, position);
   if ((flags & (HAS_LEFT_ORIGIN | HAS_RIGHT_ORIGIN)) !== 0) return;
@@ -137,18 +162,24 @@ function skipPlace(reader: decoding.Decoder, flags: number, position: Position):
 }
 
 /** Skips the identity of another operation, which must be an earlier one if it is of the same client. */
-function skipReference(reader: decoding.Decoder, { client, clock }: Position): void {
-  const isOwn = decoding.readVarUint(reader) === client;
+function skipReference(reader: UpdateReader, { client, clock }: Position): void {
+  const start = reader.pos;
+  const other = decoding.readVarUint(reader);
   const referred = decoding.readVarUint(reader);
-  if (isOwn && referred >= clock) throw new Error(`operation ${clock} refers to the later operation ${referred}`);
+  if (other === client && referred >= clock)
+    throw new Error(`operation ${clock} refers to the later operation ${referred}`);
+  if (Number.isSafeInteger(other) && Number.isSafeInteger(referred)) return;
+  reader.pos = start;
+  const neverArriving = joinBytes([Uint8Array.of(client === 0 ? 1 : 0), LAST_NUMBER]);
+  reader.onFlaw(`a reference to operation ${referred} of client ${other}`, neverArriving, () => skipNumbers(reader, 2));
 }
 
-function skipContent(reader: decoding.Decoder, kind: number, onJson: OnJson | undefined): number {
+function skipContent(reader: UpdateReader, kind: number, onJson: OnJson | undefined): number {
   switch (kind) {
     case Kind.deleted:
       return skipNumbers(reader, 1);
     case Kind.jsonTexts:
-      return skipItems(reader, () => skipJson(reader, onJson));
+      return skipItems(reader, () => (isNext(reader, 'undefined') ? skipText(reader) : skipJson(reader, onJson)));
     case Kind.bytes:
     case Kind.text:
       return skipBytes(reader);
@@ -159,23 +190,20 @@ function skipContent(reader: decoding.Decoder, kind: number, onJson: OnJson | un
       return skipText(reader) + skipJson(reader, onJson);
     case Kind.nestedType: {
       const type = decoding.readVarUint(reader);
-      if (type > LAST_TYPE) throw new Error(`unknown type ${type}`);
+      if (Number.isNaN(type) || type > LAST_TYPE) throw new Error(`unknown type ${type}`);
       return NAMED_TYPES.includes(type) ? skipText(reader) : 0;
     }
     case Kind.plainValues:
       return skipItems(reader, skipValue);
-    case Kind.subdocument: {
-      const idBytes = skipText(reader);
-      if (reader.arr[reader.pos] !== ANY_OBJECT) throw new Error('the options of a subdocument are no object');
-      return DOCUMENT_BYTES + idBytes + skipValue(reader);
-    }
+    case Kind.subdocument:
+      return DOCUMENT_BYTES + skipText(reader) + skipOptions(reader);
     default:
       throw new Error(`unknown content ${kind}`);
   }
 }
 
 /** The number of clocks that the content up to `end` takes. For a text, that is its length in UTF-16. */
-function lengthOfContent(reader: decoding.Decoder, kind: number, end: number): number {
+function lengthOfContent(reader: UpdateReader, kind: number, end: number): number {
   if (kind === Kind.deleted || kind === Kind.jsonTexts || kind === Kind.plainValues)
     return decoding.readVarUint(reader);
   if (kind !== Kind.text) return 1;
@@ -183,19 +211,24 @@ function lengthOfContent(reader: decoding.Decoder, kind: number, end: number): n
   return fromUtf8(reader.arr, reader.pos, end).length;
 }
 
-/** Skips a count, and as many items. */
-function skipItems(reader: decoding.Decoder, skipItem: (reader: decoding.Decoder) => number): number {
+/** Skips a count, and as many items, which lie within `depth` arrays and objects. */
+function skipItems(reader: UpdateReader, skipItem: (reader: UpdateReader, depth: number) => number, depth = 0): number {
   let bytes = 0;
-  for (let left = decoding.readVarUint(reader); left > 0; left--) bytes += ITEM_BYTES + skipItem(reader);
+  for (let left = decoding.readVarUint(reader); left > 0; left--) bytes += ITEM_BYTES + skipItem(reader, depth);
   return bytes;
 }
 
-function skipValue(reader: decoding.Decoder): number {
+/** @param depth the number of arrays and objects around the value */
+function skipValue(reader: UpdateReader, depth: number): number {
+  if (depth >= MAX_DOC_DEPTH && isContainer(reader)) {
+    reader.onFlaw(TOO_DEEP, NULL, () => skipWithoutRecursion(reader));
+    return 0;
+  }
   switch (decoding.readUint8(reader)) {
     case ANY_ARRAY:
-      return CONTAINER_BYTES + skipItems(reader, skipValue);
+      return CONTAINER_BYTES + skipItems(reader, skipValue, depth + 1);
     case ANY_OBJECT:
-      return CONTAINER_BYTES + skipItems(reader, skipField);
+      return CONTAINER_BYTES + skipItems(reader, skipField, depth + 1);
     case ANY_BYTES:
       return BYTE_ARRAY_BYTES + skipBytes(reader);
     case ANY_STRING:
@@ -208,31 +241,100 @@ function skipValue(reader: decoding.Decoder): number {
   }
 }
 
-function skipField(reader: decoding.Decoder): number {
-  return FIELD_BYTES + skipText(reader) + skipValue(reader);
+function skipField(reader: UpdateReader, depth: number): number {
+  const isProto = isNext(reader, PROTO);
+  const bytes = FIELD_BYTES + skipText(reader);
+  if (!isProto || reader.arr[reader.pos] === ANY_UNDEFINED) return bytes + skipValue(reader, depth);
+  reader.onFlaw(`a value with a field called ${PROTO}`, UNDEFINED, () => skipWithoutRecursion(reader));
+  return bytes;
 }
 
-function skipJson(reader: decoding.Decoder, onJson: OnJson | undefined): number {
+/** Skips the options of a subdocument. */
+function skipOptions(reader: UpdateReader): number {
+  const kind = reader.arr[reader.pos];
+  if (kind === ANY_NULL || kind === ANY_UNDEFINED) throw new Error('a subdocument has no options');
+  if (kind === ANY_OBJECT) {
+    reader.pos++;
+    return CONTAINER_BYTES + skipItems(reader, skipOption, 1);
+  }
+  reader.onFlaw('a subdocument whose options are no object', EMPTY_OBJECT, () => skipWithoutRecursion(reader));
+  return 0;
+}
+
+function skipOption(reader: UpdateReader, depth: number): number {
+  if (!isNext(reader, 'guid')) return skipField(reader, depth);
+  // Yjs ignores an option with an unknown name.
+  reader.onFlaw('a subdocument with the option guid', EMPTY_TEXT, () => skipText(reader));
+  return skipValue(reader, depth);
+}
+
+/** Skips a value of any depth, and ignores its flaws. */
+function skipWithoutRecursion(reader: UpdateReader): void {
+  const open = [{ left: 1, hasNames: false }];
+  for (let inner = open.at(-1); inner !== undefined; inner = open.at(-1)) {
+    if (open.length > UNDECODABLE_DEPTH) throw new Error(TOO_DEEP);
+    if (inner.left-- > 0) {
+      if (inner.hasNames) skipText(reader);
+      if (isContainer(reader)) {
+        const hasNames = decoding.readUint8(reader) === ANY_OBJECT;
+        open.push({ left: decoding.readVarUint(reader), hasNames });
+      } else skipValue(reader, 0);
+    } else open.pop();
+  }
+}
+
+/** Whether the next value is an array or an object. */
+function isContainer({ arr, pos }: UpdateReader): boolean {
+  return arr[pos] === ANY_ARRAY || arr[pos] === ANY_OBJECT;
+}
+
+/** Whether the next text is this one, which must be in ASCII. */
+function isNext(reader: UpdateReader, text: string): boolean {
+  const start = reader.pos;
+  let isEqual = decoding.readVarUint(reader) === text.length;
+  for (let i = 0; isEqual && i < text.length; i++) isEqual = reader.arr[reader.pos + i] === text.charCodeAt(i);
+  reader.pos = start;
+  return isEqual;
+}
+
+function skipJson(reader: UpdateReader, onJson: OnJson | undefined): number {
   const from = reader.pos;
   let bytes = skipBytes(reader);
+  if (bytes > MAX_DOC_DEPTH && isJsonTooDeep(reader.arr.subarray(reader.pos - bytes, reader.pos))) {
+    reader.pos = from;
+    reader.onFlaw(TOO_DEEP, JSON_NULL, () => skipBytes(reader));
+    return 0;
+  }
   onJson?.(fromUtf8(reader.arr, reader.pos - bytes, reader.pos));
   for (let at = from; at < reader.pos; at++) bytes += JSON_BYTES[reader.arr[at] as number] ?? 0;
   return bytes;
 }
 
-function skipNumbers(reader: decoding.Decoder, count: number): number {
+/** `JSON.parse` reads any depth, but `JSON.stringify` overflows the stack. */
+function isJsonTooDeep(json: Uint8Array): boolean {
+  let [depth, isInString] = [0, false];
+  for (let at = 0; at < json.length && depth <= MAX_DOC_DEPTH; at++) {
+    const byte = json[at] as number;
+    if (byte === QUOTE) isInString = !isInString;
+    else if (byte === BACKSLASH) at++;
+    else if (!isInString) depth += JSON_LEVELS[byte] ?? 0;
+  }
+  return depth > MAX_DOC_DEPTH;
+}
+
+function skipNumbers(reader: UpdateReader, count: number): number {
   for (let left = count; left > 0; left--) decoding.readVarUint(reader);
   return 0;
 }
 
-function skipText(reader: decoding.Decoder): number {
+function skipText(reader: UpdateReader): number {
   const length = skipBytes(reader);
   if (!isUtf8(reader.arr, reader.pos - length, reader.pos)) throw new Error('a text is not encoded in UTF-8');
   return length;
 }
 
 /** Skips a text or byte array. */
-function skipBytes(reader: decoding.Decoder): number {
+function skipBytes(reader: UpdateReader): number {
   const length = decoding.readVarUint(reader);
   if (length > reader.arr.length - reader.pos) throw new Error('unexpected end');
   reader.pos += length;

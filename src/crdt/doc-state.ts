@@ -53,9 +53,19 @@ export function mergeOldUpdates(state: DocState, actor: number): void {
     const newer = log[at] as UpdateRange;
     if (older.bytes.length > 2 * newer.bytes.length) return;
     if (older.bytes.length + newer.bytes.length > MERGED_BYTES) return;
-    if (mayDisagree(older.bytes, newer.bytes)) return;
-    const bytes = Y.mergeUpdates([older.bytes, newer.bytes]);
+    const bytes = mergePair(older.bytes, newer.bytes);
+    if (bytes === undefined) return;
     log.splice(at - 1, 2, { from: older.from, dot: newer.dot, bytes });
+  }
+}
+
+/** Undefined if the updates must stay apart. */
+function mergePair(older: Uint8Array, newer: Uint8Array): Uint8Array | undefined {
+  try {
+    return mayDisagree(older, newer) ? undefined : Y.mergeUpdates([older, newer]);
+  } catch {
+    // Merging only saves memory. An exception would leave a write or a frame half applied.
+    return undefined;
   }
 }
 

@@ -14,6 +14,7 @@ import { joinBytes } from '../base/byte-array.js';
 import { CONTAINER_BYTES } from '../base/limited-decoding.js';
 import type { Steps } from '../base/steps.js';
 import { encodeNumbers } from './doc-encoder.js';
+import { UpdateReader } from './doc-flaws.js';
 import { openSequence, type Position, type Sequence, skipOperation, skipPiece } from './doc-operations.js';
 
 export type DecodedUpdate = ReturnType<typeof Y.decodeUpdate>;
@@ -40,18 +41,19 @@ export interface UpdateChecks {
 
 /**
  * Decodes an update of Yjs, as `Y.decodeUpdate` does, but cuts a long text or array into several operations. The result
- * has no references into `bytes`. Errors: those of `checks` and `reserve`, and those of Yjs for invalid bytes.
+ * has no references into `bytes`. Errors: those of `checks` and `reserve`, and those of Yjs for invalid bytes; BAD_VALUE
+ * for a flaw, unless `isDecodedAtOnce`.
  */
 export function* decodeInSteps(
   bytes: Uint8Array,
   checks: UpdateChecks,
   reserve: Reserve = () => undefined,
 ): Steps<DecodedUpdate> {
-  if (bytes.length <= BYTES_PER_STEP) {
+  if (isDecodedAtOnce(bytes)) {
     reserve(bytes.length);
     return decodeAtOnce(new Uint8Array(bytes), checks);
   }
-  const reader = decoding.createDecoder(bytes);
+  const reader = new UpdateReader(bytes);
   const structs: Struct[] = [];
   const add = (struct: Struct): void => {
     checks.operation(struct);
@@ -59,7 +61,7 @@ export function* decodeInSteps(
   };
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
     let remaining = decoding.readVarUint(reader);
-    const position = { client: decoding.readVarUint(reader), clock: decoding.readVarUint(reader) };
+    const position = { client: reader.client(), clock: decoding.readVarUint(reader) };
     // Clients can be listed without any operation.
     if (clients % CLIENTS_PER_STEP === 0) yield;
     while (remaining > 0) {
@@ -75,6 +77,11 @@ export function* decodeInSteps(
   return { structs, ds: yield* decodeDeletions(reader, checks, reserve) };
 }
 
+/** Whether `decodeInSteps` passes the whole update to Yjs. It then does not look for flaws (doc-flaws.ts). */
+export function isDecodedAtOnce(bytes: Uint8Array): boolean {
+  return bytes.length <= BYTES_PER_STEP;
+}
+
 /** Like `Y.decodeUpdate`. Errors: those of `checks`, and those of Yjs for invalid bytes. */
 export function decodeAtOnce(bytes: Uint8Array, checks: UpdateChecks): DecodedUpdate {
   const decoded = Y.decodeUpdate(bytes);
@@ -87,7 +94,7 @@ export function decodeAtOnce(bytes: Uint8Array, checks: UpdateChecks): DecodedUp
  * Skips as many of the `remaining` operations as one step can decode, and stops before a long text or array. Returns
  * their number.
  */
-function skipOneStep(reader: decoding.Decoder, position: Position, remaining: number, reserve: Reserve): number {
+function skipOneStep(reader: UpdateReader, position: Position, remaining: number, reserve: Reserve): number {
   const maxCount = Math.min(remaining, OPERATIONS_PER_STEP);
   const end = reader.pos + BYTES_PER_STEP;
   let count = 0;
@@ -97,7 +104,7 @@ function skipOneStep(reader: decoding.Decoder, position: Position, remaining: nu
 }
 
 /** Whether the next operation is a text or array that takes more than one step. */
-function isLongSequence(reader: decoding.Decoder, position: Position): boolean {
+function isLongSequence(reader: UpdateReader, position: Position): boolean {
   const start = reader.pos;
   const sequence = openSequence(reader, position);
   // A single value or character cannot be cut.
@@ -109,7 +116,7 @@ function isLongSequence(reader: decoding.Decoder, position: Position): boolean {
 
 /** Decodes a long text or array as several operations, each inserted after the one before it, as Yjs splits them. */
 function* decodePieces(
-  reader: decoding.Decoder,
+  reader: UpdateReader,
   position: Position,
   reserve: Reserve,
   add: (struct: Struct) => void,
@@ -128,14 +135,10 @@ function* decodePieces(
   }
 }
 
-function* decodeDeletions(
-  reader: decoding.Decoder,
-  checks: UpdateChecks,
-  reserve: Reserve,
-): Steps<DecodedUpdate['ds']> {
+function* decodeDeletions(reader: UpdateReader, checks: UpdateChecks, reserve: Reserve): Steps<DecodedUpdate['ds']> {
   const ds = Y.createDeleteSet();
   for (let clients = decoding.readVarUint(reader), read = 0; clients > 0; clients--) {
-    const client = decoding.readVarUint(reader);
+    const client = reader.client();
     const count = decoding.readVarUint(reader);
     if (clients % CLIENTS_PER_STEP === 0) yield;
     if (count === 0) continue;

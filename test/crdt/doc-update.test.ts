@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { finish } from '../../src/base/steps.js';
-import { decodeUpdate, decodeUpdateInSteps, scanUpdate } from '../../src/crdt/doc-checks.js';
+import { decodeUpdate, decodeUpdateInSteps, repairUpdate, scanInSteps } from '../../src/crdt/doc-checks.js';
 import { encodeInSteps } from '../../src/crdt/doc-encoder.js';
 import { type DecodedUpdate, decodeInSteps } from '../../src/crdt/doc-update.js';
 
@@ -63,10 +63,12 @@ it('a scan of an update accepts the same bytes as decoding, and finds the same r
     for (const changed of [0, 7, 10, 126, 200, byte + 1]) {
       const bytes = update.with(at, changed);
       const scanned = rangesBy((ranges) =>
-        scanUpdate(
-          bytes,
-          (...range) => ranges.add(range.join()),
-          (...range) => ranges.add(`-${range.join()}`),
+        finish(
+          scanInSteps(
+            repairUpdate(bytes),
+            (...range) => ranges.add(range.join()),
+            (...range) => ranges.add(`-${range.join()}`),
+          ),
         ),
       );
       const decoded = rangesBy((ranges) => {

@@ -20,6 +20,7 @@ import { DEFAULT_KEEP_MS, DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS, MAX_TRANSACTION_WRIT
 import { type Batches, ITEMS_PER_STEP, sortInSteps } from '../../base/steps.js';
 import { toStorable, type Value } from '../../base/value.js';
 import { counter as counterType } from '../../crdt/counter.js';
+import * as docs from '../../crdt/doc.js';
 import * as logs from '../../crdt/log.js';
 import * as maps from '../../crdt/map.js';
 import * as quantileSketches from '../../crdt/quantiles.js';
@@ -290,11 +291,19 @@ export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
   presence.page(undefined, Number.POSITIVE_INFINITY).map(({ member }) => member),
 );
 
+/** One update in base64url. If Yjs fails on the document, a list of its stored updates, so that the export continues. */
 export const docFormat: KeyFormat<Doc> = {
-  *read(doc) {
-    return { value: toBase64url(yield* doc.updateInSteps()) };
+  *read(doc, access) {
+    try {
+      return { value: toBase64url(yield* doc.updateInSteps()) };
+    } catch {
+      const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, doc.key));
+      return { value: [...stored.values()].flat().map(({ bytes }) => toBase64url(bytes)) };
+    }
   },
-  write: (doc, { value }) => doc.apply(bytesIn(value)),
+  write(doc, { value }) {
+    for (const update of Array.isArray(value) ? value : [value]) doc.apply(bytesIn(update));
+  },
 };
 
 /** The registers of the HyperLogLog sketch, in base64url. */

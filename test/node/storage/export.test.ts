@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
 import { TYPE_NAMES } from '../../../src/crdt/schema.js';
@@ -7,6 +7,7 @@ import { exportKeys, ImportMemory, importKeys } from '../../../src/node/storage/
 import type { Engine } from '../../../src/store/engine.js';
 import type { PlainKey } from '../../../src/store/export/key-format.js';
 import { readPlainKey } from '../../../src/store/export/plain-key.js';
+import { Doc } from '../../../src/store/handles/doc.js';
 import { replicate } from '../../../property-tests/store/exchange.js';
 import { SUBJECTS } from '../../../property-tests/store/methods.js';
 import { store } from '../../store/a-store.js';
@@ -721,4 +722,16 @@ it('dry runs reuse the name under which earlier ones have tried their writes', a
     return other.replica.cells.cellsOfKey('trial.').length;
   };
   expect([await cellsAfterDryRun(), await cellsAfterDryRun()]).toEqual([0, 0]);
+});
+
+it('a doc on which Yjs fails is exported as its stored updates, and the export continues', async () => {
+  const [db, copy] = [store(), store()];
+  for (const letter of 'ab') db.doc('a').transact((page) => page.getText('t').insert(0, letter));
+  db.increment('b');
+  const failing = vi.spyOn(Doc.prototype, 'updateInSteps').mockImplementation(() => {
+    throw new TypeError('a bug of Yjs');
+  });
+  onTestFinished(() => failing.mockRestore());
+  await importKeys(copy, bytesOf(await exported(db)), MERGE);
+  expect([copy.doc('a').toJSON(), copy.counter('b').value()]).toEqual([{ t: 'ba' }, 1]);
 });

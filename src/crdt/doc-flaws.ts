@@ -1,0 +1,80 @@
+/**
+ * Handles the *flaws* of a Yjs update: parts that Yjs decodes, but then cannot encode again, or not on every machine.
+ *
+ *  - A field `__proto__` in a plain value, which Yjs makes the prototype of the object, unless it is undefined.
+ *  - A plain value that is nested so deeply that the stack may overflow.
+ *  - Options of a subdocument that are no object, or that replace its `guid`.
+ *  - A client or a clock that is no safe integer.
+ *
+ * A new update with a flaw is refused. One that an earlier release has accepted cannot be refused, because its frame or
+ * journal has other keys too. So its flaws are replaced when it is read, identically on all replicas (doc-codec.ts).
+ *
+ * Invariant: no update in a cell has a flaw.
+ */
+import * as decoding from 'lib0/decoding';
+import * as encoding from 'lib0/encoding';
+import { joinBytes } from '../base/byte-array.js';
+import { MerganserError } from '../base/error.js';
+
+/** The largest safe integer, encoded. */
+export const LAST_NUMBER: Uint8Array = encoding.encode((encoder) =>
+  encoding.writeVarUint(encoder, Number.MAX_SAFE_INTEGER),
+);
+
+/** The bytes that replace those from `start` to `end` (exclusive). */
+interface Repair {
+  readonly start: number;
+  readonly end: number;
+  readonly replacement: Uint8Array;
+}
+
+export class FlawError extends MerganserError {
+  constructor(flaw: string) {
+    super('BAD_VALUE', `a Yjs document cannot store ${flaw}`);
+  }
+}
+
+/** Reads an update, and refuses its flaws. */
+export class UpdateReader extends decoding.Decoder {
+  /**
+   * Handles a flaw that begins at the present position.
+   * @param flaw its description
+   * @param _skip advances the reader to the end of the flaw
+   */
+  onFlaw(flaw: string, _replacement: Uint8Array, _skip: () => unknown): void {
+    throw new FlawError(flaw);
+  }
+
+  /** Reads the number of a client. */
+  client(): number {
+    const start = this.pos;
+    const client = decoding.readVarUint(this);
+    if (Number.isSafeInteger(client)) return client;
+    this.pos = start;
+    this.onFlaw(`the client ${client}`, LAST_NUMBER, () => decoding.readVarUint(this));
+    return Number.MAX_SAFE_INTEGER;
+  }
+}
+
+/** Reads an update, and replaces its flaws. */
+export class RepairingReader extends UpdateReader {
+  readonly #repairs: Repair[] = [];
+
+  override onFlaw(_flaw: string, replacement: Uint8Array, skip: () => unknown): void {
+    const start = this.pos;
+    skip();
+    this.#repairs.push({ start, end: this.pos, replacement });
+  }
+
+  /** The update without the flaws that were read. An update without any is returned itself. */
+  repaired(): Uint8Array {
+    if (this.#repairs.length === 0) return this.arr;
+    const pieces: Uint8Array[] = [];
+    let from = 0;
+    for (const { start, end, replacement } of this.#repairs) {
+      pieces.push(this.arr.subarray(from, start), replacement);
+      from = end;
+    }
+    return joinBytes([...pieces, this.arr.subarray(from)]);
+  }
+}
