@@ -196,3 +196,8 @@ export function mapLeaves(value: unknown, convert: (leaf: unknown) => unknown): 
   if (!isPlainObject(value)) return convert(value);
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, mapLeaves(field, convert)]));
 }
+
+/** Whether `await` would wait for the value. Data with a field `then` is no promise. */
+export function isThenable(value: unknown): boolean {
+  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
+}

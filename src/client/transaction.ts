@@ -164,7 +164,8 @@ export function collectWrites(work: (tx: Transaction) => void, conditions: reado
   try {
     const result: unknown = work(new CollectingHandles(collector));
     // An arrow function such as `(tx) => tx.set(key).add(1)` returns COLLECTED without being asynchronous.
-    if (typeof result === 'object' && result !== null && 'then' in result && result !== COLLECTED)
+    // A call of `isThenable` would enlarge the browser bundle.
+    if (typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then === 'function' && result !== COLLECTED)
       throw new MerganserError('TRANSACTION_ASYNC', 'the transaction function returned a promise');
   } finally {
     collector.end();

@@ -8,7 +8,7 @@
  *
  * Cost: `increment` by key is one hash, one look-up and a store into typed arrays. A kept handle saves the look-up.
  */
-import { checkFunction } from '../base/argument.js';
+import { checkFunction, isThenable } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { checkExpiryTime, type ExpiryOptions, NEVER, timeAfter } from '../base/expiry-time.js';
 import { checkKey } from '../base/key.js';
@@ -73,7 +73,7 @@ export class Store extends HandleSource {
     checkConditions(this.#access.replica, conditions);
     return this.#access.guard.atomically(() => {
       const result = work(this) as T;
-      if (typeof result === 'object' && result !== null && 'then' in result)
+      if (isThenable(result))
         throw new MerganserError(
           'TRANSACTION_ASYNC',
           'the transaction function returned a promise; its writes so far are undone, but those after an await will take effect outside any transaction',

@@ -20,6 +20,12 @@ describe('a transaction through the SDK', () => {
     expect(await calls.get('1')).toBeUndefined();
   });
 
+  it('accepts a function that returns data with a field then', async () => {
+    const { db } = await connected();
+    await db.transaction((tx) => [tx.counter('calls').increment(), JSON.parse('{"then":"b"}')][1]);
+    expect(await db.counter('calls').value()).toBe(1);
+  });
+
   it('executes all of its writes', async () => {
     const { db } = await connected();
     await db.register('old').set(1);

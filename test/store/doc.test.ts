@@ -118,6 +118,47 @@ describe('a document', () => {
     expect(doc.toJSON()).toEqual({ t: 'kept' });
   });
 
+  it('shows what other replicas show, although the application reuses its objects and bytes', () => {
+    const [a, b] = [docOf('a'), docOf('b')];
+    const [object, bytes, buffer] = [{ n: 0 }, Uint8Array.of(0), Buffer.of(0)];
+    for (let n = 1; n <= 2; n++) {
+      a.doc.transact((page: Y.Doc) => {
+        page.getArray('objects').push([object, 'a\ud800', { 'b\ud800': buffer }]);
+        page.getArray('others').push([bytes, new Y.Doc({ guid: `${n}`, meta: object })]);
+        page.getText('text').insertEmbed(0, object, { link: object });
+      });
+      object.n = bytes[0] = buffer[0] = n;
+    }
+    replicate(a.store, b.store);
+    expect(a.doc.toJSON()).toEqual(b.doc.toJSON());
+    expect(a.doc.update()).toEqual(b.doc.update());
+  });
+
+  it('shares no bytes with its plain data', () => {
+    const { doc } = docOf('a');
+    const buffer = Buffer.of(1);
+    doc.transact((page) => page.getArray('list').push([[buffer]]));
+    (doc.toJSON() as { list: [[Uint8Array]] }).list[0][0].fill(9);
+    expect([buffer[0], doc.toJSON()]).toEqual([1, { list: [[Uint8Array.of(1)]] }]);
+  });
+
+  it.each<[string, (page: Y.Doc) => unknown]>([
+    ['a field __proto__', (page) => page.getMap('m').set('v', { ['__proto__']: Uint8Array.of(1) })],
+    ['a lone surrogate in a field', (page) => page.getMap('m').set('a\ud800', 1)],
+    ['a lone surrogate in a root', (page) => page.getMap('m\ud800').set('a', 1)],
+    ['a lone surrogate in a tag', (page) => page.getXmlFragment('x').push([new Y.XmlElement('p\ud800')])],
+  ])('refuses a change with %s', (_, change) => {
+    const { doc, store } = docOf('a');
+    expect(() => doc.transact(change)).toThrow(expect.objectContaining({ code: 'BAD_VALUE' }));
+    expect([store.keys(), doc.toJSON()]).toEqual([[], {}]);
+  });
+
+  it('accepts a change that returns data with a field then', () => {
+    const { doc } = docOf('a');
+    const rule: unknown = JSON.parse('{"then":"b"}');
+    expect(doc.transact((page) => page.getMap('m').set('rule', rule))).toBe(rule);
+  });
+
   it('creates no key if its first change throws, changes nothing or is too large', () => {
     const { doc, store } = docOf('a');
     const throws = (): never => {

@@ -71,6 +71,12 @@ describe('a transaction', () => {
     expect(db.counter('calls').value()).toBe(1);
   });
 
+  it('can return data with a field then', () => {
+    const db = store();
+    db.register('rule').set(JSON.parse('{"then":"b"}'));
+    expect(db.transaction((tx) => tx.register('rule').get())).toHaveProperty('then', 'b');
+  });
+
   it('is synchronous: it is rolled back if its function returns a promise', () => {
     const db = store();
     const work = async (tx: Store): Promise<void> => {

@@ -33,7 +33,8 @@ export class Doc extends Handle {
 
   /**
    * Changes the document: `doc.getText('body').insert(0, 'Hello')`. All changes of one call form one update. If
-   * `change` throws, nothing changes. Errors: those of `change`; TRANSACTION_ASYNC, VALUE_TOO_LARGE, TYPE_CONFLICT.
+   * `change` throws, nothing changes. Errors: those of `change`; BAD_VALUE, TRANSACTION_ASYNC, VALUE_TOO_LARGE,
+   * TYPE_CONFLICT.
    */
   transact<T>(change: DocumentFunction<T>, options?: ExpiryOptions): T {
     if (options !== undefined) {

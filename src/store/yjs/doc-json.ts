@@ -126,7 +126,7 @@ function* toJson(value: unknown, depth: number): Steps<unknown> {
   checkDepth(depth);
   if (value instanceof Y.AbstractType) return yield* typeToJson(value as AnyType, depth);
   if (value instanceof Y.Doc) return { guid: value.guid };
-  if (value instanceof Uint8Array) return value.slice();
+  if (value instanceof Uint8Array) return new Uint8Array(value);
   if (Array.isArray(value)) return yield* convertEach(value, (item) => toJson(item, depth + 1));
   const values = yield* convertEach(Object.values(value), (item) => toJson(item, depth + 1));
   return yield* objectInSteps(Object.keys(value), values);

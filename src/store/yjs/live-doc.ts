@@ -12,12 +12,14 @@
  * Cost: the document in memory. If nothing has changed, a use looks at the newest update of each actor.
  */
 import * as Y from 'yjs';
+import { isThenable } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { forEachInSteps, type Steps } from '../../base/steps.js';
 import { decodeUpdateInSteps } from '../../crdt/doc-checks.js';
 import { type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
 import type { UpdateRange } from '../../crdt/doc-state.js';
+import { adoptEncodedValues } from './doc-encoded-values.js';
 import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration.js';
 import { markSplitPairs, replaceLoneHalves } from './doc-surrogates.js';
 import { valueBytes } from './doc-value-bytes.js';
@@ -189,7 +191,7 @@ export class LiveDoc {
   /**
    * Runs a change of the document. Returns the result of `change` and the resulting update, if there is one. If
    * `change` throws, the document is rebuilt, because Yjs keeps partial changes. Errors: those of `change`;
-   * TRANSACTION_ASYNC.
+   * BAD_VALUE, TRANSACTION_ASYNC.
    */
   change<T>(change: (doc: Y.Doc) => T): { readonly result: T; readonly update: LocalChange | undefined } {
     const updates: Uint8Array[] = [];
@@ -204,8 +206,9 @@ export class LiveDoc {
         return changeResult;
       });
       replaceLoneHalves(doc, clock);
-      if (typeof result === 'object' && result !== null && 'then' in result)
+      if (isThenable(result))
         throw new MerganserError('TRANSACTION_ASYNC', 'the function that changes a document returned a promise');
+      for (const update of updates) adoptEncodedValues(doc, update);
       const bytes = updates.length > 1 ? Y.mergeUpdates(updates) : updates[0];
       if (bytes === undefined) return { result, update: undefined };
       return {
