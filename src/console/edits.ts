@@ -3,6 +3,7 @@
  * taken as a string: `2` becomes a number, and `ann` a string.
  */
 import type { Database } from '../client/index.js';
+import { checkIntegers } from '../store/export/json-encoder.js';
 import { scaleOf } from './key-values.js';
 
 export interface Edit {
@@ -50,12 +51,16 @@ export function editsOf(type: string): readonly Edit[] {
   return EDITS[type] ?? [];
 }
 
+/** Errors: BAD_VALUE for an integer that would be rounded. */
 function valueIn(text: string): unknown {
+  let value: unknown;
   try {
-    return JSON.parse(text);
+    value = JSON.parse(text);
   } catch {
     return text;
   }
+  checkIntegers(text);
+  return value;
 }
 
 function fieldsIn(text: string): object {

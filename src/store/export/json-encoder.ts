@@ -23,7 +23,7 @@ const STEP_CHARACTERS = 2 << 10;
 /** Integers that JavaScript cannot represent have at least so many digits. */
 const LONG_DIGITS = 16;
 const LONG_INTEGER = /^-?\d{16,}$/;
-const HAS_LONG_INTEGER = /[\s,:[-]\d{16}/;
+const HAS_LONG_INTEGER = /(?:^|[\s,:[-])\d{16}/;
 const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const SHOWN_CHARACTERS = 20;
 /** Codes of characters. An array begins and ends with the same codes as an object, except for one bit. */
