@@ -9,7 +9,7 @@ import { documentPrefix, readDocumentKey } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
 import { AS_COPY } from '../store/collections/collection.js';
 import type { Engine } from '../store/engine.js';
-import { fromJson, toJson } from '../store/export/json-value.js';
+import { fromJson, stringify, toJson } from '../store/export/json-value.js';
 import type { StoredObject } from './backing/whole-object.js';
 import type { StoredHeaders } from './object-store.js';
 
@@ -61,7 +61,7 @@ export function objectAt(store: Engine, key: string): DocumentObject | undefined
   const value = valueAt(store, key);
   if (value === undefined) return undefined;
   const isRegister = store.type(key) === 'register';
-  const bytes = Buffer.from(JSON.stringify(toJson(value)));
+  const bytes = Buffer.from(stringify(toJson(value)));
   const headers = isRegister ? { ...JSON_HEADERS, [TYPE_HEADER]: 'register' } : JSON_HEADERS;
   return { bytes, headers, isRegister, md5: createHash('md5').update(`${isRegister}`).update(bytes).digest('hex') };
 }
