@@ -11,6 +11,8 @@
  *  - the bytes of the private characters that have a meaning here: the escapes, U+10FF00 for the empty name, and
  *    U+10FF01 to U+10FF0F, the prefixes of databases (base/databases.ts).
  *
+ * Other clients can write most of these names without escapes. Redis clients can then list them, but not address them.
+ *
  * Cost: names in ASCII are copied; an escaped byte takes four bytes in the store.
  */
 import { withoutMark } from '../../base/databases.js';
