@@ -112,6 +112,8 @@ describe('a setting', () => {
     expect(refusal({ listen: '127.0.0.1:99999' })).toMatch(/^BAD_CONFIG --listen/);
     expect(refusal({ region: 'two words' })).toMatch(/^BAD_CONFIG --region/);
     expect(refusal({ join: ['ftp://x'] })).toMatch(/^BAD_CONFIG --join/);
+    expect(refusal({ join: ['none', 'us:7400'] })).toMatch(/^BAD_CONFIG --join: "none" cannot be combined/);
+    expect(refusal({ data: '--region' })).toBe('BAD_CONFIG --data: the value is missing before --region');
     expect(refusal({ advertise: ['ws://10.0.0.2:7400/#eu'] })).toMatch(/^BAD_CONFIG --advertise: .*fragment/);
     const many = Array.from({ length: 9 }, (_, i) => `10.0.0.${i}:7400`);
     expect(refusal({ advertise: many })).toMatch(/^BAD_CONFIG --advertise: 9 /);

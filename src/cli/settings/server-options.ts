@@ -386,7 +386,9 @@ function portIn(text: string): number {
 
 /** Reads addresses of nodes. The single word `none` stands for an empty list. */
 function addresses(urls: readonly string[]): readonly string[] {
-  return urls.length === 1 && urls[0] === 'none' ? [] : urls.map(peerAddress);
+  if (!urls.includes('none')) return urls.map(peerAddress);
+  if (urls.every((url) => url === 'none')) return [];
+  throw new MerganserError('BAD_CONFIG', '"none" cannot be combined with addresses; remove one or the other');
 }
 
 /** Reads a number of milliseconds, or a time with a unit. */

@@ -116,6 +116,10 @@ export function resolveSettings(settings: readonly Setting[]): Settings {
 function optionsOf({ option, texts, source }: Setting): ServerOptions {
   const [first, ...others] = texts ?? [];
   if (first === undefined) return {};
+  // The parser takes the next flag as the value if that is missing, as after an empty variable of the shell.
+  const flag = source === `--${option.name}` ? texts?.find((text) => text.startsWith('--')) : undefined;
+  if (flag !== undefined)
+    throw new MerganserError('BAD_CONFIG', `${source}: the value is missing before ${flag.split('=')[0]}`);
   try {
     return option.read([first, ...others]);
   } catch (error) {
