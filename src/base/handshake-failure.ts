@@ -22,6 +22,8 @@ export interface HandshakeFailure {
 export const TLS_REQUIRED_STATUS = 426;
 /** The status with which a node refuses a peer that has no certificate from its authority. nginx uses the same one. */
 export const CERTIFICATE_STATUS = 495;
+/** The reason if the server answers a TLS handshake in plain text. */
+export const NO_TLS = 'the server does not accept TLS; begin its address with ws:// or http://';
 /** Statuses with which a proxy answers while its node starts or is busy, besides 500 and above. */
 const TEMPORARY: ReadonlySet<number> = new Set([408, 425, 429]);
 
@@ -64,8 +66,7 @@ function certificateProblem(message: string, code: string): string | undefined {
 function whyNotANode(message: string, code: string, status: number): string | undefined {
   // The codes of the HTTP parser of Node.js begin with HPE_.
   if (code.startsWith('HPE_')) return 'the server does not speak HTTP; check the port';
-  if (code === 'EPROTO' || code === 'ERR_SSL_WRONG_VERSION_NUMBER')
-    return 'the server does not accept TLS; begin its address with ws:// or http://';
+  if (code === 'EPROTO' || code === 'ERR_SSL_WRONG_VERSION_NUMBER') return NO_TLS;
   if (/^Invalid (?:Upgrade|Sec-WebSocket)/.test(message)) return 'the server does not accept WebSockets';
   if (status >= 500 || TEMPORARY.has(status)) return undefined;
   return `the server answers with HTTP status ${status} instead of a WebSocket; check the port and the path`;

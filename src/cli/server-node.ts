@@ -4,11 +4,11 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
-import { createNode } from '../node/create-node.js';
+import { createNode, replaceEvicted } from '../node/create-node.js';
 import { DEFAULT_HOST, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/config.js';
 import type { NodeLog } from '../node/log.js';
 import type { MerganserNode } from '../node/node.js';
-import type { NodeEnd } from '../node/node-options.js';
+import type { NodeEnd, NodeOptions } from '../node/node-options.js';
 import type { Settings } from './settings/settings.js';
 
 /** Interval between attempts to listen on an address that is in use. */
@@ -64,9 +64,9 @@ export class ServerNode {
     await this.node?.close();
   }
 
-  async #open(): Promise<MerganserNode> {
+  async #open(evicted?: MerganserNode): Promise<MerganserNode> {
     const listen = this.#listen;
-    const node = await createNode({
+    const options: NodeOptions = {
       ...this.#settings.node,
       listen,
       // With a port that the system has just chosen, no other node can know this one.
@@ -74,7 +74,8 @@ export class ServerNode {
       log: this.#log,
       eager: true,
       ended: (end) => this.#handleEnd(end),
-    });
+    };
+    const node = await (evicted === undefined ? createNode(options) : replaceEvicted(evicted, options));
     this.node = node;
     this.#listen = { ...listen, port: Number(new URL(node.url as string).port) };
     return node;
@@ -97,7 +98,7 @@ export class ServerNode {
   /** Starts a new incarnation at the same address. */
   async #restart(): Promise<void> {
     await this.node?.close();
-    await this.#open();
+    await this.#open(this.node);
   }
 }
 

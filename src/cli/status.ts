@@ -1,11 +1,11 @@
 /**
  * `merganser status`: shows the state of nodes and their peers, as a table or as JSON. With several `--at`, it also
  * compares their data. Nodes that do not answer are listed with the reason. Exit status: 0 healthy, 1 not healthy, not
- * serving or different, 2 at least one node does not answer.
+ * serving, different or separate, 2 at least one node does not answer.
  */
 import { styleText } from 'node:util';
 import { MerganserError } from '../base/error.js';
-import type { DetailedStatus, NodeStatus } from '../node/status.js';
+import { type DetailedStatus, type NodeStatus, unreadyState } from '../node/status.js';
 import { timeOfDay } from '../node/status-problems.js';
 import { listNames } from '../sync/scrub/name-list.js';
 import { DEFAULT_ADDRESS, UNREACHABLE, readStatus } from './request.js';
@@ -115,9 +115,10 @@ function describeExpiry({ expiringKeys }: NodeStatus): string {
 }
 
 /** The state of a node that is not simply healthy. */
-function stateOf({ ready, joining, stopping }: NodeStatus): string {
-  if (stopping !== undefined) return `stopping, ${stopping}`;
-  return ready ? 'degraded' : `joining, ${joining}`;
+function stateOf(node: NodeStatus): string {
+  if (node.ready && node.stopping === undefined) return 'degraded';
+  const state = unreadyState(node);
+  return `${state}, ${node[state]}`;
 }
 
 /** Used memory as a share of the limit. */
@@ -252,8 +253,16 @@ function describePeers(node: NodeStatus): string {
 /**
  * Compares the data of nodes. That is possible only if they have received the same writes, so that their version
  * vectors are equal. The data then differs if the digests differ, or if a node has found a difference to a peer.
+ * Nodes of separate clusters count as different, because they never catch up.
  */
 function compare(statuses: readonly DetailedStatus[]): { readonly isDifferent: boolean; readonly text: string } {
+  const [separate] = statuses.flatMap((one) =>
+    statuses.filter((other) => areSeparate(one, other)).map((other) => `${one.node} and ${other.node}`),
+  );
+  if (separate !== undefined) {
+    const text = `SEPARATE: ${separate} do not know each other; to form one cluster, start one of them with --join`;
+    return { isDifferent: true, text: styleText('red', text) };
+  }
   const vectors = new Set(statuses.map(({ vv }) => canonical(vv ?? {})));
   if (vectors.size > 1)
     return { isDifferent: false, text: styleText('yellow', 'catching up: some nodes lack writes of others') };
@@ -269,6 +278,13 @@ function compare(statuses: readonly DetailedStatus[]): { readonly isDifferent: b
     ? 'all nodes hold the same data'
     : 'all nodes have received the same writes, and no difference is known';
   return { isDifferent: false, text: styleText('green', `equal: ${how}`) };
+}
+
+/** Whether two nodes serve, and neither has the other as a member. They then exchange no data. */
+function areSeparate(one: NodeStatus, other: NodeStatus): boolean {
+  const hasMember = ({ members }: NodeStatus, name: string): boolean =>
+    members.some(({ node, state }) => node === name && state !== 'closed' && state !== 'evicted');
+  return one.ready && other.ready && !hasMember(one, other.node) && !hasMember(other, one.node);
 }
 
 /** A version vector as a text that does not depend on the order of its entries. */

@@ -33,11 +33,11 @@ export async function upgradeCheck({ at = DEFAULT_ADDRESS, json = false }: Upgra
 }
 
 /** The reasons why a restart would lose data, disturb clients or split the cluster. */
-function obstaclesIn({ node, ready, joining, stopping, members, problems, storage }: NodeStatus): string[] {
+function obstaclesIn({ node, ready, joining, refused, stopping, members, problems, storage }: NodeStatus): string[] {
   // Nodes that have left (`closed`) or were evicted are still in the list, but are no members.
   const others = members.filter((member) => member.node !== node && !['closed', 'evicted'].includes(member.state));
   const obstacles: string[] = [...problems];
-  if (!ready && stopping !== DRAINED) obstacles.push(`${node} does not serve: ${joining ?? stopping}`);
+  if (!ready && stopping !== DRAINED) obstacles.push(`${node} does not serve: ${joining ?? stopping ?? refused}`);
   for (const { node: name, state } of others)
     if (state === 'joining' || state === 'stopping' || state === 'leaving')
       obstacles.push(`${name} is ${state}; wait until only one node is away at a time`);

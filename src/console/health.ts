@@ -65,6 +65,7 @@ function verdictOn(status: Status | undefined, demo: DemoState | undefined): Ver
     const isDrained = status.stopping.startsWith('drained');
     return { mood: 'warn', text: `This node is ${isDrained ? '' : 'stopping: '}${status.stopping}` };
   }
+  if (status.refused !== undefined) return { mood: 'bad', text: `This node serves no clients: ${status.refused}` };
   if (!status.ready) return { mood: 'warn', text: `This node is starting: ${status.joining ?? 'joining its cluster'}` };
   return demo === undefined ? clusterVerdict(status) : demoVerdict(demo, status);
 }

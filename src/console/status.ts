@@ -26,6 +26,8 @@ export interface Status {
   readonly ready: boolean;
   /** The reason why the node does not serve yet, while it is not ready. */
   readonly joining?: string;
+  /** The reason why the cluster refuses the process, which then is not ready. */
+  readonly refused?: string;
   /** The reason why the stopping node still runs. */
   readonly stopping?: string;
   readonly keys: number;

@@ -99,25 +99,31 @@ export class ClusterAdmin {
     return [...this.#exclusionProblems(), ...this.#leaveProblems(), ...this.#downMemberProblems()];
   }
 
-  /** The reasons why other nodes do not accept this process or its writes. */
-  #exclusionProblems(): string[] {
+  /** The reason why the cluster refuses this process, which then serves no clients; undefined if it does not. */
+  get refusal(): string | undefined {
     // `own` is the entry of this node in the member table.
-    const { own, divergence, evictions, rejection, ownIncarnation } = this.#membership;
-    const problems: string[] = [];
+    const { own, rejection, ownIncarnation } = this.#membership;
     if (own.state === 'evicted') {
       const lost = this.#membership.unsynced;
       const loss = lost === 0 ? '' : `; no other node has ${lost} of its writes`;
-      problems.push(`EVICTED: incarnation ${own.incarnation} takes no more writes${loss}. Restart the node`);
+      return `EVICTED: incarnation ${own.incarnation} takes no more writes${loss}. Restart the node`;
     }
+    if (ownIncarnation.duplicate !== undefined) return `DUPLICATE_NODE: ${ownIncarnation.duplicate}`;
+    if (rejection !== undefined) return `${rejection}. All other nodes refuse this process, so it takes no writes`;
+    return undefined;
+  }
+
+  /** The reasons why other nodes do not accept this process or its writes. */
+  #exclusionProblems(): string[] {
+    const { own, divergence, evictions } = this.#membership;
+    const { refusal } = this;
+    const problems = refusal === undefined ? [] : [refusal];
     const opponent = evictions.conflict(this.#driver.now());
     if (opponent !== undefined) {
       const cause = `${own.node} and ${opponent} have evicted each other, so they exchange no data`;
       problems.push(`EVICTED: ${cause}. Decide which one stays, and restart the other one without data`);
     }
     if (divergence !== undefined) problems.push(`DIVERGED_WRITES: ${divergence}`);
-    if (ownIncarnation.duplicate !== undefined) problems.push(`DUPLICATE_NODE: ${ownIncarnation.duplicate}`);
-    if (rejection !== undefined)
-      problems.push(`${rejection}. All other nodes refuse this process, so it takes no writes`);
     return problems;
   }
 

@@ -38,6 +38,14 @@ export async function createNode(options: NodeOptions = NO_OPTIONS): Promise<Mer
   return keepAlive(startAndAwaitReady(options));
 }
 
+/**
+ * Starts the next incarnation of a node that was evicted and closed, and does not wait until it is ready. No member
+ * dials an evicted node, so the new one dials the members that the evicted one knew. Errors: as `createNode`.
+ */
+export async function replaceEvicted(evicted: MerganserNode, options: NodeOptions): Promise<MerganserNode> {
+  return keepAlive(startNode(resolveOptions(options), evicted));
+}
+
 async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> {
   const node = await startNode(resolveOptions(options));
   if (options.eager === true) return node;
@@ -51,7 +59,7 @@ async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> 
 }
 
 /** Opens the resources of a node, and starts it. After an error, the listener and the folder are closed again. */
-async function startNode(options: ResolvedOptions): Promise<MerganserNode> {
+async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Promise<MerganserNode> {
   const address = addressOf(options.listen);
   const credentials = await Credentials.open(options, address);
   const listener = address && (await openListener(address, options, credentials));
@@ -73,7 +81,7 @@ async function startNode(options: ResolvedOptions): Promise<MerganserNode> {
       credentials,
       storage: await openObjectStorage(options),
     });
-    await node.start(listener);
+    await node.start(listener, evicted);
     return node;
   } catch (error) {
     await listener?.close();

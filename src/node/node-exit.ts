@@ -45,6 +45,8 @@ export class NodeExit {
   #closing: Promise<void> | undefined;
   #draining: Promise<void> | undefined;
   #isDrained = false;
+  /** Whether the node has stopped executing the requests of clients. */
+  #refusesClients = false;
   /** The number of calls of `leave` that have not failed. */
   #leaves = 0;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
@@ -63,9 +65,9 @@ export class NodeExit {
     return this.#closing !== undefined;
   }
 
-  /** Whether the node is being closed or drained, or was. */
+  /** Whether the node is being closed or drained, or was. A leave counts once the node refuses its clients. */
   get hasBegun(): boolean {
-    return (this.#closing ?? this.#draining) !== undefined;
+    return (this.#closing ?? this.#draining) !== undefined || this.#refusesClients;
   }
 
   /** The reason why the node still waits while it closes, drains or leaves; undefined if it does none of these. */
@@ -295,6 +297,7 @@ export class NodeExit {
    */
   async #redirectClients(): Promise<void> {
     const { endpoints, engine, replicator, waits } = this.#parts;
+    this.#refusesClients = true;
     endpoints.stopExecuting();
     await waits.waitUntil(() => !endpoints.isWriting, LONG_WRITES_MS);
     this.#step();

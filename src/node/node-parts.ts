@@ -111,6 +111,8 @@ export class NodeParts {
   isAlone: boolean;
   /** Whether an operator has confirmed that the cluster is new. `MerganserNode.bootstrap` sets it. */
   isBootstrapped = false;
+  /** Whether the node has read data from its folder, without damage. `MerganserNode.start` sets it. */
+  hasOwnData = false;
   readonly #options: ResolvedOptions;
   readonly #listening: ListenAddress | undefined;
 
@@ -382,6 +384,8 @@ export class NodeParts {
       seeds: () => this.endpoints.seeds(),
       peers: () => this.peers(),
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
+      hasOwnData: () => this.hasOwnData,
+      membersAhead: () => membership.members.membersAhead(this.engine.replica.vv),
       searching: () => membership.searching,
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),

@@ -26,12 +26,14 @@ import type { AnyDocument } from '../store/collections/collection.js';
 import type { ExactDigest } from '../store/exact-digest.js';
 import type { ImportSummary } from '../store/export/key-import.js';
 import type { Store, Synchronous } from '../store/store.js';
+import type { SavedTable } from '../sync/membership/saved-members.js';
 import { auditCall } from './audit.js';
 import type { LeaveOptions, MemberStatus } from './cluster.js';
 import type { CollectionBacking } from './collection-backing.js';
 import type { Listener } from './http/listener.js';
 import type { EndpointsSource } from './endpoints.js';
 import type { NodeLog } from './log.js';
+import { folderTooLarge } from './memory/memory-limit.js';
 import { NodeExit } from './node-exit.js';
 import type { ResolvedOptions } from './node-options.js';
 import { NodeParts, type NodeResources } from './node-parts.js';
@@ -76,12 +78,17 @@ export class MerganserNode {
     this.cluster = options.cluster;
   }
 
-  /** Reads the data folder, and opens the connections that the options require. `createNode` calls it. @internal */
-  async start(listener: Listener | undefined): Promise<void> {
-    const { endpoints, driver, readiness } = this.#parts;
+  /**
+   * Reads the data folder, and opens the connections that the options require. `createNode` calls it.
+   * @param evicted the previous node of this process, whose members this one dials like those of a data folder
+   * @internal
+   */
+  async start(listener: Listener | undefined, evicted?: MerganserNode): Promise<void> {
+    const { endpoints, driver, readiness, replicator } = this.#parts;
     // Reading the folder can take long. Meanwhile the listener already answers health checks.
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
+    if (evicted !== undefined) replicator.membership.savedMembers.load(evicted.#lastMembers);
     if (listener !== undefined) await endpoints.serve(listener, this.#httpSource());
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
@@ -99,9 +106,13 @@ export class MerganserNode {
     return keepAlive(this.#parts.readiness.waitUntilReady());
   }
 
-  /** Whether orchestrators and load balancers can rely on this node: it has joined its cluster and is not stopping. */
+  /**
+   * Whether orchestrators and load balancers can rely on this node: it has joined its cluster, is not refused by it,
+   * and is not stopping.
+   */
   get isReady(): boolean {
-    return this.#parts.readiness.isReady && !this.#exit.hasBegun;
+    const { admin, readiness } = this.#parts;
+    return readiness.isReady && admin.refusal === undefined && !this.#exit.hasBegun;
   }
 
   /** The reason why the node is not ready yet; undefined if it is ready or stopping. */
@@ -291,6 +302,7 @@ export class MerganserNode {
       credentials: this.#parts.access.credentials.status,
       ready: this.isReady,
       joining: this.joiningReason,
+      refused: admin.refusal,
       stopping: this.stoppingReason,
       uptimeSeconds: Math.round((performance.now() - this.#startedAt) / 1000),
       maxBandwidth: this.#options.maxBandwidth,
@@ -326,9 +338,20 @@ export class MerganserNode {
     return this.#exit.close();
   }
 
-  /** Reads the data folder, if there is one. Errors: BAD_DATA_FOLDER. */
+  /** The members that this evicted node knew. The table is not complete, because others may have joined since. */
+  get #lastMembers(): SavedTable {
+    return { ...this.#parts.replicator.membership.savedMembers.tableToSave, complete: false };
+  }
+
+  /** Reads the data folder, if there is one. Errors: BAD_DATA_FOLDER; BAD_CONFIG if the memory is too small for it. */
   async #readFolder(): Promise<void> {
-    const saved = await this.#parts.stored?.read();
+    const { engine, memory, stored } = this.#parts;
+    if (stored === undefined) return;
+    const saved = await stored.read().catch((error: unknown) => {
+      const isOutOfMemory = error instanceof MerganserError && error.code === 'OUT_OF_MEMORY';
+      throw isOutOfMemory ? folderTooLarge(stored.status.folder, memory.limit.use) : error;
+    });
+    this.#parts.hasOwnData = stored.status.damage === undefined && engine.replica.vv.dots.some((writes) => writes > 0);
     if (saved === undefined) return;
     const members = membersOf(saved, this.name);
     if (members !== undefined) {

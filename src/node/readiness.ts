@@ -1,12 +1,13 @@
 /**
  * Decides when a starting node is ready to serve clients: when it has received the data of the cluster. Before that,
  * its reads would be incomplete, it could execute writes of a returning client a second time, and an orchestrator must
- * not stop the next node yet. `/readyz` and `status` show the result, with the `reason`. A node that reads its disk or
- * is stopping is not ready either; node.ts adds these reasons.
+ * not stop the next node yet. `/readyz` and `status` show the result, with the `reason`. A node that reads its disk, is
+ * stopping, or is refused by its cluster is not ready either; node.ts adds these reasons.
  *
  *   seed       a node that this one was configured to join
  *   serving    a member that has become ready itself, and therefore has all data
  *   supplied   this node, once a serving member has sent it all data
+ *   own data   the data that this node has read from its disk, if there is any and it is not damaged
  *   blocker    a reason to wait
  *
  * A node waits for the following, in this order:
@@ -15,7 +16,8 @@
  *   2. each seed that may still send its data. Unreachable seeds do not count: otherwise the first node of a cluster
  *      would never start
  *   3. a link to a serving member, if the member table has one. While another node refuses this one, for example
- *      because of its clock or version, the wait continues as well
+ *      because of its clock or version, the wait continues as well. A node without own data also waits for a member
+ *      that has reported writes and was lost before it sent them, until that member returns, restarts or is removed
  *   4. members from before its restart. The node dials the members saved on its disk once, and gives other members
  *      `returnMs` to dial it. An empty node waits longer while a member dials it and gets no link, for example because
  *      their secrets differ
@@ -33,7 +35,8 @@
  *
  * Exceptions: a supplied node skips steps 3 to 5. After `joinMs` in which no data has arrived, a supplied node skips
  * steps 1 and 2 as well. Any other node then stops waiting for seeds that it cannot reach (step 2), and for the members
- * that its disk names (step 4).
+ * that its disk names (step 4). A node with own data then skips step 5 too: the others may wait for a member that never
+ * returns, and this node can supply them once it serves.
  *
  * Invariants: a node is not ready before `begin`, because until then not all seeds are known. A node that has become
  * ready stays ready until it stops, even if it loses all links.
@@ -88,6 +91,10 @@ export interface ReadinessOptions {
   readonly peers: () => readonly JoiningPeer[];
   /** The nodes in the member table that have become ready. */
   readonly members: () => readonly JoiningMember[];
+  /** Whether this node has started with undamaged data from its disk. */
+  readonly hasOwnData: () => boolean;
+  /** The members whose present incarnation has reported writes that this node lacks, linked or not. */
+  readonly membersAhead: () => readonly string[];
   /** Other joining nodes that may still find a member with data. */
   readonly searching: () => readonly string[];
   /** Publishes whether this node may still find a member with data. */
@@ -117,6 +124,8 @@ export class Readiness {
   #isStopped = false;
   /** The last value that was passed to `announceSearch`. */
   #isSearching = true;
+  /** Whether a serving member has sent all its data. Stays true if that member is lost afterwards. */
+  #isSupplied = false;
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
   #mayBeRedialled = true;
   /** Whether no bulk transfer has advanced in the last period of `joinMs`; also true if none has ever begun. */
@@ -171,6 +180,7 @@ export class Readiness {
   /** Makes the node ready if nothing blocks it any more, and otherwise updates `reason`. */
   update(): void {
     if (this.isReady || !this.#hasBegun) return;
+    this.#isSupplied ||= this.#hasServingMemberSentAll();
     const searchBlocker = this.#searchBlocker();
     const isSearching = searchBlocker !== undefined;
     if (isSearching !== this.#isSearching) {
@@ -245,8 +255,7 @@ export class Readiness {
     return new Set(this.#options.peers().flatMap(({ node, state }) => (state === 'live' ? [node] : [])));
   }
 
-  /** Whether a serving member has sent all its data. */
-  #isSupplied(): boolean {
+  #hasServingMemberSentAll(): boolean {
     const peersThatSentAll = this.#peersThatSentAll();
     return this.#servingMembers().some((node) => peersThatSentAll.has(node));
   }
@@ -254,24 +263,32 @@ export class Readiness {
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */
   #searchBlocker(): Blocker | undefined {
     const { peers, seeds, refusal, transfer } = this.#options;
-    const isSupplied = this.#isSupplied();
-    if (isSupplied && this.#hasReceivedNothingForJoinMs) return undefined;
+    if (this.#isSupplied && this.#hasReceivedNothingForJoinMs) return undefined;
     // Step 1: data that is arriving.
     const sending = peers().filter(({ state }) => state === 'syncing');
     if (sending.length > 0)
       return transfer() ?? `waiting for the data of ${sending.map(({ node }) => node).join(', ')}`;
     // Step 2: seeds.
     for (const seed of seeds()) {
-      const blocker = this.#seedBlocker(seed, isSupplied);
+      const blocker = this.#seedBlocker(seed);
       if (blocker !== undefined) return blocker;
     }
-    if (isSupplied) return undefined;
-    // Step 3: a link to a serving member, and refusals.
+    if (this.#isSupplied) return undefined;
+    // Step 3: a link to a serving member, refusals, and members that were lost with their data.
     const serving = this.#servingMembers();
     if (serving.length > 0) return `waiting for a link to ${serving.join(', ')}, which has the data`;
-    const recentRefusal = refusal();
-    if (recentRefusal !== undefined) return recentRefusal;
-    return this.#earlierMemberBlocker();
+    return refusal() ?? this.#lostMemberBlocker() ?? this.#earlierMemberBlocker();
+  }
+
+  /** Step 3: the wait for the rest of an interrupted transfer. It has no timeout, because the sender may still run. */
+  #lostMemberBlocker(): string | undefined {
+    const { hasOwnData, membersAhead } = this.#options;
+    const peersThatSentAll = this.#peersThatSentAll();
+    const lost = hasOwnData() ? undefined : membersAhead().find((node) => !peersThatSentAll.has(node));
+    if (lost === undefined) return undefined;
+    const remedy = `restore the link, or start ${lost} again`;
+    const lastResort = `If its data is gone for good, run merganser evict ${lost} at this node`;
+    return `the link to ${lost} was lost before its data had arrived: ${remedy}. ${lastResort}`;
   }
 
   /** Step 4: why a member that knows this node from before may still link to it, or refuse it. */
@@ -281,14 +298,15 @@ export class Readiness {
     if (untried.length > 0) return `dialling ${untried.join(', ')}, which the data folder names`;
     const address = this.#peersThatSentAll().size === 0 ? diallingMember() : undefined;
     if (address !== undefined) {
-      const remedy = 'give both the same secret, authorities and --cluster, or start this one with --join none';
+      const remedy =
+        'start this one with its earlier --node, --region, --cluster, secret and authorities, or with --join none';
       return `a node at ${address} knows this one from before and has no link to it yet; if this lasts, ${remedy}`;
     }
     return this.#mayBeRedialled ? 'waiting for nodes that know this one from before' : undefined;
   }
 
   /** Why the node still waits for a seed; undefined if the seed has sent its data or is not expected to send it. */
-  #seedBlocker(seed: SeedStatus, isSupplied: boolean): Blocker | undefined {
+  #seedBlocker(seed: SeedStatus): Blocker | undefined {
     const { url, code, failures, trouble } = seed;
     switch (phaseOf(seed)) {
       case 'sentAll':
@@ -296,8 +314,11 @@ export class Readiness {
       case 'duplicate':
         // The seed's data arrives over the other connection.
         return this.#peersThatSentAll().size > 0 ? undefined : `dialling ${url} again`;
-      case 'sending':
-        return `waiting for the data of ${url}`;
+      case 'sending': {
+        // A seed that refuses this node is in this phase at the beginning of each attempt.
+        const earlier = trouble === undefined ? '' : `; the attempt before ended with ${trouble}`;
+        return `waiting for the data of ${url}${earlier}`;
+      }
       case 'unanswered':
         return `${url} accepts connections and has not answered yet`;
       case 'unreachable':
@@ -306,9 +327,9 @@ export class Readiness {
         return `dialling ${url} again`;
       // The last two phases matter only while the node lacks the data.
       case 'timedOut':
-        return isSupplied ? undefined : `dialling ${url} again, which has stopped answering`;
+        return this.#isSupplied ? undefined : `dialling ${url} again, which has stopped answering`;
       case 'refused': {
-        if (isSupplied) return undefined;
+        if (this.#isSupplied) return undefined;
         const cause = trouble?.replace(`${code}: `, '');
         return { code: code as ErrorCode, message: `${url} and this node do not link: ${cause}` };
       }
@@ -317,9 +338,10 @@ export class Readiness {
 
   /** What must still happen after the search for data. */
   #blockerAfterSearch(): string | undefined {
-    const { buildsIndexes, searching, awaitsActorReuse } = this.#options;
+    const { buildsIndexes, hasOwnData, searching, awaitsActorReuse } = this.#options;
     // Step 5: other joining nodes.
-    const joining = this.#isSupplied() ? [] : searching();
+    const reliesOnOwnData = hasOwnData() && this.#hasReceivedNothingForJoinMs;
+    const joining = this.#isSupplied || reliesOnOwnData ? [] : searching();
     if (joining.length > 0) return `waiting for ${joining.join(', ')}, which may still find a member that has data`;
     // Step 6: the preparations of this node.
     if (awaitsActorReuse()) return 'waiting for the other nodes to confirm the end of an earlier incarnation';

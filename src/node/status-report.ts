@@ -23,6 +23,7 @@ type Copied =
   | 'credentials'
   | 'ready'
   | 'joining'
+  | 'refused'
   | 'stopping'
   | 'uptimeSeconds'
   | 'maxBandwidth'

@@ -157,6 +157,8 @@ export interface NodeStatus {
   readonly ready: boolean;
   /** The reason why the node is not ready yet. */
   readonly joining: string | undefined;
+  /** The reason why the cluster refuses this process, for example its eviction. The node then is not ready. */
+  readonly refused: string | undefined;
   /** The reason why the stopping node still runs. */
   readonly stopping: string | undefined;
   /**
@@ -217,3 +219,12 @@ export interface NodeStatus {
 
 /** The status with optional details: the version vector, and the digest of all data. */
 export type DetailedStatus = NodeStatus & Partial<ExactDigest>;
+
+/** The state of a node that is not ready, which is also the name of the field with the reason. */
+export function unreadyState({
+  joining,
+  stopping,
+}: Pick<NodeStatus, 'joining' | 'stopping'>): 'stopping' | 'joining' | 'refused' {
+  if (stopping !== undefined) return 'stopping';
+  return joining === undefined ? 'refused' : 'joining';
+}

@@ -180,6 +180,12 @@ describe('merganser status', () => {
     expect(exact.out.split(`digest ${engineOf(us.store).digest()}`)).toHaveLength(3);
   });
 
+  it('fails for nodes that do not know each other', async () => {
+    const [us, eu] = [await aNode({ node: 'us' }), await aNode({ node: 'eu' })];
+    const both = await run(['status', '--at', urlOf(us), '--at', urlOf(eu)]);
+    expect(both).toMatchObject({ code: 1, out: expect.stringContaining('SEPARATE: us and eu do not know each other') });
+  });
+
   it('shows the other nodes if one does not answer', async () => {
     const us = await aNode({ region: 'us' });
     const eu = await aNode({ region: 'eu', join: [urlOf(us)] });

@@ -1,4 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
+import { ServerNode } from '../../src/cli/server-node.js';
+import { readSettings } from '../../src/cli/settings/settings.js';
 import { createNode, DelayedLink, type MerganserNode, type NodeEnd } from '../../src/node/index.js';
 import { type NodeLog, silentLog } from '../../src/node/log.js';
 import { advertisedAddresses } from '../../src/node/peers/advertised-addresses.js';
@@ -66,6 +68,10 @@ describe('nodes with one common seed', () => {
       'ws://lb.example/peer',
     ]);
   });
+
+  it.each(['0.0.0.0:7400', '[::]:7400'])('cannot advertise every interface: %s', (address) => {
+    expect(() => advertisedAddresses({ advertise: [address] }, undefined)).toThrow('leads each node to itself');
+  });
 });
 
 describe('an evicted member', () => {
@@ -109,6 +115,25 @@ describe('an evicted member', () => {
     atTheEnd(() => again.close());
     expect(again.store.counter('calls').value()).toBe(1);
     await vi.waitFor(() => expect(live(a)).toEqual(['b']));
+  });
+
+  it('restarts as a server, and finds the others although no seed leads to them', async () => {
+    const server = new ServerNode(
+      readSettings({ node: 'a', listen: '127.0.0.1:0', stopTimeout: '1ms' }, {}),
+      silentLog,
+    );
+    atTheEnd(() => server.stop());
+    const a = await server.start();
+    // A seed that will be gone, so that b does not dial a after the eviction.
+    const link = new DelayedLink({ oneWayMs: 0 });
+    const b = await aNode({ node: 'b', join: [await link.urlTo(urlOf(a))] });
+    b.store.increment('calls');
+    await link.close();
+    await vi.waitFor(() => expect([b.status().seeds[0]?.state, live(b)]).toEqual(['waiting', ['a']]));
+    b.evict('a', { force: true });
+    await vi.waitFor(() => expect(server.node).not.toBe(a));
+    await server.node?.ready();
+    expect(server.node?.store.counter('calls').value()).toBe(1);
   });
 
   it('is reported as a problem if it has evicted this node as well, until it restarts', async () => {

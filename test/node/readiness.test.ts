@@ -1,10 +1,12 @@
+import { randomBytes } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
 import { Readiness, type ReadinessOptions } from '../../src/node/readiness.js';
 import { describeTransfer } from '../../src/node/transfer-progress.js';
 import type { SeedStatus } from '../../src/node/status.js';
-import { createNode, DelayedLink, type NodeOptions } from 'merganser';
+import type { Objects } from '../../src/objects/objects.js';
+import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from 'merganser';
 import { newSecret } from '../../src/node/access/secret.js';
-import { SECRET } from './access/credentials.js';
+import { administer, ask, SECRET } from './access/credentials.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
 
 type Peers = Parameters<typeof describeTransfer>[0];
@@ -30,6 +32,8 @@ interface Surroundings {
   refusal: ReturnType<ReadinessOptions['refusal']>;
   diallingMember: string | undefined;
   untriedMembers: readonly string[];
+  hasOwnData: boolean;
+  membersAhead: readonly string[];
   /** Other nodes that still search for data. */
   searching: readonly string[];
   buildsIndexes: boolean;
@@ -56,6 +60,8 @@ function joining(
     refusal: undefined,
     diallingMember: undefined,
     untriedMembers: [],
+    hasOwnData: false,
+    membersAhead: [],
     searching: [],
     buildsIndexes: false,
     ...given,
@@ -77,6 +83,8 @@ function joining(
     refusal: () => around.refusal,
     diallingMember: () => around.diallingMember,
     untriedMembers: () => around.untriedMembers,
+    hasOwnData: () => around.hasOwnData,
+    membersAhead: () => around.membersAhead,
     searching: () => around.searching,
     announceSearch: search,
     awaitsActorReuse: () => false,
@@ -127,6 +135,7 @@ describe('a joining node is not ready', () => {
     [{ isSilent: true }, 'accepts connections and has not answered yet'],
     [{ code: 'PEER_SILENT', failures: 9 }, 'dialling ws://seed/peer again'],
     [{ state: 'connected' }, 'waiting for the data of ws://seed/peer'],
+    [{ state: 'connected', trouble: 'DUPLICATE_NODE: two' }, 'the attempt before ended with DUPLICATE_NODE: two'],
   ] as const)('while its only seed answers without data: %j', (seed, reason) => {
     const { around, readiness, pass } = joining({ seeds: [{ ...SEED, ...seed }] });
     for (let i = 0; i < 3; i++) pass(JOIN_MS);
@@ -186,6 +195,7 @@ describe('a joining node is not ready', () => {
   it.each<[string, NodeOptions, NodeOptions]>([
     ['a new secret', {}, { secret: newSecret() }],
     ['another secret', { secret: SECRET }, { secret: newSecret() }],
+    ['no secret any more', { secret: SECRET }, {}],
     ['another name of the cluster', {}, { cluster: 'typo' }],
   ])('if it returns empty and without seeds, with %s, unless it is to stay alone', async (_, before, after) => {
     const us = await aNode({ node: 'us', ...before });
@@ -199,6 +209,21 @@ describe('a joining node is not ready', () => {
     await returned.close();
     const alone = await aNode({ ...options, returnMs: 300, join: [] });
     expect(alone.joiningReason).toBeUndefined();
+  });
+
+  it('if it returns empty under a wrong name, and has the data once the name is corrected', async () => {
+    const eu = await aNode({ node: 'eu' });
+    const us = await aNode({ node: 'us', join: [urlOf(eu)] });
+    eu.store.increment('calls');
+    const options = { listen: new URL(urlOf(us)).host, returnMs: 60_000, eager: true };
+    await us.close();
+    const typo = await aNode({ ...options, node: 'typo' });
+    await vi.waitFor(() => expect(eu.status().problems).toContainEqual(expect.stringContaining('NOT_A_MEMBER')));
+    expect(typo.joiningReason).toContain('its earlier --node');
+    await typo.close();
+    const corrected = await aNode({ ...options, node: 'us' });
+    await corrected.ready();
+    expect(corrected.store.counter('calls').value()).toBe(1);
   });
 
   it('while it dials a member that its disk names, but not for ever', () => {
@@ -241,6 +266,109 @@ describe('a joining node is not ready', () => {
       expect(ready).toHaveBeenCalledWith([]);
     },
   );
+});
+
+describe('a joining node that loses the sender of its data', () => {
+  const LOST = /^the link to us was lost before its data had arrived: .* merganser evict us at this node$/;
+  const down = [{ node: 'us', state: 'down' }] as const;
+
+  /** Cuts the transfer from `us` to `eu`, and waits until `eu` names the remedy. */
+  async function interrupted(): Promise<{ us: MerganserNode; eu: MerganserNode; link: DelayedLink }> {
+    const us = await aNode({ node: 'us', advertise: [], secret: SECRET, maxBandwidth: 10_000 });
+    for (let i = 0; i < 3000; i++) us.store.register(`key ${i}`).set(randomBytes(200).toString('hex'));
+    const link = new DelayedLink({ oneWayMs: 0 });
+    atTheEnd(() => link.close());
+    const join = [await link.urlTo(urlOf(us))];
+    const eu = await aNode({ node: 'eu', advertise: [], secret: SECRET, join, eager: true });
+    await vi.waitFor(() => expect(eu.joiningReason).toMatch(/^receiving/));
+    link.cut();
+    await vi.waitFor(() => expect(eu.joiningReason ?? 'ready').toMatch(/^ready|was lost/));
+    expect(eu.joiningReason).toMatch(LOST);
+    return { us, eu, link };
+  }
+
+  it('waits until an operator evicts the sender there', async () => {
+    const { eu } = await interrupted();
+    expect((await administer(eu, '/v1/admin/evict', { node: 'us' })).status).toBe(200);
+    await eu.ready();
+  });
+
+  it('waits until the sender has restarted, also without data', async () => {
+    const { us, eu, link } = await interrupted();
+    const listen = new URL(urlOf(us)).host;
+    await us.close();
+    const restarted = await aNode({ node: 'us', listen, secret: SECRET, returnMs: 60_000, eager: true });
+    link.heal();
+    await vi.waitFor(() => expect(eu.joiningReason).toMatch(/^waiting for us, which may still find/));
+    await restarted.close();
+    await eu.ready();
+  });
+
+  it('waits without a timeout, until another member supplies it', () => {
+    const { around, readiness, pass, search } = joining({ members: down, membersAhead: ['us'] });
+    pass(RETURN_MS);
+    for (let i = 0; i < 3; i++) pass(JOIN_MS);
+    expect([readiness.isReady, readiness.reason]).toEqual([false, expect.stringMatching(LOST)]);
+    // Other empty nodes wait as long as this one searches.
+    expect(search).not.toHaveBeenCalled();
+    around.members = [...down, { node: 'ap', state: 'alive' }];
+    around.peers = [{ node: 'ap', state: 'live', arriving: undefined }];
+    readiness.update();
+    expect(readiness.isReady).toBe(true);
+  });
+
+  it('does not wait if the transfer was complete', () => {
+    const { around, readiness } = joining({ members: serving, peers: live, buildsIndexes: true });
+    Object.assign(around, { members: down, peers: [], membersAhead: ['us'], buildsIndexes: false });
+    readiness.update();
+    expect(readiness.isReady).toBe(true);
+  });
+
+  it('serves the data of its disk, also while an empty node still waits for the sender', () => {
+    const { readiness, pass } = joining({ hasOwnData: true, members: down, membersAhead: ['us'], searching: ['ap'] });
+    pass(RETURN_MS);
+    expect(readiness.reason).toContain('ap, which may still find');
+    pass(JOIN_MS);
+    expect(readiness.isReady).toBe(true);
+  });
+});
+
+describe('a node that has been ready', () => {
+  it('is not ready while all others refuse it', async () => {
+    const us = await aNode({ node: 'us', advertise: [] });
+    const link = new DelayedLink({ oneWayMs: 0 });
+    atTheEnd(() => link.close());
+    const replaced = await aNode({ node: 'eu', advertise: [], join: [await link.urlTo(urlOf(us))] });
+    link.cut();
+    await aNode({ node: 'eu', advertise: [], join: [urlOf(us)] });
+    link.heal();
+    await vi.waitFor(() =>
+      expect(replaced.status().problems).toContainEqual(expect.stringContaining('All other nodes')),
+    );
+    const text = expect.stringMatching(/^refused: STALE_INCARNATION/) as string;
+    expect(await ask(`${urlOf(replaced)}/readyz`)).toEqual({ status: 503, body: { text } });
+  });
+
+  it('is not ready once it has redirected its clients in order to leave', async () => {
+    const us = await aNode({ node: 'us' });
+    const eu = await aNode({ node: 'eu', join: [urlOf(us)] });
+    // The objects are handed over after the clients, and that can take long.
+    const states: boolean[] = [];
+    vi.spyOn(eu.objects as Objects, 'handOver').mockImplementation(() => {
+      states.push(eu.isReady);
+      return Promise.resolve(0);
+    });
+    await eu.leave();
+    expect(states).toEqual([false]);
+  });
+
+  it('is not ready after its eviction', async () => {
+    const us = await aNode({ node: 'us' });
+    const eu = await aNode({ node: 'eu', join: [urlOf(us)] });
+    us.evict('eu', { force: true });
+    await vi.waitFor(() => expect(eu.status().problems).toContainEqual(expect.stringMatching(/^EVICTED/)));
+    expect(eu.status()).toMatchObject({ ready: false, refused: expect.stringMatching(/^EVICTED/) as string });
+  });
 });
 
 describe('a joining node', () => {

@@ -6,7 +6,13 @@ import { pair } from '../sync/lab.js';
 
 function statusOf(store: Engine): NodeStatus {
   const source = { node: 'us', region: 'us', cluster: 'c', url: undefined, ready: true, uptimeSeconds: 1 };
-  const state = { joining: undefined, stopping: undefined, maxBandwidth: undefined, storage: undefined };
+  const state = {
+    joining: undefined,
+    refused: undefined,
+    stopping: undefined,
+    maxBandwidth: undefined,
+    storage: undefined,
+  };
   const objects = { bytesInMemory: 0, bytesOnDisk: 0, hits: 0, misses: 0, uploads: {} };
   const memory = { kind: 'heap', usedBytes: 1, limitBytes: 2, roomBytes: 1 } as const;
   const connectionMemory = { heldBytes: 0, budgetBytes: 1, released: 0 };

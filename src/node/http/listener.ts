@@ -155,6 +155,7 @@ export class Listener {
     const listener = new Listener(server, newConnections, address.host, rules);
     const { redisPort, s3Port } = rules;
     newConnections.redisPort = redisPort;
+    newConnections.memberDialled = (from) => listener.#handlers?.memberDialled(from);
     if (redisPort !== undefined) await listener.#openPort({ ...address, port: redisPort }, '--redis-port');
     if (s3Port !== undefined) await listener.#openPort({ ...address, port: s3Port }, '--s3-port');
     return listener;

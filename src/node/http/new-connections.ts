@@ -6,15 +6,20 @@
  *   a letter  HTTP, or a Redis client that sends lines of text. Such clients need a port of their own (`redisPort`)
  */
 import type { Socket } from 'node:net';
+import { MEMBER_HEADER } from '../peers/peer-socket.js';
 
 /** How long a client may take to send the first byte. */
 const SILENT_MS = 10_000;
+/** The first byte of a TLS connection. */
+export const TLS_HANDSHAKE = 22;
 /** The character `*`, with which the commands of Redis clients begin. */
 const REDIS_ARRAY = 0x2a;
 
 export class NewConnections {
   /** The port for Redis clients only, if there is one. */
   redisPort: number | undefined;
+  /** Receives the address of a node that begins a TLS handshake, and says in it that it dials a member. */
+  memberDialled: ((from: string) => void) | undefined;
   /** Connections of which nothing has arrived yet. */
   readonly #silent = new Set<Socket>();
 
@@ -44,7 +49,10 @@ export class NewConnections {
       socket.off('close', stopWaiting);
       socket.pause();
       socket.unshift(received);
-      decide(received[0] as number);
+      const first = received[0] as number;
+      if (first === TLS_HANDSHAKE && received.includes(MEMBER_HEADER))
+        this.memberDialled?.(socket.remoteAddress ?? '?');
+      decide(first);
     });
   }
 

@@ -9,6 +9,7 @@ import { Hono } from 'hono';
 import type { MerganserError } from '../../base/error.js';
 import type { ExactDigest } from '../../store/exact-digest.js';
 import type { NodeLog } from '../log.js';
+import { unreadyState } from '../status.js';
 import { type AdminSource, adminApp, sameOrigin } from './admin.js';
 import { auditRequests } from './audit.js';
 import { backupApp, type BackupSource } from './backup.js';
@@ -49,11 +50,12 @@ export function httpApp(source: HttpSource): Hono {
   app.use('/v1/*', auditRequests(source.access, source.log));
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
-    const { ready, joining, stopping, seeds } = source.status();
-    const status = ready ? 200 : 503;
-    if (c.req.query('verbose') !== undefined) return c.json({ ready, joining, stopping, seeds }, status);
-    const reason = stopping === undefined ? `joining: ${joining}` : `stopping: ${stopping}`;
-    return c.text(`${ready ? 'ok' : reason}\n`, status);
+    const { ready, joining, refused, stopping, seeds } = source.status();
+    const reasons = { joining, refused, stopping };
+    if (c.req.query('verbose') !== undefined) return c.json({ ready, ...reasons, seeds }, ready ? 200 : 503);
+    if (ready) return c.text('ok\n');
+    const state = unreadyState(reasons);
+    return c.text(`${state}: ${reasons[state]}\n`, 503);
   });
   app.get('/healthz', (c) => {
     const { ready, healthy, problems } = source.status();
@@ -86,10 +88,9 @@ export function publicApp(source: Pick<HttpSource, 'status' | 'reportError' | 'a
   app.route('/v1/join', acceptanceApp(source));
   app.get('/livez', (c) => c.text('ok\n'));
   app.get('/readyz', (c) => {
-    const { ready, stopping } = source.status();
-    if (ready) return c.text('ok\n');
-    const state = stopping === undefined ? 'joining' : 'stopping';
-    return c.text(`${state}: only an access token with the permission monitor shows the reason\n`, 503);
+    const status = source.status();
+    if (status.ready) return c.text('ok\n');
+    return c.text(`${unreadyState(status)}: only an access token with the permission monitor shows the reason\n`, 503);
   });
   app.get('/healthz', (c) => {
     const { ready, healthy } = source.status();

@@ -12,7 +12,7 @@ import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { NODE_NAME } from '../access/certificates.js';
 import type { Credentials } from '../access/credentials.js';
 import { isWithinMachine } from '../access/recipient.js';
-import type { NewConnections } from './new-connections.js';
+import { type NewConnections, TLS_HANDSHAKE } from './new-connections.js';
 import { problemText } from './problem.js';
 import { MAX_HEADER_BYTES } from './unfinished-head.js';
 import { JoiningRequest } from './unread-body.js';
@@ -30,8 +30,6 @@ const REFUSAL_MS = 2_000;
 const IDLE_MS = 620_000;
 /** How long a connection may be idle after a refused request, so that strangers do not occupy the connections. */
 const STRANGER_IDLE_MS = 5_000;
-/** The first byte of a TLS connection. */
-const TLS_HANDSHAKE = 22;
 
 /** The texts of HTTP status codes. */
 const REASONS: Readonly<Record<number, string>> = {

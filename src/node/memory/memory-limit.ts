@@ -47,11 +47,11 @@ const FULL_PAUSE_FACTOR = 50;
 /** Garbage is collected before a frame is postponed, but only after a pause of this many times the last duration. */
 const FRAME_PAUSE_FACTOR = 2;
 
-/** The remedy for each limit, for the operator. */
+/** How an operator raises each limit. */
 const REMEDIES: Readonly<Record<MemoryUse['kind'], string>> = {
-  heap: 'delete data, or start the node with a larger --max-old-space-size',
-  process: 'delete data, or give the machine or the container more memory',
-  maxMemory: 'delete data, or start the node with a larger --max-memory',
+  heap: 'start the node with a larger --max-old-space-size',
+  process: 'give the machine or the container more memory',
+  maxMemory: 'start the node with a larger --max-memory',
 };
 
 const LIMIT_NAMES: Readonly<Record<MemoryUse['kind'], string>> = {
@@ -164,13 +164,15 @@ export class MemoryLimit {
     const { limitBytes, usedBytes } = this.use;
     if (usedBytes - releasable < NEARLY_FULL * limitBytes && !this.#isFull) return [];
     const effect = this.#isFull ? 'writes are refused' : `from ${formatPercent(FULL)} on writes are refused`;
-    return [`OUT_OF_MEMORY: this node uses ${describeUse(this.use)}; ${effect}: ${REMEDIES[this.use.kind]}`];
+    return [
+      `OUT_OF_MEMORY: this node uses ${describeUse(this.use)}; ${effect}: delete data, or ${REMEDIES[this.use.kind]}`,
+    ];
   }
 
   /** The reason why writes are refused now; undefined if they are accepted. */
   #refusal(): MerganserError | undefined {
     if (this.#isFull) {
-      const message = `this node uses ${describeUse(this.use)}: ${REMEDIES[this.use.kind]}`;
+      const message = `this node uses ${describeUse(this.use)}: delete data, or ${REMEDIES[this.use.kind]}`;
       return new MerganserError('OUT_OF_MEMORY', message);
     }
     const member = this.#options.fullMember();
@@ -236,6 +238,13 @@ export class MemoryLimit {
 /** Used memory as a share of the limit, from 0 to 1. */
 export function shareOf({ usedBytes, limitBytes }: MemoryUse): number {
   return usedBytes / limitBytes;
+}
+
+/** The error of a node that cannot start, because the memory has run out while it read its data folder. */
+export function folderTooLarge(folder: string, { kind, limitBytes }: MemoryUse): MerganserError {
+  const limit = `${LIMIT_NAMES[kind]} (${Math.round(limitBytes / 1e6)} MB)`;
+  const cause = `the node cannot read ${folder}, because the data does not fit into ${limit}`;
+  return new MerganserError('BAD_CONFIG', `${cause}. Nothing was changed; ${REMEDIES[kind]}`);
 }
 
 function describeUse(use: MemoryUse): string {

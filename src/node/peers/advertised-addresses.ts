@@ -1,4 +1,5 @@
 /** Determines the addresses at which other nodes dial this one. The member table distributes them. */
+import { MerganserError } from '../../base/error.js';
 import { checkAddresses, type ListenAddress, peerAddress, urlHost, WILDCARD_HOSTS } from '../config.js';
 import type { NodeOptions } from '../node-options.js';
 import { isLoopback, joinsOtherHosts } from '../reachability.js';
@@ -15,6 +16,13 @@ export function advertisedAddresses(
 ): readonly string[] {
   if (advertise !== undefined) {
     const addresses = checkAddresses(advertise.map(peerAddress));
+    const wildcard = addresses.find((address) =>
+      WILDCARD_HOSTS.has(new URL(address).hostname.replaceAll(/[[\]]/g, '')),
+    );
+    if (wildcard !== undefined) {
+      const remedy = 'advertise an address of this machine that other nodes can dial';
+      throw new MerganserError('BAD_CONFIG', `the advertised address ${wildcard} leads each node to itself; ${remedy}`);
+    }
     return isEncrypted ? addresses.map((address) => address.replace(/^ws:/, 'wss:')) : addresses;
   }
   if (listening === undefined || WILDCARD_HOSTS.has(listening.host)) return [];

@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { ErrorCode, MerganserError } from '../../base/error.js';
-import { handshakeFailure } from '../../base/handshake-failure.js';
+import { handshakeFailure, NO_TLS } from '../../base/handshake-failure.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../../base/limits.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { DialTarget } from './dial-target.js';
@@ -19,6 +19,9 @@ const HANDSHAKE_MS = 5_000;
 const UNAUTHORISED = 'Unexpected server response: 401';
 /** The error message of `ws` after a timeout of the handshake. */
 const TIMED_OUT = 'Opening handshake has timed out';
+/** Replaces NO_TLS if the address does not ask for TLS, so that a change of the address would not help. */
+const NO_TLS_ANY_MORE =
+  'the node required TLS before, and no longer accepts it; start it with the secret of the cluster and without --no-tls';
 
 /** The credentials for other nodes. */
 export type DialCredentials = Pick<AccessControl, 'secret' | 'peerTls' | 'admitCertificate'>;
@@ -78,7 +81,7 @@ export class DialAttempt {
     const { actualUrl, ownAddresses, isMember } = this.#target;
     return new WebSocket(actualUrl, {
       ...PEER_SOCKET,
-      ...(actualUrl.startsWith('wss:') && tls),
+      ...(actualUrl.startsWith('wss:') && { ...tls, ...(isMember && { ALPNProtocols: ['http/1.1', MEMBER_HEADER] }) }),
       headers: { ...this.#challenge?.headers, ...(isMember && { [MEMBER_HEADER]: 'yes' }) },
       perMessageDeflate: false,
       maxPayload: 2 * MAX_PEER_MESSAGE_BYTES,
@@ -105,6 +108,7 @@ export class DialAttempt {
     if (this.#refusalCode === undefined) {
       const { code, reason } = handshakeFailure(error);
       this.#reason = this.#wasOpen ? error.message : reason;
+      if (reason === NO_TLS && this.#target.isEncrypted) this.#reason = NO_TLS_ANY_MORE;
       if (code === 'BAD_CERTIFICATE') this.#noteRefusal(code, reason);
       // Encrypts all further attempts. Nothing turns this off again, so an attacker cannot force plain text later.
       if (code === 'TLS_REQUIRED') this.#target.isEncrypted = true;

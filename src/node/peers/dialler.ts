@@ -43,8 +43,6 @@ const UNKNOWN_LINK_PAUSE_MS = 5_000;
  * address that leads to this node itself. It is long so that an idle cluster causes no traffic.
  */
 const LONG_PAUSE_MS = 600_000;
-/** The pause for an address that a node of another cluster uses: the member may return to it. */
-const STRANGER_PAUSE_MS = 60_000;
 
 export interface DiallerOptions {
   readonly timers: Timers;
@@ -197,8 +195,7 @@ export class Dialler {
     }
     // Short pauses first: a DNS name of the whole cluster can resolve to this node several times, and then to another.
     if (code === 'SELF_LINK') return backOff(failures + 1, LONG_PAUSE_MS);
-    if (code === 'NOT_A_MEMBER') return STRANGER_PAUSE_MS;
-    // A refusal whose cause an operator can remove at any time, such as a wrong secret.
+    // A refusal whose cause an operator can remove at any time, such as a wrong secret or name.
     return MAX_PAUSE_MS;
   }
 }

@@ -12,5 +12,9 @@ export const PEER_SOCKET = {
   closeTimeout: 2_000,
 } as const;
 
-/** The HTTP header with which a node says that it dials a member of its cluster, which may have restarted empty. */
+/**
+ * The HTTP header with which a node says that it dials a member of its cluster, which may have restarted empty. With
+ * TLS, the node also offers this name as an application protocol (ALPN). That offer is in its first message and not
+ * encrypted, so it reaches a member that has returned without TLS, or with a certificate that the node refuses.
+ */
 export const MEMBER_HEADER = 'merganser-member';

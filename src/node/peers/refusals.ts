@@ -5,8 +5,8 @@
 import type { ErrorCode } from '../../base/error.js';
 import type { Refusal } from '../readiness.js';
 
-/** After these codes, dialling again soon is useless: the nodes are linked already, or belong to different clusters. */
-export const PAUSING_CODES: ReadonlySet<string> = new Set(['DUPLICATE_LINK', 'SELF_LINK', 'NOT_A_MEMBER']);
+/** These codes end a connection that is not needed: the nodes are linked already, or one is no member for the other. */
+export const SURPLUS_CODES: ReadonlySet<string> = new Set(['DUPLICATE_LINK', 'SELF_LINK', 'NOT_A_MEMBER']);
 /**
  * After these codes, the node dials again soon. A node that was refused as an earlier incarnation may have a later one
  * by then.
@@ -54,7 +54,7 @@ export class Refusals {
    * @param now in milliseconds
    */
   needsWarning(code: string, address: string, now: number = performance.now()): boolean {
-    if (PAUSING_CODES.has(code)) return false;
+    if (SURPLUS_CODES.has(code)) return false;
     if (TRANSIENT_CODES.has(code)) return true;
     const cause = `${code} ${address}`;
     if (now - (this.#loggedAt.get(cause) ?? Number.NEGATIVE_INFINITY) < LOG_INTERVAL_MS) return false;
@@ -65,7 +65,7 @@ export class Refusals {
   /** Records that this node refused a connection that another one had opened. */
   noteIncoming(code: string, message: string, from: string): void {
     // Refusing an evicted process is the intended result, not a problem.
-    if (PAUSING_CODES.has(code) || TRANSIENT_CODES.has(code) || code === 'EVICTED') return;
+    if (SURPLUS_CODES.has(code) || TRANSIENT_CODES.has(code) || code === 'EVICTED') return;
     const refusal = { description: `${code}: ${message} (from ${from})`, at: performance.now() };
     setNewest(this.#incoming, `${code} ${from}`, refusal, MAX_REFUSALS);
   }

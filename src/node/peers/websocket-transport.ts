@@ -13,7 +13,7 @@ import type { Timers } from '../timers.js';
 import type { DialCredentials } from './dial-attempt.js';
 import type { DialTarget } from './dial-target.js';
 import { Dialler } from './dialler.js';
-import { PAUSING_CODES, Refusals } from './refusals.js';
+import { SURPLUS_CODES, Refusals } from './refusals.js';
 import { Throttle } from './throttle.js';
 import type { Transport, TransportEvents } from './transport.js';
 
@@ -128,7 +128,7 @@ export class WebSocketTransport implements Transport {
   close(link: number, code: string, message: string): void {
     const connection = this.#connections.get(link);
     if (connection === undefined) return;
-    connection.isSurplus = PAUSING_CODES.has(code);
+    connection.isSurplus = SURPLUS_CODES.has(code);
     this.#noteClose(link, connection, code, message);
     // A silent peer would not answer a close frame.
     if (code === 'PEER_SILENT') return connection.socket.terminate();

@@ -258,6 +258,11 @@ export class Members {
       .filter(({ dots }) => dots > 0);
   }
 
+  /** The names of the members that have reported writes beyond `vv`. */
+  membersAhead(vv: VersionVector): string[] {
+    return [...this.others()].filter(({ acknowledged }) => !vv.covers(acknowledged)).map(({ node }) => node);
+  }
+
   /** Removes a member that has left or was evicted. Returns the id of the link to close. */
   #endMember({ node, state, incarnation }: MemberRow, known: Member | undefined, now: number): number | undefined {
     if (known === undefined) return undefined;

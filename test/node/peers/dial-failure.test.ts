@@ -61,3 +61,12 @@ it('a node without seeds reports that a peer has returned with another secret', 
   const reason = `WRONG_SECRET: the other node does not accept the secret of this one (ws://${host}/peer)`;
   await vi.waitFor(() => expect(eu.status().problems).toContain(`peer us in us is down: ${reason}`));
 });
+
+it('a node names the secret if a peer that required TLS has returned without it', async () => {
+  const us = await aClosedNode({ node: 'us' });
+  const eu = await aClosedNode({ node: 'eu', join: [urlOf(us)] });
+  const listen = new URL(urlOf(us)).host;
+  await us.close();
+  await aNode({ node: 'us', listen });
+  await vi.waitFor(() => expect(eu.status().seeds[0]?.trouble).toContain('start it with the secret of the cluster'));
+});

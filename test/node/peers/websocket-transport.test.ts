@@ -148,10 +148,14 @@ describe('a connection that is given up', () => {
 });
 
 describe('a node that restarts without seeds is dialled within the second for which it waits', () => {
-  /** The pauses after so many attempts, which follow each other at once. */
-  async function pausesAt(port: number, attempts: number): Promise<number[]> {
+  /**
+   * The pauses after so many attempts, which follow each other at once.
+   * @param code with which the dialling side closes each connection
+   */
+  async function pausesAt(port: number, attempts: number, code = 'PEER_LEFT'): Promise<number[]> {
     const pauses: number[] = [];
-    const events = { opened: vi.fn(), closed: vi.fn(), writable: vi.fn(), received: vi.fn() };
+    const opened = (link: number): void => transport.close(link, code, 'refused');
+    const events = { opened, closed: vi.fn(), writable: vi.fn(), received: vi.fn() };
     const after: Timers['after'] = (ms, dial) => (pauses.push(ms) < attempts ? realTimers.after(0, dial) : vi.fn());
     const transport = new WebSocketTransport(events, { after }, silentLog);
     atTheEnd(() => transport.stop(100));
@@ -162,6 +166,13 @@ describe('a node that restarts without seeds is dialled within the second for wh
 
   it('however long it was down', async () => {
     expect(Math.max(...(await pausesAt(await freePort(new Set()), 250)))).toBeLessThan(1000);
+  });
+
+  it('if it had a wrong name before', async () => {
+    const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
+    atTheEnd(() => server.close());
+    await once(server, 'listening');
+    expect(Math.max(...(await pausesAt((server.address() as AddressInfo).port, 5, 'NOT_A_MEMBER')))).toBeLessThan(1000);
   });
 
   it('if it refused the secret before', async () => {

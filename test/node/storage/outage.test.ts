@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../../src/client/index.js';
 import { createNode } from '../../../src/node/create-node.js';
+import { MemoryLimit } from '../../../src/node/memory/memory-limit.js';
 import type { NodeEnd } from '../../../src/node/node-options.js';
 import type { RegionProcess } from '../../../src/testing/real/region-process.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
@@ -55,6 +56,17 @@ describe('a cluster on disk', () => {
       }
     },
   );
+});
+
+it('a node whose memory is too small for its data folder names the folder and the remedy', async () => {
+  const data = await aFolder();
+  const before = await createNode({ data });
+  for (let i = 0; i < 5000; i++) before.store.log(`calls ${i % 50}`).append('x'.repeat(1000));
+  await before.close();
+  const spy = vi.spyOn(MemoryLimit.prototype, 'hasRoomFor').mockReturnValue(false);
+  atTheEnd(() => spy.mockRestore());
+  const message = expect.stringContaining(`cannot read ${data}, because the data does not fit into`) as string;
+  await expect(createNode({ data })).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
 });
 
 describe('bounded counters on disk', () => {
