@@ -37,7 +37,7 @@ export function decodeUpdate(bytes: Uint8Array): DecodedUpdate {
   }
 }
 
-/** Decodes an update that every replica can merge and apply. Errors: BAD_VALUE; those of `reserve`. */
+/** Decodes an update that every replica can apply and pass on. Errors: BAD_VALUE; those of `reserve`. */
 export function* decodeUpdateInSteps(bytes: Uint8Array, reserve?: Reserve): Steps<DecodedUpdate> {
   if (isDecodedAtOnce(bytes)) checkUpdate(bytes);
   try {
@@ -60,6 +60,20 @@ export function repairUpdate(bytes: Uint8Array): Uint8Array {
   const reader = new RepairingReader(bytes);
   finish(scan(reader, ignore, ignore));
   return reader.repaired();
+}
+
+/**
+ * Whether the clients of a checked update descend, and the clocks of each ascend. Yjs writes updates in this order, and
+ * applies them in any. But `Y.mergeUpdates` silently drops operations that are out of order.
+ */
+export function isInMergeOrder(bytes: Uint8Array): boolean {
+  let [lastClient, lastEnd, isInOrder] = [Number.POSITIVE_INFINITY, 0, true];
+  const note: OnRange = (client, start, end) => {
+    if (client > lastClient || (client === lastClient && start < lastEnd)) isInOrder = false;
+    [lastClient, lastEnd] = [client, end];
+  };
+  finish(scanOperations(new UpdateReader(bytes), note));
+  return isInOrder;
 }
 
 function ignore(): void {}

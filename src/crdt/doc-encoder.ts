@@ -102,7 +102,7 @@ export function* encodeStateVector(doc: Y.Doc): Steps<Uint8Array> {
   return encoding.toUint8Array(encoder);
 }
 
-/** The states of clients at one moment. High numbers come first, with which Yjs integrates an update fastest. */
+/** The states of clients at one moment. High numbers come first, as in the updates of Yjs. */
 function* statesOf({ store }: Y.Doc, clients: Iterable<number>): Steps<State[]> {
   const states: State[] = [];
   for (const client of clients) states.push([client, Y.getState(store, client)]);
@@ -214,7 +214,10 @@ class UpdateWriter {
   *finish(): Steps<Uint8Array> {
     this.#flush();
     const all = [encodeNumbers(this.#sections.size)];
-    yield* forEachInSteps(this.#sections, ([client, { clock, count, chunks }]) => {
+    // A client that arrived during a pause was added last, but receivers can merge the update only if clients descend.
+    const sections = [...this.#sections];
+    if (sections.length > 1) yield* sortInSteps(sections, ([a], [b]) => b - a);
+    yield* forEachInSteps(sections, ([client, { clock, count, chunks }]) => {
       all.push(encodeNumbers(count, client, clock));
       for (const chunk of chunks) all.push(chunk);
     });

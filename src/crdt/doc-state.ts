@@ -7,6 +7,7 @@
  * 68 before them are merged into a few. A peer that has 99 letters receives only the last update.
  */
 import * as Y from 'yjs';
+import { isInMergeOrder } from './doc-checks.js';
 
 /** One update, or several merged ones. */
 export interface UpdateRange {
@@ -62,7 +63,8 @@ export function mergeOldUpdates(state: DocState, actor: number): void {
 /** Undefined if the updates must stay apart. */
 function mergePair(older: Uint8Array, newer: Uint8Array): Uint8Array | undefined {
   try {
-    return mayDisagree(older, newer) ? undefined : Y.mergeUpdates([older, newer]);
+    const mayMerge = isInMergeOrder(older) && isInMergeOrder(newer) && !mayDisagree(older, newer);
+    return mayMerge ? Y.mergeUpdates([older, newer]) : undefined;
   } catch {
     // Merging only saves memory. An exception would leave a write or a frame half applied.
     return undefined;

@@ -1,5 +1,5 @@
 /**
- * Doc: a Yjs document, such as a text that several users edit, stored as a log of updates per actor. Yjs merges updates
+ * Doc: a Yjs document, such as a text that several users edit, stored as a log of updates per actor. Yjs applies updates
  * in any order and any number of times. Each update has the dot of its write, so a peer receives exactly the updates
  * that it lacks. Diffs against a Yjs state vector do not serve this purpose: each of them repeats all deletions ever
  * made (yjs #374).

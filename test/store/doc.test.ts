@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { MAX_DOC_BYTES } from '../../src/base/limits.js';
+import { finish } from '../../src/base/steps.js';
 import { Access } from '../../src/store/access.js';
 import { Doc } from '../../src/store/handles/doc.js';
 import { Engine } from '../../src/store/engine.js';
@@ -248,4 +249,39 @@ it('reports an update after a failed change, also if it builds on that of a late
   replicate(a.store, c.store);
   expect(c.doc.toJSON()).toEqual({ body: '123' });
   expect(follower.getText('body').toJSON()).toBe('123');
+});
+
+describe('the order of the clients in an update', () => {
+  /** One update for each insertion at the end of a text. */
+  function typed(client: number, root: string, ...texts: string[]): Uint8Array[] {
+    const editor = new Y.Doc();
+    editor.clientID = client;
+    const updates: Uint8Array[] = [];
+    editor.on('update', (update: Uint8Array) => updates.push(update));
+    for (const text of texts) editor.getText(root).insert(editor.getText(root).length, text);
+    return updates;
+  }
+
+  it.each([
+    ['ascends', [...typed(1, 'a', 'long text'), ...typed(2, 'b', 'hi')], { a: 'long text', b: 'hi' }],
+    ['has the later operations of a client first', typed(4, 'a', 'ab', 'cd').toReversed(), { a: 'abcd' }],
+  ])('loses no operation when old updates are merged, if it %s', (_, updates, expected) => {
+    const { doc, access } = docOf('a');
+    // Each of these updates has one section, after the number of sections and before the number of deletions.
+    doc.apply(Uint8Array.of(updates.length, ...updates.flatMap((update) => [...update.subarray(1, -1)]), 0));
+    for (let i = 0; i < 45; i++) doc.transact((page) => page.getText('later').insert(0, 'y'));
+    expect(new Doc(access, 'page').toJSON()).toMatchObject(expected);
+  });
+
+  it('descends, although a client arrives while the document is encoded', () => {
+    const { doc } = docOf('a');
+    const editor = new Y.Doc();
+    editor.clientID = 5;
+    for (let i = 0; i < 600; i++) editor.getMap('fields').set(`k${i}`, i);
+    doc.apply(Y.encodeStateAsUpdate(editor));
+    const steps = doc.updateInSteps();
+    steps.next();
+    doc.apply(typed(9, 'late', 'hello')[0] as Uint8Array);
+    expect([...new Set(Y.decodeUpdate(finish(steps)).structs.map(({ id }) => id.client))]).toEqual([9, 5]);
+  });
 });
