@@ -3,7 +3,9 @@
  *
  *   shares     the parts of gauges and presences that belong to the session. They end with the node's process
  *   sums       with `exactlyOnce`, the sum of the session's increments of each counter
- *   policies   the indexes, the expiry and the backing store that the session has declared for collections
+ *
+ * Both belong to this session alone. Expiries and the policies of collections are not repeated: other programs may have
+ * changed them since, and a repetition would override these changes in all regions.
  *
  * Example: the client sets the gauge `calls` to 3 at node A. A crashes, and the share of 3 ends with it. The client
  * connects to node B and sets its share there to 3 again.
@@ -11,7 +13,6 @@
  * Invariant: a record is the effect of exactly those writes that a node has executed. Writes are executed in the order
  * of their numbers, so these are all writes up to the highest executed number, except the refused ones.
  */
-import type { EncodedValue } from '../base/encoded-value.js';
 import { Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import type { Call } from './pending.js';
@@ -27,7 +28,7 @@ export class WriteRecord {
   readonly #waiting = new Map<number, Call>();
   readonly #apply: (repetitions: Repetitions, write: Call) => void;
 
-  /** @param apply `applyShare`, `applySum` or `applyPolicy` */
+  /** @param apply `applyShare` or `applySum` */
   constructor(apply: (repetitions: Repetitions, write: Call) => void) {
     this.#apply = apply;
   }
@@ -79,43 +80,25 @@ export const SUM_CODES: readonly number[] = [
   Op.counter.reset,
   Op.counter.delete,
   Op.store.delete,
-  Op.store.expire,
 ];
 
 /**
- * In a recorded sum, `at` is the number of the last increment, and `step` is the time (`performance.now`) at which the
- * sum ends: by the session's own expiry, reset or deletion. The sum never starts again from 0, because nodes merge it
- * with earlier versions. Instead, the last sum that has ended is repeated before it, and the node subtracts that one.
+ * In a recorded sum, `at` is the number of the last increment, and `step` is 1 if the session has reset or deleted the
+ * counter since. The sum never starts again from 0, because nodes merge it with earlier versions. Instead, the last sum
+ * that was reset is repeated before it, and the node subtracts that one.
  *
- * Example: write 1 adds 1,000, write 2 resets the counter, and write 3 adds 1. The record is "1,000 at write 1, ended"
+ * Example: write 1 adds 1,000, write 2 resets the counter, and write 3 adds 1. The record is "1,000 at write 1, reset"
  * and "1,001 at write 3".
  */
-export function applySum(sums: Repetitions, { id, target, operation, calledAt }: Call): void {
+export function applySum(sums: Repetitions, { id, target, operation }: Call): void {
   const { key } = target;
   const recorded = sums.get(key);
-  const before = recorded?.[1];
-  // The write was executed between its call and now. In doubt, the sum has not ended.
-  const hasEnded = recorded !== undefined && recorded[1].step <= calledAt;
-  const { code, expiry } = operation;
-  const end = expiry && performance.now() + (expiry.ttl ?? (expiry.expireAt as number) - Date.now());
-  if (code !== Op.counter.increment) {
-    // Only `expire` has an expiry. The others end the sum at once.
-    if (before && !hasEnded) before.step = end ?? 0;
+  if (operation.code !== Op.counter.increment) {
+    if (recorded) recorded[1].step = 1;
     return;
   }
-  if (hasEnded) {
-    // No key begins with U+0000. The deletion puts the new sum behind the ended one.
-    sums.set(`\u0000${key}`, recorded).delete(key);
-  }
-  const step = end ?? (before && !hasEnded ? before.step : Infinity);
-  const n = operation.n + (before?.n ?? 0);
-  sums.set(key, [target, { ...operation, expiry: undefined, code: Op.store.stateSum, n, at: id, step }]);
-}
-
-/** Each policy is recorded once, with the number of its last declaration in `at`. `configure` ends the earlier ones. */
-export function applyPolicy(policies: Repetitions, { id, target, operation }: Call): void {
-  const policy = (operation.value as EncodedValue).decode() as { name: string; replaces?: boolean };
-  const { name } = policy;
-  if (policy.replaces) for (const [text, [, earlier]] of policies) if (earlier.name === name) policies.delete(text);
-  policies.set(JSON.stringify(policy), [target, { ...operation, name, at: id }]);
+  // No key begins with U+0000. The deletion puts the new sum behind the one that was reset.
+  if (recorded?.[1].step === 1) sums.set(`\u0000${key}`, recorded).delete(key);
+  const n = operation.n + (recorded?.[1].n ?? 0);
+  sums.set(key, [target, { ...operation, expiry: undefined, code: Op.store.stateSum, n, at: id, step: 0 }]);
 }

@@ -66,7 +66,7 @@ const STORE = {
     take: { code: 21, takes: 'fields', effect: 'delete' },
     /**
      * For sessions with `exactlyOnce`: tells the node the sum of the session's increments of a counter. The operands
-     * are that sum, the number of the last write that it includes, and the milliseconds until the counter expires.
+     * are that sum, the number of the last write that it includes, and 1 if the session has reset it since, else 0.
      */
     stateSum: { code: 22, takes: 'series' },
   },
@@ -133,7 +133,7 @@ export const ItemCode = {
   ping: 67,
   /** Asks for the answers to writes that were executed before the client reconnected. */
   confirm: 68,
-  /** Restores a share, a sum or a policy of the session at a node that may not have it. */
+  /** Restores a share or a sum of the session at a node that may not have it. */
   repeatShare: 69,
   /** Precedes the code of a write with an expiry. */
   expiringWrite: 79,

@@ -11,11 +11,12 @@ import { type ExpiryOptions, NEVER } from '../base/expiry-time.js';
 import { MAX_CELLS } from '../base/limits.js';
 import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
 import { utf8 } from '../base/text.js';
-import { counter } from '../crdt/counter.js';
+import { counter as counterType } from '../crdt/counter.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { Access, checkCount } from './access.js';
 import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
+import { NO_CELL, WATCHED } from './cells.js';
 import { catalogOf } from './collections/catalog.js';
 import type { Waiter } from './collections/waiters.js';
 import { dataTypeOf } from './data-type.js';
@@ -224,18 +225,20 @@ export class Engine extends Store {
   /**
    * Sets the sum of a session's increments up to a write. A client reports this sum when it moves to this node, which
    * may lack some of the increments. If it lacks none, nothing changes. Errors: as `incrementOnce`.
-   * @param ttl the expiry for a counter that this call creates. Zero or less: the sum was reset or has expired. It then
-   *   creates no counter, but is stored, because the session's later increments continue it
+   * @param isReset whether the session has reset or deleted the counter since. The sum then does not count, but is
+   *   stored, because the session's later increments continue it
    */
-  stateSum(counter: Counter, session: string, write: number, sum: number, ttl: number = Infinity): void {
+  stateSum(counter: Counter, session: string, write: number, sum: number, isReset = false): void {
     const sums = new SessionSums(this.#access, counter.key);
     if (sums.includes(session, write)) return;
-    const isReset = ttl <= 0;
     const state = (): void => sums.state(session, write, checkCount(sum), isReset);
-    const change = (): void => this.#changeSums(counter, session, state);
-    if (this.type(counter.key) !== undefined || ttl === Infinity) change();
-    else if (isReset) this.#access.guard.atomically(state);
-    else this.writeExpiring('counter', counter.key, { ttl }, change);
+    if (!isReset) return this.#changeSums(counter, session, state);
+    // A write to the counter itself would survive the session's deletion, which may still be on its way here.
+    this.#access.guard.atomically(state);
+    // The earlier increments of the session no longer count, so the watchers at this node must read the value again.
+    const { cells, changes } = this.replica;
+    const cell = cells.findKey(counterType.tag, counter.key);
+    if (cell !== NO_CELL && cells.hasFlag(cell, WATCHED)) changes.touch(cell);
   }
 
   #changeSums(counter: Counter, session: string, change: (sums: SessionSums) => void): void {
@@ -283,7 +286,7 @@ export class Engine extends Store {
     try {
       access.guard.atomically(() => {
         sums.removeEntry(session);
-        if (rest !== 0) access.incrementCell(this.replica.cells.findKey(counter.tag, key), rest);
+        if (rest !== 0) access.incrementCell(this.replica.cells.findKey(counterType.tag, key), rest);
       });
     } catch (error) {
       // A sum that does not fit stays in its entry, where it counts until the counter is reset.

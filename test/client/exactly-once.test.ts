@@ -2,9 +2,10 @@
 import { describe, expect, it, vi } from 'vitest';
 import { EXACTLY_ONCE_MS } from '../../src/base/limits.js';
 import type { Connected, Database } from '../../src/client/index.js';
+import { Driver } from '../../src/node/driver.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { engineOf } from '../../src/store/engine.js';
-import { aClient, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { aClient, aNode, atTheEnd, holdMessages, urlOf } from '../node/nodes.js';
 import { threeRegions } from '../node/regions.js';
 import { aClientAt, Wire } from './wire.js';
 
@@ -68,23 +69,52 @@ describe('with exactlyOnce, increments', () => {
     expect(await db.keys()).toEqual([]);
   });
 
-  it('keep their expiry in a region that lacks them', async () => {
-    const { wire, db } = await setUp();
-    await db.counter('rate').increment(5, { ttl: 600_000 });
-    await db.counter('rate').increment();
-    await Promise.all([db.counter('later').increment(), db.expire('later', 600_000)]);
-    await Promise.all([db.counter('kept').increment(1, { ttl: 600_000 }), db.persist('kept')]);
+  it('get no expiry in a region that lacks them, because another program may have removed it', async () => {
+    const { us, wire, db } = await setUp();
+    await db.counter('calls').increment(5, { ttl: 600_000 });
+    us.store.persist('calls');
     await move(db, wire);
-    expect(await db.counter('rate').value()).toBe(6);
-    expect(await db.ttl('rate')).toBeLessThanOrEqual(600_000);
-    expect(await db.ttl('later')).toBeLessThanOrEqual(600_000);
-    expect(await db.ttl('kept')).toBe(Infinity);
+    expect([await db.counter('calls').value(), await db.ttl('calls')]).toEqual([5, Infinity]);
+  });
+
+  it('survive a move after the time of an expiry that was removed', async () => {
+    const now = performance.now.bind(performance);
+    let passedMs = 0;
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + passedMs);
+    atTheEnd(() => clock.mockRestore());
+    const { us, eu, wire, db } = await setUp();
+    await db.counter('calls').increment(1000, { ttl: 600_000 });
+    await db.transaction((tx) => tx.persist('calls'));
+    await db.counter('calls').increment();
+    passedMs = 700_000;
+    await move(db, wire);
+    expect(await db.counter('calls').value()).toBe(1001);
+    await connectRegions(us, eu);
+    expect([us, eu].map(({ store }) => store.counter('calls').value())).toEqual([1001, 1001]);
+  });
+
+  it('do not keep a counter alive that the client has deleted, in a region that has only the first ones', async () => {
+    const started = vi.spyOn(Driver.prototype, 'start');
+    atTheEnd(() => started.mockRestore());
+    const { us, eu, wire, db } = await setUp();
+    await db.counter('calls').increment(1, { ttl: 600_000 });
+    await connectRegions(us, eu);
+    const shown: number[] = [];
+    (await aClient(urlOf(eu))).counter('calls').subscribe((calls) => void shown.push(calls));
+    await vi.waitFor(() => expect(shown).toEqual([1]));
+    const deliveries = (started.mock.contexts as Driver[]).map(holdMessages);
+    await db.counter('calls').increment();
+    await db.delete('calls');
+    await move(db, wire);
+    await vi.waitFor(() => expect(shown).toEqual([1, 0]));
+    for (const deliver of deliveries) deliver();
+    await Promise.all([us.waitFor(eu.store.token()), eu.waitFor(us.store.token())]);
+    expect([us, eu].map(({ store }) => store.type('calls'))).toEqual([undefined, undefined]);
   });
 
   it.each<[string, (db: Database, key: string) => Promise<unknown>]>([
     ['a reset', (db, key) => db.counter(key).reset()],
     ['a deletion', (db, key) => db.delete(key)],
-    ['their expiry', (db, key) => db.counter(key).increment(1, { expireAt: Date.now() - 60_000 })],
   ])('do not return after %s in a region that lacks them, and later ones count once', async (_, end) => {
     const { us, eu, wire, db } = await setUp();
     for (const key of ['ended', 'continued']) {

@@ -222,22 +222,24 @@ describe('a client that loses its node before the next one has its data', () => 
     expect(await reading).toBe(5);
   });
 
-  it('declares the policies of its collections again, before its writes', async () => {
-    const { eu, db, move } = await twoRegions();
-    const pages = db.collection('pages', { ttl: 600_000, indexes: ['site'] });
-    await db.collection('pages', { indexes: ['title'] }).count();
-    await Promise.all([move(), pages.set('b', { site: 1 })]);
-    expect(await pages.policy()).toEqual({ ttl: 600_000, indexes: [['site'], ['title']] });
-    expect(eu.store.ttl('pages:b')).toBeLessThanOrEqual(600_000);
+  it('does not restore a policy that another program has replaced', async () => {
+    const { us, eu, db, move } = await twoRegions();
+    await db.collection('pages', { ttl: 600_000, unique: ['site'] }).count();
+    us.store.collection('pages').configure({});
+    await move();
+    await db.keys();
+    await eu.join(urlOf(us));
+    await Promise.all([eu.waitFor(us.store.token()), us.waitFor(eu.store.token())]);
+    expect([us, eu].map(({ store }) => store.collection('pages').policy())).toEqual([{ indexes: [] }, { indexes: [] }]);
   });
 
-  it('does not declare a policy again that it has replaced', async () => {
-    const { eu, db, move } = await twoRegions();
-    eu.store.collection('pages', { indexes: ['owner'] });
-    const pages = db.collection('pages', { ttl: 600_000, indexes: ['site'] });
-    await pages.configure({ indexes: ['title'] });
-    await move();
-    expect(await pages.policy()).toEqual({ indexes: [['owner'], ['title']] });
+  it('learns that writes are missing, so the application can declare its policy again', async () => {
+    const { db, move } = await twoRegions();
+    const open = (): Promise<unknown> => db.collection('pages', { ttl: 600_000 }).policy();
+    await open();
+    expect((await move()).missing).toBe(1);
+    expect(await db.collection('pages').policy()).toEqual({ indexes: [] });
+    expect(await open()).toEqual({ ttl: 600_000, indexes: [] });
   });
 });
 
@@ -255,11 +257,10 @@ it('a reconnect does not restore an index that another program has removed', asy
 describe('the waits of one client', () => {
   const many = <T>(count: number, call: () => Promise<T>): Promise<T>[] => Array.from({ length: count }, call);
 
-  it('can be hundreds of calls of fresh, and any number for tokens that are covered', async () => {
+  it('can be any number for tokens that are covered', async () => {
     const [us] = await aCluster('us', 'eu');
     const db = await aClient(urlOf(us!));
     const token = await db.token();
-    await expect(Promise.all(many(150, () => db.fresh()))).resolves.toHaveLength(150);
     await expect(Promise.all(many(1_100, () => db.waitFor(token)))).resolves.toHaveLength(1_100);
   });
 
@@ -269,8 +270,8 @@ describe('the waits of one client', () => {
     us.store.counter('calls').increment();
     const token = us.store.token();
     const abort = new AbortController();
-    const givenUp = Promise.allSettled(many(1_000, () => db.waitFor(token, { signal: abort.signal })));
-    await expect(db.waitFor(token)).rejects.toMatchObject({ code: 'QUEUE_FULL' });
+    const givenUp = Promise.allSettled(many(100, () => db.waitFor(token, { signal: abort.signal })));
+    await expect(db.fresh()).rejects.toMatchObject({ code: 'QUEUE_FULL' });
     abort.abort();
     await givenUp;
     await expect(db.fresh()).resolves.toEqual({ unreachable: [] });

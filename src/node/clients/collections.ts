@@ -145,11 +145,8 @@ function changesIn({ set, remove }: { readonly set?: unknown; readonly remove?: 
   return { ...(set as object | undefined), ...Object.fromEntries(removed) } as Partial<AnyDocument> as AnyDocument;
 }
 
-/**
- * Declares the policy of a collection. Errors: those of the policy; MALFORMED_MESSAGE.
- * @param mayReplace whether the policy of a `configure` replaces the stored one
- */
-export function declareCollection(store: Engine, operation: Operation, mayReplace = true): void {
+/** Declares the policy of a collection. Errors: those of the policy; MALFORMED_MESSAGE. */
+export function declareCollection(store: Engine, operation: Operation): void {
   const { name, indexes = [], unique = [], ttl, backing, replaces = false } = readCollectionOperand(operation);
   // A `ttl` of null means that documents never expire.
   const policy = {
@@ -158,7 +155,7 @@ export function declareCollection(store: Engine, operation: Operation, mayReplac
     ...(ttl !== undefined && { ttl: ttl ?? Number.POSITIVE_INFINITY }),
     ...(backing !== undefined && { backing }),
   };
-  if (replaces && mayReplace) store.collection(name).configure(policy);
+  if (replaces) store.collection(name).configure(policy);
   else store.collection(name, policy);
 }
 

@@ -27,7 +27,7 @@ export interface NodeWaits {
 /** After this time, `fresh` names the regions whose writes have not arrived. */
 const FRESH_MS = 60_000;
 /** The most waits of one connection at a time: for replication, and for backing stores. */
-const MAX_WAITS = 1_000;
+const MAX_WAITS = 100;
 const MAX_BACKING_REQUESTS = 100;
 /** Limit for the total length of their session tokens. In most clusters, a token has a few hundred characters. */
 const MAX_CHARACTERS = 16 * MAX_TOKEN_CHARACTERS;

@@ -23,7 +23,7 @@ import type { AccessControl, Identity } from '../access/access-control.js';
 import { checkOperation } from '../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../access/permissions.js';
 import type { NodeLog } from '../log.js';
-import { declareCollection, isCollectionRead } from './collections.js';
+import { isCollectionRead } from './collections.js';
 import { concernsSnapshots, performRead } from './operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { isWait, type NodeWaits, ReplicationWaits } from './replication-waits.js';
@@ -322,21 +322,17 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     );
   }
 
-  /** Restores the client's part (share) of a gauge or presence, its sum of a counter, or a policy that it has set. */
+  /** Restores the client's part (share) of a gauge or presence, or its sum of a counter. */
   repeatShare(operation: Operation): void {
     const target = this.#targets.of(operation);
     try {
       checkOperation(this.#permissions, target.key, operation);
-      const { session } = this.#writesOfSession();
-      // A repeated `configure` only declares its policy, because others may have replaced that policy since.
-      const mayReplace = false;
-      if (operation.code === Op.store.declareCollection) declareCollection(this.#gateway.store, operation, mayReplace);
-      else session.writeShare(target, operation);
+      this.#writesOfSession().session.writeShare(target, operation);
     } catch (error) {
       const { code } = this.#gateway.internalErrors.report(error);
       // Logged once, because a message can contain hundreds of thousands of shares.
       if (!this.#hasLoggedLostShare)
-        this.#gateway.log.warn({ key: target.key, code }, 'a session could not restore a share or policy, or several');
+        this.#gateway.log.warn({ key: target.key, code }, 'a session could not restore its share in a key, or several');
       this.#hasLoggedLostShare = true;
     }
   }

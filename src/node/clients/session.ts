@@ -274,11 +274,12 @@ export class ClientSession {
   }
 
   /** Sets the session's sum of a counter to the value that the client has computed up to one of its writes. */
-  #stateSum(target: Target, { n: sum, at: writeNumber = 0, step: ttl }: Operation): void {
+  #stateSum(target: Target, { n: sum, at: writeNumber = 0, step }: Operation): void {
     if (target.type !== 'counter') throw new MerganserError('MALFORMED_MESSAGE', 'only counters have sums of sessions');
     this.ensureStored();
     const { store } = this.#context;
-    store.stateSum(target.handle(store) as Counter, this.id, writeNumber, sum, ttl);
+    const isReset = step === 1;
+    store.stateSum(target.handle(store) as Counter, this.id, writeNumber, sum, isReset);
   }
 
   /** Removes all shares of this session. */

@@ -62,7 +62,7 @@ export class SessionSums extends ContainerHandle {
   /**
    * Sets the sum of a session up to a write that its entry does not include, as its client reports it. Errors: those of
    * a write that needs memory.
-   * @param isReset whether the sum no longer counts, because the counter was reset or has expired after that write
+   * @param isReset whether the sum no longer counts, because the session has reset the counter after that write
    */
   state(session: string, write: number, sum: number, isReset: boolean): void {
     const cell = this.#writableEntry(session);

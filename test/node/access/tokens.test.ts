@@ -236,6 +236,19 @@ describe('a client of a node with a secret', () => {
     expect(warn.mock.calls.filter(([context]) => 'key' in context)).toHaveLength(1);
   });
 
+  it('cannot give a counter an expiry by stating its sum', async () => {
+    const node = await aClosedNode();
+    const client = await RawClient.returns(urlOf(node), 0, SESSION, await aToken(node, 'web', ['write:billed/*']));
+    await client.hears('welcome');
+    client.send(1, (batch) => {
+      batch.define(0, 'counter', 'billed/a', {});
+      batch.repeatShare(operation(Op.store.stateSum, 0, { n: 2, at: 1, step: 600_000 }));
+      batch.ping();
+    });
+    await client.hears('pong');
+    expect([node.store.counter('billed/a').value(), node.store.ttl('billed/a')]).toEqual([2, Infinity]);
+  });
+
   it('can pass its token, and a node its secret, as the content of a file with a line break', async () => {
     const node = await aNode({ secret: `${SECRET}\n` });
     const token = await aToken(node, 'web', ['read:*']);
