@@ -201,6 +201,13 @@ export class Driver implements TransportEvents {
     this.#options.replicator.barriers.end(barrier);
   }
 
+  /** See `Barriers.hasCaughtUpWith`. */
+  hasCaughtUpWith(node: string): boolean {
+    const result = this.#options.replicator.barriers.hasCaughtUpWith(node);
+    this.#carryOutOutputs();
+    return result;
+  }
+
   /** Starts a comparison with every member. */
   compareAll(repair: boolean): RequestedComparison[] {
     const { membership, scrub } = this.#options.replicator;

@@ -384,6 +384,7 @@ export class NodeParts {
       seeds: () => this.endpoints.seeds(),
       peers: () => this.peers(),
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
+      hasCaughtUpWith: (member) => this.driver.hasCaughtUpWith(member),
       hasOwnData: () => this.hasOwnData,
       membersAhead: () => membership.members.membersAhead(this.engine.replica.vv),
       searching: () => membership.searching,

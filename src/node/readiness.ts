@@ -91,6 +91,8 @@ export interface ReadinessOptions {
   readonly peers: () => readonly JoiningPeer[];
   /** The nodes in the member table that have become ready. */
   readonly members: () => readonly JoiningMember[];
+  /** Whether this node has all data that a linked member had at the first call. */
+  readonly hasCaughtUpWith: (node: string) => boolean;
   /** Whether this node has started with undamaged data from its disk. */
   readonly hasOwnData: () => boolean;
   /** The members whose present incarnation has reported writes that this node lacks, linked or not. */
@@ -180,7 +182,7 @@ export class Readiness {
   /** Makes the node ready if nothing blocks it any more, and otherwise updates `reason`. */
   update(): void {
     if (this.isReady || !this.#hasBegun) return;
-    this.#isSupplied ||= this.#hasServingMemberSentAll();
+    this.#isSupplied ||= this.#liveServingMembers().some((node) => this.#options.hasCaughtUpWith(node));
     const searchBlocker = this.#searchBlocker();
     const isSearching = searchBlocker !== undefined;
     if (isSearching !== this.#isSearching) {
@@ -250,14 +252,15 @@ export class Readiness {
     return this.#options.members().flatMap(({ node, state }) => (SERVING.has(state) ? [node] : []));
   }
 
-  /** The peers that have sent all their data, which `PeerStatus` calls live. */
+  /** The peers that have sent all data that they had when their link began, which `PeerStatus` calls live. */
   #peersThatSentAll(): ReadonlySet<string> {
     return new Set(this.#options.peers().flatMap(({ node, state }) => (state === 'live' ? [node] : [])));
   }
 
-  #hasServingMemberSentAll(): boolean {
+  /** The serving members among them. One that was still joining when its link began may have received more since. */
+  #liveServingMembers(): string[] {
     const peersThatSentAll = this.#peersThatSentAll();
-    return this.#servingMembers().some((node) => peersThatSentAll.has(node));
+    return this.#servingMembers().filter((node) => peersThatSentAll.has(node));
   }
 
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */
@@ -265,9 +268,9 @@ export class Readiness {
     const { peers, seeds, refusal, transfer } = this.#options;
     if (this.#isSupplied && this.#hasReceivedNothingForJoinMs) return undefined;
     // Step 1: data that is arriving.
-    const sending = peers().filter(({ state }) => state === 'syncing');
-    if (sending.length > 0)
-      return transfer() ?? `waiting for the data of ${sending.map(({ node }) => node).join(', ')}`;
+    const sending = peers().flatMap(({ node, state }) => (state === 'syncing' ? [node] : []));
+    if (!this.#isSupplied) sending.push(...this.#liveServingMembers());
+    if (sending.length > 0) return transfer() ?? `waiting for the data of ${sending.join(', ')}`;
     // Step 2: seeds.
     for (const seed of seeds()) {
       const blocker = this.#seedBlocker(seed);
@@ -321,6 +324,8 @@ export class Readiness {
       }
       case 'unanswered':
         return `${url} accepts connections and has not answered yet`;
+      case 'starting':
+        return this.#isSupplied || this.#options.hasOwnData() ? undefined : `waiting for ${url}, which is starting`;
       case 'unreachable':
         return failures >= ATTEMPTS || this.#hasReceivedNothingForJoinMs ? undefined : `dialling ${url}`;
       case 'retrying':
@@ -365,6 +370,8 @@ type SeedPhase =
   | 'sending'
   /** It accepts connections, and has not answered on them. */
   | 'unanswered'
+  /** It does not accept links yet, usually because it reads its data folder. */
+  | 'starting'
   /** No attempt has succeeded so far: the connection failed or broke, or ended with one of UNREACHABLE_CODES. */
   | 'unreachable'
   /** It has refused this node with RETRIED_CODE. */
@@ -380,6 +387,7 @@ function phaseOf({ state, code, synced, failures, isSilent }: SeedStatus): SeedP
   if (code === 'DUPLICATE_LINK') return 'duplicate';
   if (state === 'connected') return 'sending';
   if (isSilent) return 'unanswered';
+  if (code === 'NOT_READY') return 'starting';
   if (code === undefined || UNREACHABLE_CODES.has(code)) return 'unreachable';
   if (code === RETRIED_CODE && failures < ATTEMPTS) return 'retrying';
   return code === 'PEER_SILENT' ? 'timedOut' : 'refused';

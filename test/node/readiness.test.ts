@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
+import { Listener } from '../../src/node/http/listener.js';
 import { Readiness, type ReadinessOptions } from '../../src/node/readiness.js';
 import { describeTransfer } from '../../src/node/transfer-progress.js';
 import type { SeedStatus } from '../../src/node/status.js';
@@ -83,6 +84,7 @@ function joining(
     refusal: () => around.refusal,
     diallingMember: () => around.diallingMember,
     untriedMembers: () => around.untriedMembers,
+    hasCaughtUpWith: () => true,
     hasOwnData: () => around.hasOwnData,
     membersAhead: () => around.membersAhead,
     searching: () => around.searching,
@@ -226,6 +228,17 @@ describe('a joining node is not ready', () => {
     expect(corrected.store.counter('calls').value()).toBe(1);
   });
 
+  it('while it is empty and its seed reads its data folder', async () => {
+    const seed = await Listener.open({ host: '127.0.0.1', port: 0 });
+    const node = await aNode({ join: [seed.url], eager: true });
+    await vi.waitFor(() => {
+      expect(node.status().seeds[0]?.failures).toBeGreaterThan(3);
+      expect(node.joiningReason).toMatch(/which is starting$/);
+    });
+    await seed.close();
+    await node.ready();
+  });
+
   it('while it dials a member that its disk names, but not for ever', () => {
     const { readiness, pass } = joining({ untriedMembers: ['us-1'] });
     pass(RETURN_MS);
@@ -302,6 +315,21 @@ describe('a joining node that loses the sender of its data', () => {
     await vi.waitFor(() => expect(eu.joiningReason).toMatch(/^waiting for us, which may still find/));
     await restarted.close();
     await eu.ready();
+  });
+
+  it('supplies a node that joined it meanwhile, which is not ready before the data has arrived', async () => {
+    const us = await aNode({ node: 'us', advertise: [], maxBandwidth: 300_000 });
+    for (let i = 0; i < 3000; i++) us.store.register(`key ${i}`).set(randomBytes(50).toString('hex'));
+    const link = new DelayedLink({ oneWayMs: 0 });
+    atTheEnd(() => link.close());
+    const eu = await aNode({ node: 'eu', advertise: [], join: [await link.urlTo(urlOf(us))], eager: true });
+    await vi.waitFor(() => expect(eu.joiningReason ?? 'receiving').toMatch(/^receiving/), { interval: 1 });
+    link.cut();
+    const ap = await aNode({ node: 'ap', advertise: [], join: [urlOf(eu)], eager: true });
+    await vi.waitFor(() => expect(ap.status().peers).toContainEqual(expect.objectContaining({ state: 'live' })));
+    link.heal();
+    await ap.ready();
+    expect(ap.store.size).toBe(3000);
   });
 
   it('waits without a timeout, until another member supplies it', () => {

@@ -23,6 +23,7 @@ import { OpenFiles } from '../open-files.js';
 import { httpApp, type HttpSource, publicApp } from './routes.js';
 import { administrativeAction } from './audit.js';
 import { isDataUrl } from './data/address.js';
+import { STARTING_STATUS } from '../peers/peer-socket.js';
 import { refuseCredentials } from './refuse-credentials.js';
 import { type HostRules, Hosts } from './hosts.js';
 import { NewConnections } from './new-connections.js';
@@ -90,6 +91,7 @@ export class Listener {
   );
   readonly #openFiles: OpenFiles;
   #handlers: ListenerHandlers | undefined;
+  #hasServed = false;
   /** Answers HTTP requests. Replaced when the node begins and ends to serve. */
   #answer: RequestListener = (_, response) => this.#refuseAsUnavailable(response);
   /** The connections that have requested a WebSocket. The HTTP server no longer closes them. */
@@ -135,6 +137,8 @@ export class Listener {
       // Stops counting the connection as one of HTTP, because the endpoint of a WebSocket counts its memory.
       this.#countedSockets.get(request.socket)?.();
       if (this.#handlers !== undefined) this.#webSockets.upgrade(request, socket, head, this.#handlers);
+      else if (!this.#hasServed && request.url === '/peer')
+        refuse(socket, STARTING_STATUS, 'NOT_READY', 'the node is starting');
       else refuse(socket, 503, 'NOT_READY', 'the node is starting or stopping');
     });
   }
@@ -215,6 +219,7 @@ export class Listener {
   /** Starts to serve. */
   serve(handlers: ListenerHandlers): void {
     this.#handlers = handlers;
+    this.#hasServed = true;
     const answerOperator = responder(httpApp(handlers));
     const answerStranger = responder(publicApp(handlers));
     this.#answer = (request, response) => {

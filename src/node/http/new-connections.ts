@@ -6,12 +6,14 @@
  *   a letter  HTTP, or a Redis client that sends lines of text. Such clients need a port of their own (`redisPort`)
  */
 import type { Socket } from 'node:net';
-import { MEMBER_HEADER } from '../peers/peer-socket.js';
+import { MEMBER_PROTOCOLS } from '../peers/peer-socket.js';
 
 /** How long a client may take to send the first byte. */
 const SILENT_MS = 10_000;
 /** The first byte of a TLS connection. */
 export const TLS_HANDSHAKE = 22;
+/** The protocols as a TLS handshake lists them, each after its length. A host name cannot contain these bytes. */
+const MEMBER_OFFER = MEMBER_PROTOCOLS.map((name) => String.fromCharCode(name.length) + name).join('');
 /** The character `*`, with which the commands of Redis clients begin. */
 const REDIS_ARRAY = 0x2a;
 
@@ -50,8 +52,7 @@ export class NewConnections {
       socket.pause();
       socket.unshift(received);
       const first = received[0] as number;
-      if (first === TLS_HANDSHAKE && received.includes(MEMBER_HEADER))
-        this.memberDialled?.(socket.remoteAddress ?? '?');
+      if (first === TLS_HANDSHAKE && received.includes(MEMBER_OFFER)) this.memberDialled?.(socket.remoteAddress ?? '?');
       decide(first);
     });
   }

@@ -11,12 +11,13 @@ import { MAX_PEER_MESSAGE_BYTES } from '../../base/limits.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { DialTarget } from './dial-target.js';
 import { type Challenge, challenge } from './peer-proof.js';
-import { MEMBER_HEADER, PEER_SOCKET } from './peer-socket.js';
+import { MEMBER_HEADER, MEMBER_PROTOCOLS, PEER_SOCKET, STARTING_STATUS } from './peer-socket.js';
 
 /** How long the handshake may take. */
 const HANDSHAKE_MS = 5_000;
 /** The error message of `ws` after a refusal because of credentials. */
 const UNAUTHORISED = 'Unexpected server response: 401';
+const STARTING = `Unexpected server response: ${STARTING_STATUS}`;
 /** The error message of `ws` after a timeout of the handshake. */
 const TIMED_OUT = 'Opening handshake has timed out';
 /** Replaces NO_TLS if the address does not ask for TLS, so that a change of the address would not help. */
@@ -81,7 +82,7 @@ export class DialAttempt {
     const { actualUrl, ownAddresses, isMember } = this.#target;
     return new WebSocket(actualUrl, {
       ...PEER_SOCKET,
-      ...(actualUrl.startsWith('wss:') && { ...tls, ...(isMember && { ALPNProtocols: ['http/1.1', MEMBER_HEADER] }) }),
+      ...(actualUrl.startsWith('wss:') && { ...tls, ...(isMember && { ALPNProtocols: MEMBER_PROTOCOLS }) }),
       headers: { ...this.#challenge?.headers, ...(isMember && { [MEMBER_HEADER]: 'yes' }) },
       perMessageDeflate: false,
       maxPayload: 2 * MAX_PEER_MESSAGE_BYTES,
@@ -113,6 +114,7 @@ export class DialAttempt {
       // Encrypts all further attempts. Nothing turns this off again, so an attacker cannot force plain text later.
       if (code === 'TLS_REQUIRED') this.#target.isEncrypted = true;
     }
+    if (error.message === STARTING) this.#noteRefusal('NOT_READY', 'the other node is starting');
     if (error.message === UNAUTHORISED)
       this.#noteRefusal('WRONG_SECRET', 'the other node does not accept the secret of this one');
   }

@@ -18,3 +18,7 @@ export const PEER_SOCKET = {
  * encrypted, so it reaches a member that has returned without TLS, or with a certificate that the node refuses.
  */
 export const MEMBER_HEADER = 'merganser-member';
+export const MEMBER_PROTOCOLS: readonly string[] = ['http/1.1', MEMBER_HEADER];
+
+/** The HTTP status Too Early, with which a starting node refuses links. A stopping node and a proxy answer 503. */
+export const STARTING_STATUS = 425;

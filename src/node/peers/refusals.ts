@@ -11,7 +11,12 @@ export const SURPLUS_CODES: ReadonlySet<string> = new Set(['DUPLICATE_LINK', 'SE
  * After these codes, the node dials again soon. A node that was refused as an earlier incarnation may have a later one
  * by then.
  */
-export const TRANSIENT_CODES: ReadonlySet<string> = new Set(['PEER_LEFT', 'PEER_SILENT', 'STALE_INCARNATION']);
+export const TRANSIENT_CODES: ReadonlySet<string> = new Set([
+  'NOT_READY',
+  'PEER_LEFT',
+  'PEER_SILENT',
+  'STALE_INCARNATION',
+]);
 /** With these codes, nodes of one cluster refuse each other until an operator removes the cause. */
 const EXCLUDING_CODES: ReadonlySet<string> = new Set([
   'BAD_CERTIFICATE',

@@ -98,6 +98,8 @@ export class Barriers {
   readonly #answers = new WeakMap<Link, { readonly id: number; readonly tableHash: number }>();
   /** For each peer, its newest request that this node has not answered yet. */
   readonly #unanswered = new WeakMap<Link, number>();
+  /** For `hasCaughtUpWith`: the request to each peer, and the peer's version vector once it has answered. */
+  readonly #catchUps = new WeakMap<Link, { readonly id: number; vv?: VersionVector }>();
   /** The barriers that have not ended, by id, in ascending order. */
   readonly #open = new Map<number, Barrier>();
   #lastId = 0;
@@ -142,6 +144,20 @@ export class Barriers {
   requestConfirmation(member: Member): void {
     const link = this.#links.to(member);
     if (link?.writable === true) this.request(link);
+  }
+
+  /**
+   * Whether this replica has all writes that a member had at the first call for its present link. That call sends the
+   * member a request.
+   */
+  hasCaughtUpWith(node: string): boolean {
+    const member = this.#members.get(node);
+    const link = member && this.#links.to(member);
+    if (member === undefined || link === undefined) return false;
+    const catchUp = this.#catchUps.get(link) ?? { id: this.request(link) };
+    this.#catchUps.set(link, catchUp);
+    if (this.hasAnswered(link, catchUp.id)) catchUp.vv ??= member.acknowledged.clone();
+    return catchUp.vv !== undefined && this.#replica.vv.covers(catchUp.vv);
   }
 
   /** Whether a member has answered this request or a later one. */

@@ -23,9 +23,6 @@ metadata:
 spec:
   serviceName: {{ $nodes }}
   replicas: {{ .Values.replicas }}
-  # A pod that waits for the data of a deleted one is not ready, and by default Kubernetes would not create that one
-  # again meanwhile. Updates still replace one pod after the other.
-  podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "merganser.selector" . | nindent 6 }}
   template:
