@@ -23,7 +23,7 @@ import { MerganserError } from './error.js';
 import { readLimited } from './limited-decoding.js';
 import { MAX_VALUE_DEPTH } from './limits.js';
 import { PROTO } from './storable.js';
-import { fromUtf8, isUtf8 } from './text.js';
+import { fromUtf8, isUtf8, utf8 } from './text.js';
 
 /** Longer integers are not safe. `Writer.any` writes at most five bytes; other encoders may write more. */
 const MAX_INTEGER_BYTES = 7;
@@ -45,6 +45,22 @@ export function itemsOf({ encoded }: EncodedValue): Generator<unknown, void> | u
 /** The fields of an encoded object, one by one; undefined if the value is not an object. */
 export function fieldsOf(value: EncodedValue): Generator<[string, unknown], void> | undefined {
   return value.isObject ? readFields(new Reader(value.encoded)) : undefined;
+}
+
+/** One field of an encoded object, without decoding the others. Of a repeated name, the last field counts. */
+export function fieldOf({ encoded }: EncodedValue, name: string): unknown {
+  const wanted = utf8(name);
+  const r = new Reader(encoded);
+  r.byte(); // The kind.
+  let found: unknown;
+  for (let left = r.uint(); left > 0; left--) {
+    const start = r.skipBytes(r.left);
+    let isWanted = r.position - start === wanted.length;
+    for (let i = 0; isWanted && i < wanted.length; i++) isWanted = encoded[start + i] === wanted[i];
+    if (isWanted) found = readEncoded(r);
+    else if (!skipEncoded(r)) readLimited(r);
+  }
+  return found;
 }
 
 /**

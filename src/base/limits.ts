@@ -126,6 +126,11 @@ export const MAX_TRANSACTION_WRITES: number = 1000;
  * node/clients/operations.ts: BAD_ARGUMENT.
  */
 export const MAX_TRANSACTION_CHANGES: number = 2 * MAX_TRANSACTION_WRITES;
+/**
+ * Values that one write, or the transaction of a client, may add to unique indexes. Each takes a few microseconds.
+ * store/collections/unique.ts: BAD_VALUE; node/clients/operations.ts: BAD_ARGUMENT.
+ */
+export const MAX_UNIQUE_LOOKUPS: number = 10_000;
 
 // Per connection, which is one WebSocket.
 

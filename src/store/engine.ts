@@ -211,6 +211,11 @@ export class Engine extends Store {
     return this.#access.guard.uncommittedChanges;
   }
 
+  /** Counts the values that writes have looked up in the unique indexes of collections. */
+  get uniqueLookups(): number {
+    return catalogOf(this.#access).uniqueLookups;
+  }
+
   // Increments of client sessions that count once.
 
   /**

@@ -6,7 +6,7 @@ import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../../base/s
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
-import { MAX_TRANSACTION_CHANGES } from '../../base/limits.js';
+import { MAX_TRANSACTION_CHANGES, MAX_UNIQUE_LOOKUPS } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import type { Register } from '../../store/handles/register.js';
 import { addsContent, checkMayExpire, Op, typeOf } from '../../protocol/methods.js';
@@ -126,7 +126,13 @@ function createsKey(operation: Operation): boolean {
  */
 function performTogether(store: Engine, writes: readonly Write[], ifMissing: IfMissing): void {
   let stepsLeft = MAX_TRANSACTION_CHANGES / ITEMS_PER_STEP;
+  const maxLookups = store.uniqueLookups + MAX_UNIQUE_LOOKUPS;
   const checkSize = (): void => {
+    if (store.uniqueLookups > maxLookups)
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        `a transaction can add ${MAX_UNIQUE_LOOKUPS} values to unique indexes; divide it`,
+      );
     if (stepsLeft >= 0 && store.uncommittedChanges <= MAX_TRANSACTION_CHANGES) return;
     const limit = `a transaction can change ${MAX_TRANSACTION_CHANGES} keys, elements and fields`;
     throw new MerganserError('BAD_ARGUMENT', `${limit}; divide it, or delete large keys by themselves`);

@@ -6,11 +6,18 @@
  * Example: 10,000 queries have the conditions `state` = "queued" and `agent` = a name. The first one gets `state` as
  * its anchor, all others `agent`. So a queued document is tested against at most two of them.
  */
+import type { Steps } from '../../base/steps.js';
 import type { Value } from '../../base/value.js';
 import type { Documents } from './documents.js';
 import type { Field } from './field.js';
 import type { Filter } from './query.js';
 import { RangeSet } from './range-set.js';
+import { compareValues } from './value-order.js';
+
+/** Adding this many queries to a set takes as long as reading a small document. */
+export const QUERIES_PER_READ = 16;
+/** The elements of a longer array are not looked up among the ranges one by one. */
+const MAX_SHORT_ARRAY = 64;
 
 /** The queries whose anchor is a condition on one field. */
 interface Anchored<Q> {
@@ -58,17 +65,51 @@ export class Anchors<Q> {
     };
   }
 
-  /** Adds the queries whose anchor a visible document fulfils to `queries`. */
-  collect(document: number, queries: Set<Q>): void {
-    for (const { field, byValue, byRange } of this.#byField.values()) {
-      const value = this.#documents.valueOf(document, field);
-      const values = !field.isList ? [value] : Array.isArray(value) ? (value as readonly Value[]) : [];
-      for (const each of values) {
-        for (const query of byValue.get(each) ?? []) queries.add(query);
-        byRange.visit(each, (query) => queries.add(query));
-      }
+  /**
+   * Adds the queries whose anchor a visible document fulfils to `queries`, and perhaps others. Counts the work in
+   * `extraReads`. It may omit queries that are added during a pause. The caller must not continue it once the document
+   * is no longer visible.
+   */
+  *collect(document: number, queries: Set<Q>): Steps<void> {
+    const documents = this.#documents;
+    let added = 0;
+    const add = (query: Q): void => {
+      queries.add(query);
+      if (++added % QUERIES_PER_READ === 0) documents.extraReads++;
+    };
+    // New fields come last. They are left out, so that they cannot keep this loop from ending.
+    let fieldsLeft = this.#byField.size;
+    for (const anchored of this.#byField.values()) {
+      if (fieldsLeft-- === 0) break;
+      this.#visit(document, anchored, add);
+      documents.extraReads++;
+      yield;
     }
-    for (const query of this.#unconditional) queries.add(query);
+    this.#unconditional.forEach(add);
+  }
+
+  /** Has no pause, because a paused step in each collection could fill the memory with decoded arrays. */
+  #visit(document: number, { field, byValue, byRange }: Anchored<Q>, visit: (query: Q) => void): void {
+    const value = this.#documents.valueOf(document, field);
+    const values = !field.isList ? [value] : Array.isArray(value) ? (value as readonly Value[]) : [];
+    if (values.length <= MAX_SHORT_ARRAY) {
+      for (const each of values) {
+        byValue.get(each)?.forEach(visit);
+        byRange.visit(each, visit);
+      }
+      return;
+    }
+    // Visits a query once instead of once per element. Any range between the extremes may contain an element.
+    const equal = new Set<Set<Q> | undefined>();
+    let [lowest] = values;
+    let highest = lowest;
+    for (const each of values) {
+      equal.add(byValue.get(each));
+      if (compareValues(each, lowest) < 0) lowest = each;
+      else if (compareValues(each, highest) > 0) highest = each;
+    }
+    for (const queries of equal) queries?.forEach(visit);
+    byRange.visitBetween(lowest, highest, visit);
   }
 
   #choose(filters: readonly Filter[]): Filter | undefined {

@@ -26,7 +26,7 @@
  *   `run`              the node, in each step        a millisecond or two of changes, or of the scan
  *   `catchUp`          a query in steps              all changes, in steps
  *   `search`           every query                   all remaining changes, and the scan if little of it is left
- *   `listIfSmall`      a query that cannot wait      the scan, unless it finds many documents
+ *   `listIfSmall`      a query that cannot wait      the scan, unless it is long and finds many documents
  *   `build`            `buildIndexes`                everything
  *   `completeIndex`    a write with a unique value   all remaining changes, and the scan if that index needs it
  *
@@ -42,7 +42,7 @@ import { CONTESTED, NO_CELL, NO_PARENT } from '../cells.js';
 import { ChangesReader } from '../changes-reader.js';
 import { Documents } from './documents.js';
 import { parseField } from './field.js';
-import { type Follower, Followers } from './followers.js';
+import { COMPARED_PER_STEP, type Follower, Followers } from './followers.js';
 import { Homes } from './homes.js';
 import type { CheckedQuery } from './query.js';
 import { LiveQueries, type Report } from './live-queries.js';
@@ -58,6 +58,10 @@ const COLLECTION_PREFIX_WORD = 0x6c6f6300;
 const CELLS_PER_STEP = 1024;
 /** A query completes the indexes itself if at most this many cells are left to scan. */
 const CELLS_PER_QUERY = 32 * CELLS_PER_STEP;
+/** It leaves the rest to the background once large values and many indexes have added this much work (`extraReads`). */
+const EXTRA_READS_PER_QUERY = 8 * CELLS_PER_STEP;
+/** The work for a cell includes updating this many indexes. Each further one counts as an extra read. */
+const INDEXES_PER_CELL = 2;
 /** A query in steps gives up pausing after so many steps that have not reduced the backlog of changes. */
 const MAX_STEPS_IN_VAIN = 4096;
 /** The index entries of so many changed cells are loaded together. For fewer than the minimum it does not pay. */
@@ -71,6 +75,8 @@ const NO_SCAN = Number.POSITIVE_INFINITY;
 export class Catalog {
   readonly documents: Documents;
   readonly homes: Homes;
+  /** Counts the values that writes have looked up in unique indexes (unique.ts). */
+  uniqueLookups = 0;
   readonly #access: Access;
   readonly #collections = new ListedCollections();
   readonly #memberships = new Memberships(this.#collections);
@@ -89,6 +95,12 @@ export class Catalog {
   #scanned: (readonly [ListedCollection, readonly ValueIndex[]])[] = [];
   /** The collections that wait for the next scan, because they or their indexes are new. */
   readonly #toScan = new Set<ListedCollection>();
+  /** The extra reads that `#finishScanIfShort` may still spend. They are renewed when no scan is left. */
+  #extraReadsForScan = EXTRA_READS_PER_QUERY;
+  /** Whether changes are left, and the last ones took much longer than their number suggests. */
+  #hasCostlyChanges = false;
+  /** Chooses the collection whose followers are compared first. */
+  #notifyCount = 0;
   /** Number of changed cells that the last `notify` has left unexamined. */
   #backlogAtNotify = 0;
   readonly #changedPolicies = new Set<string>();
@@ -128,13 +140,18 @@ export class Catalog {
 
   /**
    * Lists a collection for a query that cannot wait for the background. Scanning the cells of other keys is fast, so it
-   * gives up only if the collection itself is large. Waits until large frames are merged.
+   * gives up only if the collection itself is large. If few cells are left to scan, it also completes the indexes.
+   * Waits until large frames are merged.
    */
   *listIfSmall(name: string): Steps<void> {
     for (;;) {
       while (this.#access.replica.overlay !== undefined) yield LATER;
       const collection = this.#use(name);
-      if (collection.isComplete || collection.size > MAX_SMALL_COLLECTION) return;
+      this.#readPolicies();
+      const isDone = this.#hasFewCellsToScan
+        ? collection.isComplete && !collection.hasUnbuiltIndex
+        : collection.isComplete || collection.size > MAX_SMALL_COLLECTION;
+      if (isDone) return;
       this.#scanCells(CELLS_PER_STEP);
       yield;
     }
@@ -142,7 +159,7 @@ export class Catalog {
 
   /** Like `listIfSmall`, at once. */
   listNowIfSmall(name: string): void {
-    if (this.#use(name).isComplete) return;
+    if (this.#use(name).isComplete && !this.isBuilding) return;
     this.#access.replica.finishMerging();
     finish(this.listIfSmall(name));
   }
@@ -164,7 +181,7 @@ export class Catalog {
   hasWorkForUnique(name: string): boolean {
     const { unique } = this.policyOf(name);
     if (unique === undefined) return false;
-    return this.isBehind || this.isIndexingArrays || !this.#hasBuilt(name, unique);
+    return this.isBehind || this.#hasCostlyChanges || this.isIndexingArrays || !this.#hasBuilt(name, unique);
   }
 
   /** Waits until `completeIndex` is quick for the unique indexes of the collection. */
@@ -205,6 +222,8 @@ export class Catalog {
   /** Begins to list the documents of a collection, unless that was done. Returns whether all of them are listed. */
   #ensureListing(name: string): boolean {
     const collection = this.#use(name);
+    // Otherwise `search` would begin the new indexes, and add their long arrays without a pause.
+    this.#readPolicies();
     this.#finishScanIfShort();
     return collection.isComplete;
   }
@@ -318,8 +337,19 @@ export class Catalog {
       }
     }
     // After the watchers, whose reports examine changes of all collections, for which no further step would come.
-    for (const { followers } of collections) followers?.notify();
+    this.#notifyFollowers(collections.flatMap(({ followers }) => followers ?? []));
     if (errors.length > 0) throw errors[0];
+  }
+
+  /** All collections share the work of a step, and take turns at using it first. */
+  #notifyFollowers(all: readonly Followers[]): void {
+    const busy = all.filter(({ hasWork }) => hasWork);
+    for (const followers of all) if (!followers.hasWork) followers.notify(0);
+    const first = this.#notifyCount++ % Math.max(1, busy.length);
+    const end = this.documents.extraReads + COMPARED_PER_STEP;
+    for (const followers of [...busy.slice(first), ...busy.slice(0, first)])
+      followers.notify(Math.max(0, end - this.documents.extraReads));
+    if (all.some(({ hasWork }) => hasWork)) this.#access.replica.changes.requestStep();
   }
 
   /** Takes several rounds for large values, because `#examineChanges` counts each of them as several cells. */
@@ -394,10 +424,17 @@ export class Catalog {
 
   /** Completes new collections and indexes, if there are any, and if that takes only a few milliseconds. */
   #finishScanIfShort(): void {
-    const { cells, overlay } = this.#access.replica;
-    if (overlay !== undefined) return;
-    while (this.#nextCell !== NO_SCAN && cells.end - this.#nextCell <= CELLS_PER_QUERY)
-      this.#scanCells(Number.POSITIVE_INFINITY);
+    if (this.#access.replica.overlay !== undefined) return;
+    while (this.#hasFewCellsToScan && this.#extraReadsForScan > 0) {
+      const { extraReads } = this.documents;
+      this.#scanCells(CELLS_PER_STEP);
+      if (this.#nextCell !== NO_SCAN) this.#extraReadsForScan -= this.documents.extraReads - extraReads;
+    }
+  }
+
+  /** Whether a scan is running, and near its end. */
+  get #hasFewCellsToScan(): boolean {
+    return this.#nextCell !== NO_SCAN && this.#access.replica.cells.end - this.#nextCell <= CELLS_PER_QUERY;
   }
 
   // Policies.
@@ -449,6 +486,7 @@ export class Catalog {
     let examined = NO_CELL;
     // A large value counts as several cells.
     const extraReadsAtStart = this.documents.extraReads;
+    this.#hasCostlyChanges = false;
     for (let done = 0; done + this.documents.extraReads - extraReadsAtStart < maxCells; done++) {
       const cell = this.#changedCells.next();
       if (cell === undefined) return false;
@@ -468,6 +506,7 @@ export class Catalog {
         examined = key;
       }
     }
+    this.#hasCostlyChanges = this.documents.extraReads - extraReadsAtStart > maxCells / 2;
     return true;
   }
 
@@ -482,10 +521,11 @@ export class Catalog {
     // Word 1 of the key has the first four bytes of the field's name. Another field with the same four bytes causes a
     // needless update, but no wrong one.
     const nameStart = this.#access.replica.cells.keyWord(fieldCell, 1);
-    for (let i = 0; i < allIndexes.length; i++) {
+    for (let i = 0, updated = 0; i < allIndexes.length; i++) {
       const index = allIndexes[i] as ValueIndex;
       const field = index.firstFieldWith(nameStart);
       if (field === NO_FIELD) continue;
+      if (++updated > INDEXES_PER_CELL) this.documents.extraReads++;
       index.putFrom(document, field, this.documents);
       if (index.isUnfinished) this.#unfinished.add(index);
     }
@@ -546,6 +586,7 @@ export class Catalog {
       collection.indexes = collection.allIndexes.filter((index) => indexes.includes(index));
     }
     this.#nextCell = this.#toScan.size > 0 ? FIRST_CELL : NO_SCAN;
+    if (this.#nextCell === NO_SCAN) this.#extraReadsForScan = EXTRA_READS_PER_QUERY;
   }
 
   /** Updates a key that has changed in its collection and the indexes, and informs the live queries. */
@@ -588,6 +629,7 @@ export class Catalog {
       collection.size++;
       this.#memberships.setListed(document, collection);
     }
+    this.documents.extraReads += Math.max(0, collection.allIndexes.length - INDEXES_PER_CELL);
     for (const index of collection.allIndexes) {
       index.put(document, this.documents);
       if (index.isUnfinished) this.#unfinished.add(index);

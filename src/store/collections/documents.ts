@@ -30,6 +30,8 @@ const STAMPS = 2 ** 45;
 
 /** Reading this many bytes of a value takes as long as reading a small document. */
 const BYTES_PER_READ = 256;
+/** The same for the elements of a set. */
+const ELEMENTS_PER_READ = 8;
 
 const MAX_CACHED = 16_384;
 const MAX_CACHED_CHARACTERS = 256;
@@ -67,7 +69,10 @@ export class Documents {
   #refused = 0;
   readonly #names: FieldNames;
   readonly #primitive = new EncodedPrimitive();
-  /** Counts the work on large values, in reads of small documents. Queries pause earlier if it grows. */
+  /**
+   * Counts the work on large values, many indexes and live queries, in reads of small documents. Work in steps pauses
+   * earlier if it grows.
+   */
   extraReads = 0;
 
   constructor(access: Access) {
@@ -158,6 +163,7 @@ export class Documents {
 
   #fieldOf(handle: MapHandle, name: string): LazyValue | undefined {
     const value = handle.type(name) === 'register' ? handle.getInSteps(name) : handle.get(name);
+    if (Array.isArray(value)) this.extraReads += Math.floor(value.length / ELEMENTS_PER_READ);
     return this.#counted(value as LazyValue | undefined);
   }
 

@@ -4,7 +4,7 @@
  */
 import { describeValue } from '../../base/argument.js';
 import { checkName } from '../../base/element.js';
-import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
+import { fieldOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
 import type { LazyValue, Value } from '../../base/value.js';
@@ -98,12 +98,8 @@ export function valueWithin({ path, isList }: Field, value: LazyValue | undefine
 function partOf(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   if (!EncodedValue.is(value)) return Object.hasOwn(value, name) ? Reflect.get(value, name) : undefined;
-  const fields = fieldsOf(value);
-  if (fields === undefined) return partOf(value.isNested ? [...(itemsOf(value) ?? [])] : value.decode(), name);
-  let part: unknown;
-  // If a name is repeated, the last field counts, as in a decoded object.
-  for (const [each, field] of fields) if (each === name) part = field;
-  return part;
+  if (value.isObject) return fieldOf(value, name);
+  return partOf(value.isNested ? [...(itemsOf(value) ?? [])] : value.decode(), name);
 }
 
 function comparable(value: unknown): Value {

@@ -10,15 +10,24 @@
  * Example: a read of `state` = "queued" finds the document `a`, which was created a moment ago. Then `a` gets another
  * state, still before the next `notify`. The follower is notified, because it knows that the read has found `a`.
  *
+ * Comparing the changed documents with many queries can take several calls of `notify`. The followers are notified at
+ * the end of such a *comparison*, so that each reads only once. Documents that change meanwhile wait for the next one.
+ *
  * Cost: about 100 bytes per query and document that it tracks.
  */
-import { Anchors } from './anchors.js';
+import type { Steps } from '../../base/steps.js';
+import { NO_CELL } from '../cells.js';
+import { Anchors, QUERIES_PER_READ } from './anchors.js';
 import type { Documents } from './documents.js';
 import type { CheckedQuery } from './query.js';
 import { compareValues } from './value-order.js';
 
 /** Tracking this many documents takes about a millisecond. */
 const MAX_TRACKED = 4096;
+/** The work of comparisons in one step, in reads of small documents (`Documents.extraReads`): a few milliseconds. */
+export const COMPARED_PER_STEP = 4096;
+/** Each new change allows this much further work, so that comparisons keep up with any number of writes. */
+const READS_PER_CHANGE = 8;
 
 /** A read in steps, which adds the documents that it finds to `found`, in the order of the query. */
 type Read<Y, R> = (found: number[]) => Generator<Y, R, undefined>;
@@ -28,7 +37,7 @@ export interface Follower {
   readonly followsAll: () => boolean;
   /** Runs a read of the result, and follows the documents that it finds; all documents if it finds more than `max`. */
   readonly track: <Y, R>(read: Read<Y, R>, max?: number) => Generator<Y, R, undefined>;
-  /** Notifies the followers of the collection now. Returns false if there were too many changes to examine all. */
+  /** Notifies the followers of the collection now. Returns false if there were too many changes to compare all. */
   readonly catchUp: () => boolean;
   readonly end: () => void;
 }
@@ -49,12 +58,19 @@ export class Followers {
   readonly #anchors: Anchors<Followed>;
   readonly #byDocument = new Map<number, Set<Followed>>();
   readonly #followingAll = new Set<Followed>();
-  /** Documents that may have changed since the last call of `notify`. */
+  /** Documents that may have changed since they were last compared. */
   readonly #noted = new Set<number>();
   readonly #toNotify = new Set<Followed>();
   /** Whether any document was noted or released since the last call of `notify`. */
   #hasChange = false;
-  /** Counts the calls of `notify` with changes. */
+  /** The comparison that has paused, and the document that it has reached. */
+  #comparison: Steps<void> | undefined;
+  #compared: number = NO_CELL;
+  /** The work that the changes since the last call of `notify` allow. */
+  #readsForChanges = 0;
+  /** The value of `extraReads` at which the comparison pauses. */
+  #pauseAt = 0;
+  /** Counts the calls of `notify` with changes or a comparison. */
   #round = 0;
   /** The number of running reads, and the documents that have changed meanwhile, each with its last round. */
   #reads = 0;
@@ -71,6 +87,11 @@ export class Followers {
     return this.#anchors.isEmpty;
   }
 
+  /** Whether `notify` has documents to compare. */
+  get hasWork(): boolean {
+    return this.#comparison !== undefined || this.#noted.size > 0;
+  }
+
   /** Calls `changed` if the result may differ from that of the last read: on `notify`, or at the end of a read. */
   add(query: CheckedQuery, changed: () => void): Follower {
     const followed: Followed = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
@@ -81,8 +102,8 @@ export class Followers {
       track: (read, max = MAX_TRACKED) => this.#track(followed, read, max),
       catchUp: () => {
         const areAllNoted = this.#noteChanges();
-        this.notify();
-        return areAllNoted;
+        this.notify(COMPARED_PER_STEP);
+        return areAllNoted && !this.hasWork;
       },
       end: () => {
         followed.hasEnded = true;
@@ -90,6 +111,9 @@ export class Followers {
         this.#replaceDocuments(followed, []);
         this.#followingAll.delete(followed);
         this.#toNotify.delete(followed);
+        if (!this.isEmpty) return;
+        this.#comparison = undefined;
+        this.#noted.clear();
       },
     };
   }
@@ -97,38 +121,71 @@ export class Followers {
   /** Notes a document that may have changed. */
   note(document: number): void {
     if (this.isEmpty) return;
-    this.#noted.add(document);
+    const { size } = this.#noted;
+    if (this.#noted.add(document).size > size) this.#readsForChanges += READS_PER_CHANGE;
     this.#hasChange = true;
   }
 
   /** Must be called before the cell of a deleted document is released. */
   forget(document: number): void {
     this.#noted.delete(document);
+    if (this.#compared === document) this.#compared = NO_CELL;
     this.#hasChange = true;
     if (this.#reads > 0) this.#changedDuringReads.set(document, this.#round + 1);
     for (const followed of this.#byDocument.get(document) ?? []) this.#toNotify.add(followed);
   }
 
-  /** Calls the followers whose result may have changed. */
-  notify(): void {
-    if (this.#hasChange) {
-      this.#hasChange = false;
-      this.#round++;
-      for (const followed of this.#followingAll) this.#toNotify.add(followed);
-      for (const document of this.#noted) this.#compare(document);
-      this.#noted.clear();
+  /**
+   * Calls the followers whose result may have changed, unless the comparison pauses before its end.
+   * @param reads the work after which it pauses, in addition to that for new changes
+   */
+  notify(reads: number): void {
+    if (this.#hasChange || this.hasWork) this.#round++;
+    if (this.#hasChange) for (const followed of this.#followingAll) this.#toNotify.add(followed);
+    this.#hasChange = false;
+    this.#pauseAt = this.#documents.extraReads + reads + this.#readsForChanges;
+    this.#readsForChanges = 0;
+    if (this.hasWork) {
+      this.#comparison ??= this.#compareNoted();
+      if (this.#comparison.next().done !== true) return;
+      this.#comparison = undefined;
     }
     for (const followed of Array.from(this.#toNotify)) if (this.#toNotify.delete(followed)) followed.changed();
   }
 
-  #compare(document: number): void {
+  /** Compares the documents that are noted now. One that changes during a pause is noted and compared again. */
+  *#compareNoted(): Steps<void> {
+    const documents = this.#documents;
+    let left = this.#noted.size;
+    for (const document of this.#noted) {
+      if (left-- === 0) return;
+      this.#noted.delete(document);
+      this.#compared = document;
+      for (const _ of this.#compare(document)) {
+        if (documents.extraReads < this.#pauseAt) continue;
+        yield;
+        if (this.#compared !== document || !documents.isShown(document)) break;
+      }
+      if (left > 0 && ++documents.extraReads >= this.#pauseAt) yield;
+    }
+  }
+
+  /** Yields wherever the comparison can pause. */
+  *#compare(document: number): Steps<void> {
+    const documents = this.#documents;
     if (this.#reads > 0) this.#changedDuringReads.set(document, this.#round);
-    for (const followed of this.#byDocument.get(document) ?? []) this.#toNotify.add(followed);
-    if (!this.#documents.isShown(document)) return;
+    const tracking = this.#byDocument.get(document);
+    for (const followed of tracking ?? []) this.#toNotify.add(followed);
+    documents.extraReads += Math.floor((tracking?.size ?? 0) / QUERIES_PER_READ);
+    if (!documents.isShown(document)) return;
     const candidates = new Set<Followed>();
-    this.#anchors.collect(document, candidates);
-    for (const followed of candidates)
-      if (!this.#toNotify.has(followed) && this.#mayEnter(document, followed)) this.#toNotify.add(followed);
+    yield* this.#anchors.collect(document, candidates);
+    for (const followed of candidates) {
+      if (followed.hasEnded || this.#toNotify.has(followed)) continue;
+      if (this.#mayEnter(document, followed)) this.#toNotify.add(followed);
+      documents.extraReads += followed.query.filters.length;
+      yield;
+    }
   }
 
   /** Whether a document fulfils the conditions, and does not come after the end of a full result. */

@@ -15,6 +15,7 @@
  * Invariant: each report leads to a result that the query has really had, so it never contains part of a transaction.
  * Cost: about 100 bytes per query and document that it has.
  */
+import { finish } from '../../base/steps.js';
 import { Anchors } from './anchors.js';
 import type { Documents, Fields } from './documents.js';
 import type { CheckedQuery } from './query.js';
@@ -168,7 +169,7 @@ export class LiveQueries {
       // The changes feed can name a document twice for one change.
       if (reported?.stamp === stamp) return;
       if (reported !== undefined) reported.stamp = stamp;
-      this.#anchors.collect(document, candidates);
+      finish(this.#anchors.collect(document, candidates));
     }
     for (const live of candidates) {
       const fits = isShown && this.#documents.matches(document, live.query.filters);

@@ -47,13 +47,18 @@ export class RangeSet<T> {
 
   /** Visits the items of all ranges that contain the value, and of some that end or begin exactly there. */
   visit(value: Value | undefined, visit: (item: T) => void): void {
-    const end = this.#countBeginning(value);
+    this.visitBetween(value, value, visit);
+  }
+
+  /** Like `visit`, for the ranges that contain any value from `first` to `last`. */
+  visitBetween(first: Value | undefined, last: Value | undefined, visit: (item: T) => void): void {
+    const end = this.#countBeginning(last);
     const highest = (this.#highest ??= this.#findHighest());
     for (let from = 0; from < end; from += BLOCK_SIZE) {
-      if (compareValues(highest[from / BLOCK_SIZE], value) < 0) continue;
+      if (compareValues(highest[from / BLOCK_SIZE], first) < 0) continue;
       for (let i = from; i < Math.min(from + BLOCK_SIZE, end); i++) {
         const { high, item } = this.#entries[i] as Entry<T>;
-        if (compareValues(high, value) >= 0) visit(item);
+        if (compareValues(high, first) >= 0) visit(item);
       }
     }
   }

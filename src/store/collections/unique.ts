@@ -14,6 +14,7 @@
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
+import { MAX_UNIQUE_LOOKUPS } from '../../base/limits.js';
 import { isWellFormed } from '../../base/text.js';
 import { toStorable, type Value } from '../../base/value.js';
 import { NO_CELL } from '../cells.js';
@@ -44,18 +45,21 @@ type IndexKey = readonly Value[];
 /** All elements of an array are looked up in one step. */
 const MAX_ELEMENTS = 1000;
 
-/** Errors: UNIQUE_VIOLATION; BAD_VALUE for a value that `findUnique` could not look up. */
+/** Errors: UNIQUE_VIOLATION; BAD_VALUE for too many values, or one that `findUnique` could not look up. */
 export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], write: PlannedWrite): void {
   const { documents } = catalog;
   const { collection, fields: written, keepsOthers } = write;
   const document = documents.find(write.key);
   const isWritten = ({ path: [name] }: Field): boolean => !keepsOthers || Object.hasOwn(written, name);
+  const maxLookups = catalog.uniqueLookups + MAX_UNIQUE_LOOKUPS;
   for (const names of unique) {
     const fields = names.map(parseField);
     if (!fields.some(isWritten)) continue;
     const before = fields.map((field) => (document === NO_CELL ? undefined : documents.valueOf(document, field)));
     const after = fields.map((field, i) => (isWritten(field) ? valueIn(written, field) : before[i]));
     for (const key of addedKeys(fields, before, after)) {
+      if (++catalog.uniqueLookups > maxLookups)
+        throw new MerganserError('BAD_VALUE', `a write can add at most ${MAX_UNIQUE_LOOKUPS} values to unique indexes`);
       const index = catalog.completeIndex(collection, names);
       if (index?.visit(key, undefined, false, (other) => other === document || !documents.isShown(other)) !== false)
         continue;

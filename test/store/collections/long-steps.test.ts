@@ -1,0 +1,171 @@
+/** Work on collections that could keep other clients waiting. These tests count the work of a step. */
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Reader } from '../../../src/base/bytes.js';
+import { listAll } from '../../../src/base/steps.js';
+import type { AnyDocument, Collection } from '../../../src/store/collections/collection.js';
+import { Documents } from '../../../src/store/collections/documents.js';
+import type { Query } from '../../../src/store/collections/query.js';
+import { ValueIndex } from '../../../src/store/collections/value-index.js';
+import type { Engine } from '../../../src/store/engine.js';
+import { code } from '../../error-code.js';
+import { aClient, aNode, urlOf } from '../../node/nodes.js';
+import { store } from '../a-store.js';
+
+afterEach(() => void vi.restoreAllMocks());
+
+function times<T>(length: number, item: (i: number) => T): T[] {
+  return Array.from({ length }, (_, i) => item(i));
+}
+
+describe('the live queries of clients', () => {
+  /** Follows a query, and reads it once. */
+  function follow(collection: Collection, query: Query<AnyDocument>) {
+    const changed = vi.fn<() => void>();
+    const follower = collection.follow(query, changed);
+    listAll(collection.findInSteps(query, follower));
+    return { changed, follower };
+  }
+
+  /** Runs steps while the store requests them. Returns the most fields that one of them has read. */
+  function runSteps(db: Engine): number {
+    const reads = vi.spyOn(Documents.prototype, 'valueOf');
+    const requests = vi.spyOn(db.replica.changes, 'requestStep');
+    let most = 0;
+    do {
+      reads.mockClear();
+      requests.mockClear();
+      db.notifyWatchers();
+      most = Math.max(most, reads.mock.calls.length);
+    } while (requests.mock.calls.length > 0);
+    return most;
+  }
+
+  /** A document so large that a step compares it with only a few queries. */
+  const LARGE = { state: 'queued', text: 'x'.repeat(200_000) };
+  const ofLarge = (i: number): Query<AnyDocument> => ({ state: 'queued', text: { lt: `a${i}` } });
+
+  it.each([
+    ['the same anchor', (i: number) => ({ state: 'queued', at: { gt: 1000 + i } })],
+    ['different fields', (i: number) => ({ [`f${i}`]: 1 })],
+  ])('are compared with many documents in several steps: %s', (_, queryOf) => {
+    const db = store();
+    const calls = db.collection('calls');
+    const others = times(200, (i) => follow(calls, queryOf(i)));
+    const matching = [follow(calls, { at: 99 }), follow(calls, { state: 'queued' })];
+    for (let at = 0; at < 100; at++) calls.set(`${at}`, { state: 'queued', at });
+    expect(runSteps(db)).toBeLessThan(6000);
+    for (const { changed } of matching) expect(changed).toHaveBeenCalledOnce();
+    expect(others.filter(({ changed }) => changed.mock.calls.length > 0)).toEqual([]);
+  });
+
+  it('are compared with large documents in several steps, in all collections together', () => {
+    const db = store();
+    const collections = times(4, (i) => db.collection(`c${i}`));
+    const matching = collections.map((collection) => {
+      times(30, (i) => follow(collection, ofLarge(i)));
+      return follow(collection, { state: 'queued', text: { gt: 'a' } });
+    });
+    for (const collection of collections) collection.set('x', LARGE);
+    expect(runSteps(db)).toBeLessThan(30);
+    for (const { changed } of matching) expect(changed).toHaveBeenCalledOnce();
+  });
+
+  it('are found by any element of a long array', () => {
+    const db = store();
+    const calls = db.collection('calls');
+    const conditions = [7, 'a', { lt: 1 }, { gt: 50, lt: 52 }, { startsWith: 'a' }, 7.5, { gt: 100 }, { gt: 'a' }];
+    const followed = conditions.map((condition) => follow(calls, { 'tags[]': condition }));
+    calls.set('x', { tags: [5, {}, 'a', null, ...times(100, (i) => i)] });
+    runSteps(db);
+    expect(followed.map(({ changed }) => changed.mock.calls.length)).toEqual([1, 1, 1, 1, 1, 0, 0, 0]);
+  });
+
+  it('are not up to date during a pause, and one that ends meanwhile is not notified', () => {
+    const db = store();
+    const calls = db.collection('calls');
+    times(30, (i) => follow(calls, ofLarge(i)));
+    const { changed, follower } = follow(calls, { state: 'queued' });
+    calls.set('x', LARGE);
+    expect(follower.catchUp()).toBe(false);
+    follower.end();
+    runSteps(db);
+    expect(changed).not.toHaveBeenCalled();
+  });
+
+  it('notice a document that changes during their read, while its comparison waits', () => {
+    const db = store();
+    const calls = db.collection('calls');
+    times(30, (i) => follow(calls, ofLarge(i)));
+    calls.set('large', LARGE);
+    calls.set('x', { state: 'held' });
+    db.notifyWatchers();
+    const changed = vi.fn<() => void>();
+    const follower = calls.follow({ state: 'held' }, changed);
+    const read = calls.findInSteps({ state: 'held' }, follower);
+    expect(read.next().value).toHaveLength(1);
+    calls.set('x', { state: 'up' });
+    runSteps(db);
+    changed.mockClear();
+    read.next();
+    expect(changed).toHaveBeenCalledOnce();
+  });
+});
+
+describe('new indexes in a small node', () => {
+  it.each([
+    ['long arrays', ['tags[]'], { tags: times(200, (i) => i) }],
+    ['many indexes', times(64, (i) => `f${i}`), { f0: 1 }],
+  ])('are built in steps for a client, and at once for an embedded query: %s', (_, indexes, doc) => {
+    const collection = store().collection('c');
+    for (let i = 0; i < 300; i++) collection.set(`${i}`, doc);
+    collection.count();
+    collection.configure({ indexes });
+    const puts = vi.spyOn(ValueIndex.prototype, 'put');
+    for (let i = 0; i < 5; i++) collection.countInSteps().next();
+    expect(puts.mock.calls.length).toBeLessThan(150 * indexes.length);
+    puts.mockRestore();
+    expect(collection.explain({ [indexes[0] as string]: 1 }).index).toEqual([indexes[0]]);
+  });
+});
+
+describe('unique values', () => {
+  it('wait for a backlog of few documents with many index entries', () => {
+    const db = store();
+    const users = db.collection('users', { unique: ['email'], indexes: ['tags[]'] });
+    users.buildIndexes();
+    for (let i = 0; i < 30; i++) users.set(`${i}`, { tags: times(200, (tag) => tag) });
+    db.updateIndexes();
+    expect(users.prepareWriteInSteps()).toBeDefined();
+    users.count();
+    expect(users.prepareWriteInSteps()).toBeUndefined();
+  });
+
+  it('are limited for a write, in all indexes together', () => {
+    const users = store().collection('users', { unique: times(11, (i) => ['phones[]', `f${i}`]) });
+    const doc = { phones: times(1000, (i) => i), ...Object.fromEntries(times(10, (i) => [`f${i}`, 1])) };
+    expect(code(() => users.set('u', { ...doc, f10: 1 }))).toBe('BAD_VALUE');
+    users.set('u', doc);
+  });
+
+  it('are limited for the transaction of a client', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    await db.collection('users').configure({ unique: ['phones[]'] });
+    const write = (users: number): Promise<unknown> =>
+      db.transaction((tx) => {
+        for (let i = 0; i < users; i++)
+          tx.collection('users').set(`${i}`, { phones: times(1000, (j) => 1000 * i + j) });
+      });
+    await expect(write(11)).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
+    expect(await db.collection('users').count()).toBe(0);
+    await write(10);
+  });
+});
+
+it('a path into a large object decodes none of its other fields', () => {
+  const collection = store().collection('c');
+  const others = Object.fromEntries(times(1000, (i) => [`k${i}`, { i }]));
+  collection.set('x', { o: { ...others, größe: { cm: 5 }, '': 1 } });
+  const names = vi.spyOn(Reader.prototype, 'string');
+  expect(collection.count({ 'o.k7.i': 7, 'o.größe.cm': 5, 'o.k': null })).toBe(1);
+  expect(names.mock.calls.length).toBeLessThan(10);
+});
