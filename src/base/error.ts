@@ -22,7 +22,7 @@ export const ERRORS = {
   TYPE_TAKEN:
     'A data type cannot be registered, because its name, its tag or the code of a method is in use or reserved. Choose others.',
   CONFIG_CONFLICT:
-    'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl. Use the same settings in every region. After a deletion, a bounded counter can get new bounds; the other settings of a key never change.',
+    'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl or too many indexes. Use the same settings in every region. After a deletion, a bounded counter can get new bounds; the other settings of a key never change.',
   KEY_IN_IMPORT:
     'This node is writing the key in parts, for an import or a copy, so the command changed nothing. Repeat it when the key is complete.',
   MISSING_INDEX:
@@ -92,7 +92,7 @@ export const ERRORS = {
   TOO_MANY_SESSIONS:
     'The access token has more sessions with `exactlyOnce` at this node than its limit. Close clients that are not used any more, give each service a token of its own, or connect without `exactlyOnce`. The client tries again by itself: a session whose client was lost ends after an hour.',
   TOO_MANY_SUBSCRIPTIONS:
-    'The connection holds more subscriptions than its limit. Close some, or use another connection.',
+    'The connection holds more subscriptions than its limit, or too many collections of the node have live queries. Close some, or use another connection.',
   ADDRESS_IN_USE: 'Another process listens on the address. Stop it, or choose another address with --listen HOST:PORT.',
   ORIGIN_REFUSED:
     'A web page of another origin tried to connect. Allow its origin with --allow-origin, or serve the page from this node.',

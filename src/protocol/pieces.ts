@@ -6,6 +6,10 @@ import { Writer } from '../base/bytes.js';
 
 export type Pieces = readonly Uint8Array[];
 
+export function bytesOf(pieces: Pieces): number {
+  return pieces.reduce((sum, { length }) => sum + length, 0);
+}
+
 /** The usual length of a piece. */
 export const PIECE_BYTES: number = 64 << 10;
 

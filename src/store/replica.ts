@@ -172,6 +172,8 @@ export class Replica {
   isActorOnDisk = false;
   /** Called from time to time while a frame is decoded. Errors: OUT_OF_MEMORY. */
   checkMemory: () => void = () => undefined;
+  /** Whether this node has no memory for writes of its clients. Unlike the check of a write, it evicts nothing. */
+  isMemoryFull: () => boolean = () => false;
   /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */
   isInTransfer: (cell: number) => boolean = () => false;
 

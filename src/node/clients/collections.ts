@@ -65,7 +65,7 @@ export function* readSnapshotCollection(view: SnapshotView, operation: Operation
   return operation.code === Op.store.count ? found.length : found;
 }
 
-/** Follows the query of a read (`Collection.follow`). Errors: BAD_ARGUMENT, MALFORMED_MESSAGE. */
+/** Follows the query of a read. Errors: those of `Collection.follow`; MALFORMED_MESSAGE. */
 export function followCollection(store: Engine, operation: Operation, changed: () => void): Follower {
   const { name, query = {} } = readCollectionOperand(operation);
   return store.collection(name).follow(query, changed);

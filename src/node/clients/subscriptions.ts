@@ -8,7 +8,7 @@
 import { MerganserError } from '../../base/error.js';
 import { MAX_SUBSCRIPTIONS } from '../../base/limits.js';
 import type { AnswerWriter } from '../../protocol/answer.js';
-import type { Pieces } from '../../protocol/pieces.js';
+import { bytesOf, type Pieces } from '../../protocol/pieces.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { Target } from './target.js';
 import type { Topic, Topics } from './topics.js';
@@ -114,8 +114,4 @@ export class Subscriptions {
     if (value instanceof MerganserError) this.#answers.subscriptionInterrupted(id, value.code, value.message);
     else this.#answers.subscriptionValue(id, value);
   }
-}
-
-function bytesOf(pieces: Pieces): number {
-  return pieces.reduce((sum, { length }) => sum + length, 0);
 }

@@ -4,7 +4,8 @@
  * `calls`. After an increment, the node reads and encodes the value once, and sends it a thousand times.
  *
  * A failing read does not end a subscription, because its cause can disappear: a conflicting type can be deleted, and a
- * list that is too long can become shorter. Subscribers receive the error, and the value once it can be read again.
+ * list that is too long can become shorter, and other clients can end the live queries that leave no room for this one.
+ * Subscribers receive the error, and the value once it can be read again.
  *
  * Invariant: a change only marks the subscribers, and each one reads the value when its socket has room. Nothing is
  * queued in between, so a slow reader costs one mark and skips intermediate values. A value that takes long to read is
@@ -52,14 +53,16 @@ const QUERY_FACTOR = 40;
 export class Topic {
   readonly id: string;
   /** Approximate memory for the key and the operands. */
-  readonly bytes: number;
+  readonly #ownBytes: number;
   readonly #host: TopicHost;
   readonly #target: Target;
   readonly #operation: Operation;
   readonly #subscribers = new Set<Subscriber>();
-  readonly #unwatch: () => void;
-  /** For the query of a collection. */
-  readonly #follower: Follower | undefined;
+  /** For the read of a key. */
+  readonly #unwatch: (() => void) | undefined;
+  /** For the query of a collection, as soon as the store has room for it. */
+  #follower: Follower | undefined;
+  #hasEnded = false;
   /** The last value that was read, encoded, or the error of reading it. */
   #lastAnswer: Pieces | MerganserError | undefined;
   /** Whether the value may have changed since the last read. */
@@ -83,13 +86,28 @@ export class Topic {
     this.id = id;
     this.#host = host;
     this.#target = target;
-    this.bytes = targetBytes(target) + id.length * (isCollectionRead(operation.code) ? QUERY_FACTOR : READ_FACTOR);
+    this.#ownBytes = targetBytes(target) + id.length * (isCollectionRead(operation.code) ? QUERY_FACTOR : READ_FACTOR);
     const { value } = operation;
     // A copy, because the value of a client would keep its whole message in memory.
     this.#operation = { ...operation, value: EncodedValue.is(value) ? new EncodedValue(value.encoded.slice()) : value };
-    const changed = (): void => this.#changed();
-    if (isCollectionRead(operation.code)) this.#follower = followCollection(host.store, operation, changed);
-    this.#unwatch = this.#follower?.end ?? host.store.watch(target.type, target.key, changed);
+    try {
+      if (isCollectionRead(operation.code)) this.#follow();
+      else this.#unwatch = host.store.watch(target.type, target.key, () => this.#changed());
+    } catch (error) {
+      // Each read tries again, and reports this error.
+      if (!(error instanceof MerganserError && error.code === 'TOO_MANY_SUBSCRIPTIONS')) throw error;
+    }
+  }
+
+  /** Approximate memory, without the value. */
+  get bytes(): number {
+    return this.#ownBytes + (this.#follower?.usedBytes() ?? 0);
+  }
+
+  /** Follows the query, unless that was done. A read that was waiting can begin after the end of the topic. */
+  #follow(): Follower | undefined {
+    if (!this.#hasEnded) this.#follower ??= followCollection(this.#host.store, this.#operation, () => this.#changed());
+    return this.#follower;
   }
 
   /**
@@ -160,10 +178,9 @@ export class Topic {
   *#readAnew(): Steps<Pieces | MerganserError> {
     const { store, internalErrors } = this.#host;
     try {
-      const answer =
-        this.#follower === undefined
-          ? performRead(store, this.#target, this.#operation)
-          : readCollection(store, this.#operation, this.#follower);
+      const answer = isCollectionRead(this.#operation.code)
+        ? readCollection(store, this.#operation, this.#follow())
+        : performRead(store, this.#target, this.#operation);
       const encoded = yield* new ValueEncoder().encode(answer);
       this.#currentDay = dayOfRead(this.#operation, store.replica.clock.wall);
       return encoded;
@@ -188,7 +205,9 @@ export class Topic {
   }
 
   end(): void {
-    this.#unwatch();
+    this.#hasEnded = true;
+    this.#follower?.end();
+    this.#unwatch?.();
     this.#cancelNotification?.();
   }
 

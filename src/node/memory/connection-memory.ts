@@ -58,6 +58,8 @@ export interface Owner {
 const CHECK_MS = 100;
 /** Approximate memory of an HTTP connection, with an event stream, besides unread answers. */
 const HTTP_BYTES = 2000;
+/** An event stream that begins with more memory is counted at once. Many could begin before the next check. */
+const LARGE_STREAM_BYTES = 64 << 10;
 /** Approximate memory of a TLS handshake, besides the bytes that it has received. */
 const HANDSHAKE_BYTES = 40_000;
 /** The least number of consumers that one check measures. It measures at least a tenth of all. */
@@ -79,6 +81,9 @@ export class ConnectionMemory {
   readonly #limit: ConnectionLimit | undefined;
   /** The consumers, with their sizes when they were last measured. */
   readonly #consumers = new Map<Consumer, number>();
+  /** The consumer of each HTTP connection, and the memory of the event stream that it is sending. */
+  readonly #httpConsumers = new WeakMap<Socket, Consumer>();
+  readonly #streamBytes = new WeakMap<Socket, () => number>();
   /** The sum of the sizes in `#consumers`. */
   #totalBytes = 0;
   /** The consumers that have not been measured in the present round. */
@@ -200,16 +205,30 @@ export class ConnectionMemory {
    * function is called.
    */
   countHttp(socket: Socket, requestBytes: () => number, order?: Pick<Consumer, 'rank'>): () => void {
-    const remove = this.add({
+    // The stream of a released connection ends in a moment, and must not cause further releases.
+    const streamBytes = (): number => (socket.destroyed ? 0 : (this.#streamBytes.get(socket)?.() ?? 0));
+    const consumer: Consumer = {
       ...order,
       purpose: 'clients',
       name: `an HTTP connection of ${socket.remoteAddress}`,
       connection: socket,
-      usedBytes: () => HTTP_BYTES + socket.writableLength + requestBytes(),
+      usedBytes: () => HTTP_BYTES + socket.writableLength + requestBytes() + streamBytes(),
       release: () => socket.destroy(),
-    });
+    };
+    this.#httpConsumers.set(socket, consumer);
+    const remove = this.add(consumer);
     socket.once('close', remove);
     return remove;
+  }
+
+  /** Adds the memory of an event stream to that of its HTTP connection, until the returned function is called. */
+  countStream(socket: Socket, usedBytes: () => number): () => void {
+    this.#streamBytes.set(socket, usedBytes);
+    const consumer = this.#httpConsumers.get(socket);
+    if (consumer !== undefined && usedBytes() > LARGE_STREAM_BYTES) this.noteGrowth(consumer);
+    return () => {
+      if (this.#streamBytes.get(socket) === usedBytes) this.#streamBytes.delete(socket);
+    };
   }
 
   /**

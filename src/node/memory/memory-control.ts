@@ -59,6 +59,7 @@ export class MemoryControl {
     this.#eviction = new CacheEviction(engine, this.limit, folder !== undefined);
     this.#spill = folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder));
     engine.admitWrites = this.#admit;
+    engine.replica.isMemoryFull = () => this.limit.isFullNow();
     this.#limitSnapshots(maxBytes);
   }
 

@@ -116,6 +116,12 @@ export class MemoryLimit {
     return this.#isFull;
   }
 
+  /** Like `isFull`, but also notices growth since the last check. */
+  isFullNow(): boolean {
+    this.#measureAfterGrowth();
+    return this.#isFull;
+  }
+
   /** Updates the decision. Called regularly, and when a peer reports its memory. */
   check(): void {
     if (this.#now() - this.#last.at >= MEASURE_MS) this.#measure();

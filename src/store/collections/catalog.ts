@@ -18,7 +18,10 @@
  * restarted this one, it might never end.
  *
  * An indexed array has one entry per element. Those of a long array are added over several steps, and the index must
- * not be read meanwhile.
+ * not be read meanwhile. Only one long array is decoded at a time.
+ *
+ * Even an empty index takes 40 kB. So while memory is full, a small collection does without new indexes, which its
+ * queries do not need (`#mayGetIndexes`).
  *
  * These methods do the work:
  *
@@ -104,8 +107,8 @@ export class Catalog {
   /** Number of changed cells that the last `notify` has left unexamined. */
   #backlogAtNotify = 0;
   readonly #changedPolicies = new Set<string>();
-  /** Indexes that have begun to add or remove the elements of a long array. */
-  readonly #unfinished = new Set<ValueIndex>();
+  /** Indexes that must still add or remove the elements of long arrays, with their collections. */
+  readonly #unfinished = new Map<ValueIndex, ListedCollection>();
   /** Functions that begin the live queries which were requested within a transaction. */
   readonly #postponedWatches = new Set<() => void>();
 
@@ -169,10 +172,15 @@ export class Catalog {
     if (this.#forQuery(name, true).hasUnbuiltIndex) this.#finishScan();
   }
 
-  /** The index with these fields, complete and up to date, however long that takes. Undefined if it is not declared. */
+  /**
+   * The index with these fields, complete and up to date, however long that takes. Undefined if it is not declared.
+   * Errors: OUT_OF_MEMORY.
+   */
   completeIndex(name: string, names: readonly string[]): ValueIndex | undefined {
     const collection = this.#forQuery(name, true);
     const index = collection.allIndexes.find((each) => each.hasFields(names));
+    if (index === undefined && collection.lacksIndexes)
+      throw new MerganserError('OUT_OF_MEMORY', `this node has no memory for the indexes of ${name}`);
     if (index !== undefined && !collection.indexes.includes(index)) this.#finishScan();
     return index;
   }
@@ -237,13 +245,15 @@ export class Catalog {
     // A large frame that is not merged yet may contain a new policy.
     if (collection === undefined || this.#access.replica.overlay !== undefined) return readPolicy(this.#access, name);
     if (this.#changedPolicies.size > 0 && this.#changedPolicies.delete(name)) this.#usePolicy(collection);
+    else this.#retryIndexes(collection);
     if (!collection.isComplete) this.#finishScanIfShort();
-    return collection.policy;
+    return collection.policy ?? readPolicy(this.#access, name);
   }
 
-  /** Begins to list the documents of a collection, unless that was done. Errors: those of `makeRoom`. */
+  /** Begins to list the documents of a collection and to build its indexes, unless that was done. */
   #use(name: string): ListedCollection {
     const known = this.#collections.named(name);
+    if (known !== undefined) this.#retryIndexes(known);
     if (known !== undefined) return known;
     this.#collections.makeRoom();
     return this.#add(name);
@@ -276,9 +286,10 @@ export class Catalog {
 
   /**
    * Reports the present result of a query and its changes, both on `notify`. Returns a function that ends this. Errors:
-   * those of `search`.
+   * TOO_MANY_SUBSCRIPTIONS, and those of `search`.
    */
   watch(name: string, query: CheckedQuery, report: Report): () => void {
+    this.#collections.checkRoomForLiveQuery(name);
     this.#access.replica.changes.requestStep();
     if (this.#access.guard.isInTransaction) return this.#watchLater(name, query, report);
     return this.#liveQueriesOf(this.#forQuery(name, query.mayScan)).add(query, report);
@@ -297,8 +308,9 @@ export class Catalog {
     return () => end();
   }
 
-  /** See followers.ts. Runs no search. Errors: BAD_ARGUMENT if too many collections have live queries. */
+  /** See followers.ts. Runs no search. Errors: TOO_MANY_SUBSCRIPTIONS. */
   follow(name: string, query: CheckedQuery, changed: () => void): Follower {
+    this.#collections.checkRoomForLiveQuery(name);
     const collection = this.#use(name);
     // Earlier changes would cause a needless second read.
     if (!this.isBehind) this.run(CELLS_PER_QUERY);
@@ -414,11 +426,20 @@ export class Catalog {
 
   /** Runs one step for a long array. Returns whether there was one. */
   #continueArrays(): boolean {
-    for (const index of this.#unfinished) {
-      index.continueArrays();
-      if (!index.isUnfinished) this.#unfinished.delete(index);
+    for (const [index, collection] of this.#unfinished) {
+      // An index that was dropped no longer learns of released cells, so it must not read its documents.
+      const isInUse = this.#collections.named(collection.name) === collection && collection.allIndexes.includes(index);
+      if (isInUse) index.continueArrays(this.documents, (document) => this.#isStillShown(document));
+      if (!isInUse || !index.isUnfinished) this.#unfinished.delete(index);
       return true;
     }
+    return false;
+  }
+
+  /** Whether readers see a listed document. If not, it is examined again, because it may return with the same fields. */
+  #isStillShown(document: number): boolean {
+    if (this.documents.isShown(document)) return true;
+    this.#toExamineAgain.add(document);
     return false;
   }
 
@@ -462,15 +483,27 @@ export class Catalog {
     }
   }
 
-  /** Drops indexes that are no longer declared, and begins to build new ones. */
+  /** Drops indexes that are no longer declared, and begins to build new ones if there is memory for them. */
   #usePolicy(collection: ListedCollection): void {
-    collection.policy = readPolicy(this.#access, collection.name);
-    collection.allIndexes = collection.policy.indexes.map((names) => {
-      const known = collection.allIndexes.find((index) => index.hasFields(names));
-      if (known === undefined) this.#requestScan(collection);
-      return known ?? new ValueIndex(names.map(parseField));
-    });
-    collection.indexes = collection.indexes.filter((index) => collection.allIndexes.includes(index));
+    const policy = readPolicy(this.#access, collection.name);
+    const known = policy.indexes.map((names) => collection.allIndexes.find((index) => index.hasFields(names)));
+    collection.allIndexes = known.filter((index) => index !== undefined);
+    collection.indexes = collection.indexes.filter((index) => known.includes(index));
+    const hasNewIndex = known.includes(undefined);
+    collection.policy = hasNewIndex && !this.#mayGetIndexes(collection) ? undefined : policy;
+    if (!hasNewIndex || collection.lacksIndexes) return;
+    collection.allIndexes = policy.indexes.map((names, i) => known[i] ?? new ValueIndex(names.map(parseField)));
+    this.#requestScan(collection);
+    this.#access.replica.changes.requestStep();
+  }
+
+  #mayGetIndexes({ size }: ListedCollection): boolean {
+    return size > MAX_SMALL_COLLECTION || !this.#access.replica.isMemoryFull();
+  }
+
+  /** Begins to build the indexes for which there was no memory, if there is now. */
+  #retryIndexes(collection: ListedCollection): void {
+    if (collection.lacksIndexes && this.#mayGetIndexes(collection)) this.#usePolicy(collection);
   }
 
   // Changes, and the scan.
@@ -517,7 +550,8 @@ export class Catalog {
   }
 
   /** Updates the indexes that have this field of a listed document. */
-  #putField(document: number, fieldCell: number, { allIndexes }: ListedCollection): void {
+  #putField(document: number, fieldCell: number, collection: ListedCollection): void {
+    const { allIndexes } = collection;
     // Word 1 of the key has the first four bytes of the field's name. Another field with the same four bytes causes a
     // needless update, but no wrong one.
     const nameStart = this.#access.replica.cells.keyWord(fieldCell, 1);
@@ -527,7 +561,7 @@ export class Catalog {
       if (field === NO_FIELD) continue;
       if (++updated > INDEXES_PER_CELL) this.documents.extraReads++;
       index.putFrom(document, field, this.documents);
-      if (index.isUnfinished) this.#unfinished.add(index);
+      if (index.isUnfinished) this.#unfinished.set(index, collection);
     }
   }
 
@@ -584,6 +618,8 @@ export class Catalog {
     for (const [collection, indexes] of this.#scanned.splice(0)) {
       collection.isComplete = true;
       collection.indexes = collection.allIndexes.filter((index) => indexes.includes(index));
+      // The scan may have shown that the collection is large.
+      this.#retryIndexes(collection);
     }
     this.#nextCell = this.#toScan.size > 0 ? FIRST_CELL : NO_SCAN;
     if (this.#nextCell === NO_SCAN) this.#extraReadsForScan = EXTRA_READS_PER_QUERY;
@@ -632,7 +668,7 @@ export class Catalog {
     this.documents.extraReads += Math.max(0, collection.allIndexes.length - INDEXES_PER_CELL);
     for (const index of collection.allIndexes) {
       index.put(document, this.documents);
-      if (index.isUnfinished) this.#unfinished.add(index);
+      if (index.isUnfinished) this.#unfinished.set(index, collection);
     }
   }
 
@@ -642,7 +678,7 @@ export class Catalog {
     collection.size--;
     for (const index of collection.allIndexes) {
       index.remove(document);
-      if (index.isUnfinished) this.#unfinished.add(index);
+      if (index.isUnfinished) this.#unfinished.set(index, collection);
     }
     this.#memberships.setUnlisted(document, collection);
   }

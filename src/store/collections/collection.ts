@@ -139,7 +139,7 @@ export class Collection<T extends object = AnyDocument> {
 
   /**
    * Replaces the policy, in all regions and while they serve. New indexes are built in the background. Documents keep
-   * the expiry that they have. Errors: BAD_ARGUMENT.
+   * the expiry that they have. Errors: BAD_ARGUMENT, OUT_OF_MEMORY.
    */
   configure(policy: CollectionPolicy, options?: NoOptions): void {
     refuseOptions(options);
@@ -556,7 +556,7 @@ export class Collection<T extends object = AnyDocument> {
 
   /**
    * Calls `changed` when the result of a query may differ from that of the last read. The caller passes the returned
-   * follower to each `findInSteps` or `countInSteps` of this query. Errors: BAD_ARGUMENT.
+   * follower to each `findInSteps` or `countInSteps` of this query. Errors: BAD_ARGUMENT, TOO_MANY_SUBSCRIPTIONS.
    */
   follow(query: Query<T>, changed: () => void): Follower {
     checkFunction('a watcher', changed);

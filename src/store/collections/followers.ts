@@ -28,6 +28,9 @@ const MAX_TRACKED = 4096;
 export const COMPARED_PER_STEP = 4096;
 /** Each new change allows this much further work, so that comparisons keep up with any number of writes. */
 const READS_PER_CHANGE = 8;
+/** Approximate memory for a document that a query tracks, and for a value of its anchor (anchors.ts). */
+const TRACKED_BYTES = 100;
+const ANCHOR_VALUE_BYTES = 250;
 
 /** A read in steps, which adds the documents that it finds to `found`, in the order of the query. */
 type Read<Y, R> = (found: number[]) => Generator<Y, R, undefined>;
@@ -39,6 +42,8 @@ export interface Follower {
   readonly track: <Y, R>(read: Read<Y, R>, max?: number) => Generator<Y, R, undefined>;
   /** Notifies the followers of the collection now. Returns false if there were too many changes to compare all. */
   readonly catchUp: () => boolean;
+  /** Approximate memory, besides that of the query itself. */
+  readonly usedBytes: () => number;
   readonly end: () => void;
 }
 
@@ -97,7 +102,9 @@ export class Followers {
     const followed: Followed = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
     const removeAnchor = this.#anchors.add(followed, query.filters);
     this.#followingAll.add(followed);
+    const anchorValues = Math.max(0, ...query.filters.map(({ values = [] }) => values.length));
     return {
+      usedBytes: () => anchorValues * ANCHOR_VALUE_BYTES + followed.documents.size * TRACKED_BYTES,
       followsAll: () => this.#followingAll.has(followed),
       track: (read, max = MAX_TRACKED) => this.#track(followed, read, max),
       catchUp: () => {

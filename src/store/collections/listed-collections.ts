@@ -1,7 +1,8 @@
 /**
  * The collections that are in use at a replica, each with its documents and indexes; catalog.ts keeps them up to date.
  * Clients can name any collection, and each takes some memory, so their number is limited. At the limit, a new one
- * replaces another, whose next query lists its documents again.
+ * replaces another, whose next query lists its documents again. Collections with live queries cannot be replaced, so
+ * they never take all the room.
  *
  * Each collection has a number, by which keys refer to it (memberships.ts). A new collection does not reuse the number
  * of the one that it replaces.
@@ -16,6 +17,8 @@ import type { StoredPolicy } from './policy.js';
 import type { ValueIndex } from './value-index.js';
 
 const MAX_COLLECTIONS = 10_000;
+/** So many collections without live queries have room in any case, if necessary beyond the limit. */
+const MIN_WITHOUT_LIVE_QUERIES = 1000;
 /** The largest number of a collection. Twice the number must fit into an Int32 (memberships.ts). */
 const MAX_NUMBER = 2 ** 30 - 1;
 
@@ -31,10 +34,11 @@ export class ListedCollection {
   /** The cells of the documents that readers see, and their number. */
   readonly documents: CellSet = new CellSet();
   size = 0;
-  policy: StoredPolicy = { indexes: [] };
+  /** Undefined while there is no memory for its new indexes. Thousands of decoded policies would not fit either. */
+  policy: StoredPolicy | undefined;
   /** The indexes that are completely built, and that queries may use. */
   indexes: readonly ValueIndex[] = [];
-  /** All indexes of the policy, including those that are still being built. */
+  /** All indexes, including those that are still being built. */
   allIndexes: readonly ValueIndex[] = [];
   /** Whether the first scan of all cells has ended, so that `documents` lacks none. */
   isComplete = false;
@@ -50,6 +54,11 @@ export class ListedCollection {
 
   get hasUnbuiltIndex(): boolean {
     return this.indexes.length < this.allIndexes.length;
+  }
+
+  /** Whether the policy has indexes for which there was no memory. */
+  get lacksIndexes(): boolean {
+    return this.policy === undefined;
   }
 
   get hasLiveQueries(): boolean {
@@ -78,7 +87,7 @@ export class ListedCollections {
   }
 
   get isFull(): boolean {
-    return this.#byName.size === MAX_COLLECTIONS;
+    return this.#byName.size >= MAX_COLLECTIONS;
   }
 
   /** The number of the collection that was added last. */
@@ -121,19 +130,22 @@ export class ListedCollections {
     return false;
   }
 
-  /**
-   * At the limit, removes a collection that is unused, or else the one that was queried least recently. Errors:
-   * BAD_ARGUMENT if all have live queries.
-   */
+  /** At the limit, removes a collection that is unused, or else the one that was queried least recently. */
   makeRoom(): void {
     if (this.tryToMakeRoom()) return;
     const candidates = this.where(({ hasLiveQueries }) => !hasLiveQueries);
-    if (candidates.length === 0)
-      throw new MerganserError(
-        'BAD_ARGUMENT',
-        `a node can have live queries in at most ${MAX_COLLECTIONS} collections; use fewer collections, and a field that tells their documents apart`,
-      );
+    if (candidates.length < MIN_WITHOUT_LIVE_QUERIES) return;
     this.#remove(candidates.reduce((oldest, other) => (other.lastQuery < oldest.lastQuery ? other : oldest)));
+  }
+
+  /** Errors: TOO_MANY_SUBSCRIPTIONS if too many other collections have live queries. */
+  checkRoomForLiveQuery(name: string): void {
+    if (!this.isFull || this.named(name)?.hasLiveQueries === true) return;
+    if (this.where(({ hasLiveQueries }) => hasLiveQueries).length < MAX_COLLECTIONS) return;
+    throw new MerganserError(
+      'TOO_MANY_SUBSCRIPTIONS',
+      `a node can have live queries in at most ${MAX_COLLECTIONS} collections; use fewer collections, and a field that tells their documents apart`,
+    );
   }
 
   #remove({ name, number }: ListedCollection): void {

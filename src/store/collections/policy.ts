@@ -83,15 +83,22 @@ export function readPolicy(access: Access, name: string): StoredPolicy {
   return { ...latest, ...indexesOfAll(versions), ...(backing !== undefined && { backing }) };
 }
 
-/** Replaces the policy. */
+/** Replaces the policy. Errors: OUT_OF_MEMORY if it grows, so indexes can be removed in any case. */
 export function writePolicy(access: Access, name: string, { ttl, ...rest }: StoredPolicy): void {
   // JSON has no Infinity.
-  registerOf(access, name).set(ttl === undefined || ttl === Number.POSITIVE_INFINITY ? rest : { ...rest, ttl });
+  const policy = ttl === undefined || ttl === Number.POSITIVE_INFINITY ? rest : { ...rest, ttl };
+  const register = registerOf(access, name);
+  const isNew = register.get() === undefined;
+  // The register does not check the memory, because its name is reserved.
+  if (isNew || JSON.stringify(policy).length > JSON.stringify(readPolicy(access, name)).length)
+    access.guard.checkMemory();
+  register.set(policy);
 }
 
 /**
  * Adds what a program needs to the policy. Errors: CONFIG_CONFLICT if documents already have another expiry or backing
- * store; BAD_ARGUMENT if the policy would change within a transaction.
+ * store, or if there would be too many indexes; BAD_ARGUMENT if the policy would change within a transaction;
+ * OUT_OF_MEMORY only if there is no room even for the writes of other nodes.
  */
 export function declarePolicy(access: Access, name: string, needed: StoredPolicy): void {
   const present = readPolicy(access, name);
@@ -110,6 +117,12 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
       'CONFIG_CONFLICT',
       `documents of ${name} are saved in the bucket ${present.backing}, not ${backing}; to change it, call collection('${name}').configure({ … })`,
     );
+  // Regions that declare concurrently can exceed the limit together. Their programs must go on.
+  if (all.indexes.length > Math.max(MAX_INDEXES, present.indexes.length))
+    throw new MerganserError(
+      'CONFIG_CONFLICT',
+      `${name} would have ${all.indexes.length} indexes, and the limit is ${MAX_INDEXES}; to remove some, call collection('${name}').configure({ … })`,
+    );
   const addsIndex = all.indexes.length > present.indexes.length || all.unique?.length !== present.unique?.length;
   if (!isNew && !addsIndex && backing === present.backing) return;
   if (access.guard.isInTransaction)
@@ -117,7 +130,9 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
       'BAD_ARGUMENT',
       `declare the policy of ${name} before the transaction, because a rollback would undo it; its handle works within transactions`,
     );
-  writePolicy(access, name, { ...all, ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) });
+  const policy = { ...all, ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) };
+  // A handle whose declaration is refused could neither read nor delete, which must work while memory is full.
+  access.guard.withLastMemory(() => writePolicy(access, name, policy));
 }
 
 function registerOf(access: Access, name: string): Register<StoredPolicy> {

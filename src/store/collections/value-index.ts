@@ -21,7 +21,7 @@
  * Cost: 4 bytes per document, another 0.2 to 4 at its last value, or about 20 if that is a number, and about 90 per
  * distinct value, all outside the JavaScript heap. Moving a document among a million takes about a microsecond.
  */
-import type { Steps } from '../../base/steps.js';
+import { finish, type Steps } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
 import type { Value } from '../../base/value.js';
 import { type OrderTree, OrderTrees } from '../indexes/order-tree.js';
@@ -92,8 +92,13 @@ export class ValueIndex {
   readonly #positions = new CellTable();
   /** Replaces `#positions` if a field is a list: document → its places, one for each element. */
   readonly #listPlaces: Map<number, number[]> | undefined;
-  /** Document → the steps that list the rest of its long array. */
-  readonly #unfinished = new Map<number, Steps<void>>();
+  /**
+   * The documents whose long arrays must still enter or leave, each with whether it is to be listed. An array is read
+   * when its turn comes, because all of them together may not fit into the heap.
+   */
+  readonly #unfinished = new Map<number, boolean>();
+  /** The one of these documents whose turn has come. */
+  #current: { readonly document: number; readonly steps: Steps<void> } | undefined;
   /** Number of documents in `#positions`. */
   #positioned = 0;
 
@@ -120,7 +125,7 @@ export class ValueIndex {
 
   /** Lists a document under its present values. */
   put(document: number, source: Fields): void {
-    if (this.#listPlaces !== undefined) return this.#putLists(document, source);
+    if (this.#listPlaces !== undefined) return this.#changeLists(document, source);
     const last = this.fields.length - 1;
     const before = this.#positions.get(document);
     // Often the document stays at its place, or only its number changes.
@@ -177,7 +182,7 @@ export class ValueIndex {
   }
 
   remove(document: number): void {
-    if (this.#listPlaces !== undefined) return this.#begin(document, this.#listInSteps(document, [], []));
+    if (this.#listPlaces !== undefined) return this.#changeLists(document, undefined);
     const position = this.#positions.get(document);
     if (position === NOT_LISTED) return;
     this.#positions.set(document, NOT_LISTED);
@@ -277,20 +282,29 @@ export class ValueIndex {
   }
 
   /**
-   * `put` for an index with a list field: lists the document once for each element, and nowhere if the list is empty.
+   * `put` or `remove` for an index with a list field, which lists a document once for each element. Replaces an earlier
+   * change of the document that has not ended.
+   * @param source undefined to remove the document
    */
-  #putLists(document: number, source: Fields): void {
-    const values = this.fields.map((field) => source.valueOf(document, field));
-    const list = values[this.fields.findIndex(({ isList }) => isList)];
-    const elements = Array.isArray(list) ? (list as readonly Value[]) : [];
-    source.extraReads += Math.min(elements.length, ELEMENTS_PER_STEP);
-    this.#begin(document, this.#listInSteps(document, values, elements));
+  #changeLists(document: number, source: Fields | undefined): void {
+    if (this.#current?.document === document) this.#current = undefined;
+    const values = this.#valuesOf(document, source);
+    const elements = this.#elementsIn(values);
+    if (source !== undefined) source.extraReads += Math.min(elements.length, ELEMENTS_PER_STEP);
+    if (elements.length + (this.#listPlaces?.get(document)?.length ?? 0) > ELEMENTS_PER_STEP)
+      return void this.#unfinished.set(document, source !== undefined);
+    this.#unfinished.delete(document);
+    finish(this.#listInSteps(document, values, elements));
   }
 
-  /** Runs the first step of a change of a list. It replaces an earlier change of the document that has not ended. */
-  #begin(document: number, steps: Steps<void>): void {
-    if (steps.next().done === true) this.#unfinished.delete(document);
-    else this.#unfinished.set(document, steps);
+  #valuesOf(document: number, source: Fields | undefined): (Value | undefined)[] {
+    return source === undefined ? [] : this.fields.map((field) => source.valueOf(document, field));
+  }
+
+  /** The elements of the list among the values of all fields. */
+  #elementsIn(values: readonly (Value | undefined)[]): readonly Value[] {
+    const list = values[this.fields.findIndex(({ isList }) => isList)];
+    return Array.isArray(list) ? (list as readonly Value[]) : [];
   }
 
   /**
@@ -300,9 +314,22 @@ export class ValueIndex {
     return this.#unfinished.size > 0;
   }
 
-  /** Runs one more step for a long array. */
-  continueArrays(): void {
-    for (const [document, steps] of this.#unfinished) return this.#begin(document, steps);
+  /**
+   * Runs one more step for a long array. If its document has changed while it waited, another `put` or `remove` must
+   * follow.
+   * @param mayRead whether a document can still be read; otherwise it leaves the index
+   */
+  continueArrays(source: Fields, mayRead: (document: number) => boolean): void {
+    for (const [document, isToBeListed] of this.#unfinished) {
+      if (this.#current === undefined) {
+        const values = this.#valuesOf(document, isToBeListed && mayRead(document) ? source : undefined);
+        this.#current = { document, steps: this.#listInSteps(document, values, this.#elementsIn(values)) };
+      }
+      if (this.#current.steps.next().done !== true) return;
+      this.#unfinished.delete(this.#current.document);
+      this.#current = undefined;
+      return;
+    }
   }
 
   /**

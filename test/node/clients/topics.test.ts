@@ -175,6 +175,29 @@ describe('a new subscriber of a large value', () => {
   });
 });
 
+it('a live query for which others leave no room begins when they end, and plain queries work meanwhile', () => {
+  const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
+  const topics = new Topics({ store, internalErrors: new InternalErrors(silentLog), timers: new ManualTimers() });
+  const others = Array.from({ length: 10_000 }, (_, i) => store.collection(`c${i}`).follow({}, () => undefined));
+  const open = (name: string): Topic =>
+    topics.open(new Target('register', ' ', {}), operationOf(Op.store.count, [{ name, query: {} }]));
+  const [topic, ended] = [open('mine'), open('ended')];
+  const changed = vi.fn<() => void>();
+  topic.add({ changed });
+  topics.leave(ended, { changed });
+  expect(finish(topic.read())).toMatchObject({ code: 'TOO_MANY_SUBSCRIPTIONS' });
+  expect(store.collection('mine').count()).toBe(0);
+  others[0]?.end();
+  // A late read of a topic that has ended does not take the room.
+  finish(ended.read());
+  const count = (): unknown => new Reader(joinBytes(finish(topic.read()) as Uint8Array[])).any();
+  topics.refresh();
+  expect([changed.mock.calls.length, count()]).toEqual([1, 0]);
+  store.collection('mine').set('a', { n: 1 });
+  store.notifyWatchers();
+  expect(count()).toBe(1);
+});
+
 it('a large value that changes constantly is read at most half of the time', () => {
   let now = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);

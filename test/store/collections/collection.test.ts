@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { MerganserError } from '../../../src/base/error.js';
 import { finish, listAll, listInSteps } from '../../../src/base/steps.js';
 import type { AnyDocument, Collection, Entry } from '../../../src/store/collections/collection.js';
 import { Documents } from '../../../src/store/collections/documents.js';
@@ -61,6 +62,35 @@ describe('a long list', () => {
     expect(step.value).toBe(0);
     expect(changesOfSteps.reduce((sum, n) => sum + n)).toBeGreaterThan(20_000);
     expect(Math.max(...changesOfSteps)).toBeLessThan(1100);
+  });
+
+  it('is not kept decoded while it waits for others, but read when its turn comes', () => {
+    const db = store();
+    const collection = db.collection('c', { indexes: ['t[]', ['n', 't[]']] });
+    collection.count();
+    for (let n = 0; n < 3; n++) collection.set(`${n}`, { n, t: skills(n).slice(0, 2000) });
+    const reads = vi.spyOn(Documents.prototype, 'valueOf');
+    const readsOfSteps: number[] = [];
+    do {
+      db.updateIndexes();
+      readsOfSteps.push(reads.mock.calls.splice(0).length);
+    } while (db.hasIndexWork);
+    reads.mockRestore();
+    // One array takes at most 8 steps, and all of them far more.
+    expect(readsOfSteps.length).toBeGreaterThan(20);
+    expect(Math.max(...readsOfSteps.slice(-8))).toBeGreaterThan(0);
+    expect(ids(collection.find({ 't[]': 'skill 2000' }))).toEqual(['1', '2']);
+  });
+
+  it.each(['deleted', 'no longer indexed', 'replaced by another type'])('can be %s while it waits', (change) => {
+    const { db, collection, found } = callsWithSkills();
+    collection.set('waiting', { ...call, skills: skills(0).slice(0, 1000) });
+    for (let i = 0; i < 4; i++) db.updateIndexes();
+    if (change === 'no longer indexed') collection.configure({});
+    collection.delete('waiting');
+    if (change === 'replaced by another type') db.increment('calls:waiting');
+    expect(finish(collection.countInSteps({ 'skills[]': 'skill 5' }))).toBe(1);
+    expect(found(5)).toEqual(['long']);
   });
 
   it.each([1, 5, 25, 45, 55])('can be replaced %i steps after its last change', (steps) => {
@@ -833,6 +863,61 @@ describe('the policy of a collection', () => {
     a.store.collection('calls', { indexes: ['agent'] });
     lab.run(100);
     expect(b.store.collection('calls').policy().indexes.flat().sort()).toEqual(['agent', 'at', 'state']);
+  });
+
+  it('has at most 64 indexes from all declarations of a region together', () => {
+    const { lab, a, b } = pair();
+    const fields = (prefix: string): string[] => Array.from({ length: 64 }, (_, i) => `${prefix}${i}`);
+    a.store.collection('c', { indexes: fields('a') });
+    expect(code(() => a.store.collection('c', { indexes: ['other'] }))).toBe('CONFIG_CONFLICT');
+    b.store.collection('c', { indexes: fields('b') });
+    lab.run(100);
+    expect(a.store.collection('c', { indexes: fields('a') }).policy().indexes).toHaveLength(128);
+  });
+
+  describe('while memory is full', () => {
+    function setFull(db: Engine, isFull: boolean): void {
+      db.replica.isMemoryFull = () => isFull;
+      db.admitWrites = () => {
+        if (isFull) throw new MerganserError('OUT_OF_MEMORY', 'full');
+        return 0;
+      };
+    }
+
+    it('can shrink but not grow, except by the declaration of a program that must still read and delete', () => {
+      const db = store();
+      const collection = calls(db);
+      setFull(db, true);
+      expect(code(() => db.collection('new').configure({ indexes: ['a'] }))).toBe('OUT_OF_MEMORY');
+      collection.configure({ indexes: ['state'] });
+      expect(code(() => collection.configure({ indexes: ['state', 'at'] }))).toBe('OUT_OF_MEMORY');
+      expect(db.collection('calls', { indexes: ['at'] }).count({ at: 1 })).toBe(1);
+      db.replica.checkMemory = () => {
+        throw new MerganserError('OUT_OF_MEMORY', 'no room for frames');
+      };
+      expect(code(() => db.collection('calls', { indexes: ['agent'] }))).toBe('OUT_OF_MEMORY');
+    });
+
+    it('gives a small collection its new indexes only later', () => {
+      const db = store();
+      db.collection('users').set('u1', { email: 'a' });
+      const users = db.collection('users', { unique: ['email'] });
+      db.replica.isMemoryFull = () => true;
+      expect(users.explain({ email: 'a' })).toMatchObject({ index: undefined, returned: 1 });
+      expect(users.findUnique({ email: 'a' })?.id).toBe('u1');
+      expect(code(() => users.set('u2', { email: 'a' }))).toBe('OUT_OF_MEMORY');
+      setFull(db, false);
+      expect(code(() => users.set('u2', { email: 'a' }))).toBe('UNIQUE_VIOLATION');
+    });
+
+    it('gives a large collection its indexes, because its queries need them', () => {
+      const db = store();
+      for (let n = 0; n < 10_001; n++) db.map(`c:${n}`).set('n', n);
+      const collection = db.collection('c', { indexes: ['n'] });
+      setFull(db, true);
+      collection.buildIndexes();
+      expect(collection.explain({ n: 5 })).toMatchObject({ index: ['n'], returned: 1 });
+    });
   });
 
   it('cannot be declared within a transaction, whose rollback would remove it from under the handle', () => {

@@ -24,6 +24,8 @@ export interface LiveEvent {
 export interface LiveSource {
   /** The next event; undefined if the client has the current value. An error takes the place of the value. */
   next(): Steps<LiveEvent | MerganserError | undefined>;
+  /** Approximate memory, if the source keeps more than its request. */
+  usedBytes?(): number;
   /** Called when the stream has ended. */
   end(): void;
 }
@@ -71,6 +73,11 @@ export class EventStream {
     response.once('close', () => this.#source.end());
     response.writeHead(200, HEADERS).flushHeaders();
     this.#schedule();
+  }
+
+  /** Approximate memory, besides the request and unread events. */
+  get bytes(): number {
+    return this.#source.usedBytes?.() ?? 0;
   }
 
   /** Sends a comment, so that proxies keep the connection, and a broken one is noticed. */

@@ -50,6 +50,8 @@ export class EventStreams {
       unfollow();
       this.#open.delete(stream);
     });
+    const stopCounting = this.#memory.countStream(request.socket, () => stream.bytes);
+    response.once('close', stopCounting);
   }
 
   /** Ends all streams and their heartbeat, because the node stops. */

@@ -111,6 +111,22 @@ it('a stream ends if an event exceeds the memory for connections, and the client
   await later.return(undefined);
 });
 
+it('the query and the value of a stream count towards the memory for connections', async () => {
+  const node = await aNode();
+  const held = (): number => node.status().memory.connections.heldBytes;
+  const values = Array.from({ length: 2000 }, (_, i) => i).join();
+  const query = eventsAt(`${urlOf(node)}/v1/collections/c?watch&n:in=${values}`);
+  await nextOf(query);
+  expect(held()).toBeGreaterThan(1_300_000);
+  await query.return(undefined);
+  await vi.waitFor(() => expect(held()).toBeLessThan(100_000));
+  node.store.register('a').set('x'.repeat(200_000));
+  const value = eventsAt(`${urlOf(node)}/v1/registers/a?watch`);
+  await nextOf(value);
+  await vi.waitFor(() => expect(held()).toBeGreaterThan(400_000));
+  await value.return(undefined);
+});
+
 it('a node that is not ready ends a stream after a problem, because browsers give up after the status 503', async () => {
   const listener = await Listener.open({ host: '127.0.0.1', port: 0 });
   atTheEnd(() => listener.close());
