@@ -14,7 +14,7 @@
  *
  *   1. data that is arriving
  *   2. each seed that may still send its data. Unreachable seeds do not count: otherwise the first node of a cluster
- *      would never start
+ *      would never start. A node without own data also waits for a seed that is still starting, without a timeout
  *   3. a link to a serving member, if the member table has one. While another node refuses this one, for example
  *      because of its clock or version, the wait continues as well. A node without own data also waits for a member
  *      that has reported writes and was lost before it sent them, until that member returns, restarts or is removed

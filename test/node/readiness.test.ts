@@ -235,8 +235,11 @@ describe('a joining node is not ready', () => {
       expect(node.status().seeds[0]?.failures).toBeGreaterThan(3);
       expect(node.joiningReason).toMatch(/which is starting$/);
     });
+    const failuresBefore = node.status().seeds[0]?.failures as number;
     await seed.close();
     await node.ready();
+    // The first attempt after the start can fail, for example because the seed requires TLS from then on.
+    expect(node.status().seeds[0]?.failures).toBeGreaterThanOrEqual(failuresBefore + 3);
   });
 
   it('while it dials a member that its disk names, but not for ever', () => {

@@ -67,7 +67,7 @@ export class DialAttempt {
     });
     socket.once('close', () => {
       // Replaces the code of an earlier connection, which does not explain why this attempt has failed.
-      if (!this.#wasOpen) target.code = this.#refusalCode;
+      if (!this.#wasOpen) target.noteFailedAttempt(this.#refusalCode);
       // A silent node accepts the TCP connection and does not answer the handshake.
       target.isSilent = this.#wasReached && this.#reason === TIMED_OUT;
       events.ended(this.#reason);

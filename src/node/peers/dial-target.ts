@@ -2,6 +2,9 @@
 import type { SeedStatus } from '../status.js';
 import { OwnAddresses } from './own-addresses.js';
 
+/** A node that was starting counts as starting until this many further attempts have failed without a known cause. */
+const ATTEMPTS_AFTER_START = 3;
+
 export class DialTarget implements SeedStatus {
   readonly url: string;
   /** Whether the node requires TLS, although the URL does not begin with wss://. */
@@ -26,6 +29,8 @@ export class DialTarget implements SeedStatus {
   /** Cancels the current attempt, or the pause before the next one. */
   cancel: (() => void) | undefined;
 
+  #attemptsAfterStart = 0;
+
   constructor(url: string) {
     this.url = url;
   }
@@ -38,6 +43,20 @@ export class DialTarget implements SeedStatus {
   get status(): SeedStatus {
     const { url, state, synced, failures, code, trouble, isSilent } = this;
     return { url, state, synced, failures, code, trouble, isSilent };
+  }
+
+  /** Records that an attempt has ended before its connection was open. @param code that of a refusal */
+  noteFailedAttempt(code: string | undefined): void {
+    if (code === 'NOT_READY') this.#attemptsAfterStart = ATTEMPTS_AFTER_START;
+    const mayHaveJustStarted = this.code === 'NOT_READY' && code === undefined && --this.#attemptsAfterStart > 0;
+    if (!mayHaveJustStarted) this.code = code;
+  }
+
+  /** Records that a connection is open. The attempts during the start of the node do not count as failures. */
+  noteConnected(): void {
+    if (this.code === 'NOT_READY') this.failures = 0;
+    this.state = 'connected';
+    this.code = undefined;
   }
 
   /** Records that all data of the node has arrived. */

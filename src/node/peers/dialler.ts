@@ -140,8 +140,7 @@ export class Dialler {
     target.endedLinksBefore = this.#endedLinks;
     const opened = (socket: WebSocket, certifiedNodes?: ReadonlySet<string>): void => {
       target.cancel = undefined;
-      target.state = 'connected';
-      target.code = undefined;
+      target.noteConnected();
       this.#options.opened(socket, target, certifiedNodes);
     };
     const ended = (reason: string): void => this.#scheduleRedial(target, reason);
