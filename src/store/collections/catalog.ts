@@ -211,20 +211,21 @@ export class Catalog {
   /** Waits until a collection is listed, and does the work in steps that `search` would do at once. */
   *catchUp(name: string): Steps<void> {
     let backlog = Number.POSITIVE_INFINITY;
+    // The work for a changed cell in the last step, which is above 1 with large values or many indexes.
+    let workPerCell = 1;
     for (let inVain = 0; inVain < MAX_STEPS_IN_VAIN;) {
       while (this.#access.replica.overlay !== undefined || !this.#ensureListing(name)) yield LATER;
-      const hasMoreWork = this.#continueArrays() || this.#examineChanges(this.#cellsToReduce(backlog));
+      const [leftBefore, extraReadsBefore] = [this.#changedCells.left, this.documents.extraReads];
+      // The step must leave fewer cells than the last one has, despite the writes since.
+      const workForWrites = Math.min(Math.max(0, leftBefore - backlog) * workPerCell, CELLS_PER_QUERY);
+      const hasMoreWork = this.#continueArrays() || this.#examineChanges(CELLS_PER_STEP + workForWrites);
       if (!hasMoreWork && !this.isIndexingArrays) return;
       const { left } = this.#changedCells;
+      if (left < leftBefore) workPerCell = 1 + (this.documents.extraReads - extraReadsBefore) / (leftBefore - left);
       if (left >= backlog) inVain++;
       backlog = left;
       yield;
     }
-  }
-
-  /** How many changed cells a step must examine to leave fewer than an earlier step has, despite the writes since. */
-  #cellsToReduce(backlog: number): number {
-    return CELLS_PER_STEP + Math.min(Math.max(0, this.#changedCells.left - backlog), CELLS_PER_QUERY);
   }
 
   /** Begins to list the documents of a collection, unless that was done. Returns whether all of them are listed. */

@@ -12,6 +12,7 @@
  *
  * Comparing the changed documents with many queries can take several calls of `notify`. The followers are notified at
  * the end of such a *comparison*, so that each reads only once. Documents that change meanwhile wait for the next one.
+ * If writes continue for too long during a comparison, it is given up, and all followers are notified.
  *
  * Cost: about 100 bytes per query and document that it tracks.
  */
@@ -26,8 +27,10 @@ import { compareValues } from './value-order.js';
 const MAX_TRACKED = 4096;
 /** The work of comparisons in one step, in reads of small documents (`Documents.extraReads`): a few milliseconds. */
 export const COMPARED_PER_STEP = 4096;
-/** Each new change allows this much further work, so that comparisons keep up with any number of writes. */
+/** Each new change allows this much further work, so that comparisons with few queries keep up with the writes. */
 const READS_PER_CHANGE = 8;
+/** A comparison is given up after pausing in so many steps with new changes. Each later one would be longer still. */
+const MAX_PAUSES_UNDER_WRITES = 16;
 /** Approximate memory for a document that a query tracks, and for a value of its anchor (anchors.ts). */
 const TRACKED_BYTES = 100;
 const ANCHOR_VALUE_BYTES = 250;
@@ -62,6 +65,7 @@ export class Followers {
   readonly #noteChanges: () => boolean;
   readonly #anchors: Anchors<Followed>;
   readonly #byDocument = new Map<number, Set<Followed>>();
+  readonly #all = new Set<Followed>();
   readonly #followingAll = new Set<Followed>();
   /** Documents that may have changed since they were last compared. */
   readonly #noted = new Set<number>();
@@ -71,6 +75,7 @@ export class Followers {
   /** The comparison that has paused, and the document that it has reached. */
   #comparison: Steps<void> | undefined;
   #compared: number = NO_CELL;
+  #pausesUnderWrites = 0;
   /** The work that the changes since the last call of `notify` allow. */
   #readsForChanges = 0;
   /** The value of `extraReads` at which the comparison pauses. */
@@ -101,6 +106,7 @@ export class Followers {
   add(query: CheckedQuery, changed: () => void): Follower {
     const followed: Followed = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
     const removeAnchor = this.#anchors.add(followed, query.filters);
+    this.#all.add(followed);
     this.#followingAll.add(followed);
     const anchorValues = Math.max(0, ...query.filters.map(({ values = [] }) => values.length));
     return {
@@ -116,6 +122,7 @@ export class Followers {
         followed.hasEnded = true;
         removeAnchor();
         this.#replaceDocuments(followed, []);
+        this.#all.delete(followed);
         this.#followingAll.delete(followed);
         this.#toNotify.delete(followed);
         if (!this.isEmpty) return;
@@ -147,15 +154,21 @@ export class Followers {
    * @param reads the work after which it pauses, in addition to that for new changes
    */
   notify(reads: number): void {
-    if (this.#hasChange || this.hasWork) this.#round++;
-    if (this.#hasChange) for (const followed of this.#followingAll) this.#toNotify.add(followed);
+    const hasChange = this.#hasChange;
+    if (hasChange || this.hasWork) this.#round++;
+    if (hasChange) for (const followed of this.#followingAll) this.#toNotify.add(followed);
     this.#hasChange = false;
     this.#pauseAt = this.#documents.extraReads + reads + this.#readsForChanges;
     this.#readsForChanges = 0;
     if (this.hasWork) {
       this.#comparison ??= this.#compareNoted();
-      if (this.#comparison.next().done !== true) return;
+      if (this.#comparison.next().done !== true) {
+        if (!hasChange || ++this.#pausesUnderWrites < MAX_PAUSES_UNDER_WRITES) return;
+        this.#noted.clear();
+        for (const followed of this.#all) this.#toNotify.add(followed);
+      }
       this.#comparison = undefined;
+      this.#pausesUnderWrites = 0;
     }
     for (const followed of Array.from(this.#toNotify)) if (this.#toNotify.delete(followed)) followed.changed();
   }

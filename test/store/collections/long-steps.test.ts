@@ -40,6 +40,22 @@ describe('the live queries of clients', () => {
     return most;
   }
 
+  it('are notified within a few steps while writes are faster than the comparisons', () => {
+    const db = store();
+    const calls = db.collection('calls');
+    times(200, (i) => follow(calls, { state: 'queued', at: { lt: -i } }));
+    const { changed } = follow(calls, { agent: 'ann' });
+    for (let step = 0; step < 120; step++) {
+      if (step === 80) {
+        changed.mockClear();
+        calls.set('of ann', { agent: 'ann' });
+      }
+      for (let i = 0; i < 60; i++) calls.set(`${step} ${i}`, { state: 'queued', at: step });
+      db.notifyWatchers();
+    }
+    expect(changed).toHaveBeenCalled();
+  });
+
   /** A document so large that a step compares it with only a few queries. */
   const LARGE = { state: 'queued', text: 'x'.repeat(200_000) };
   const ofLarge = (i: number): Query<AnyDocument> => ({ state: 'queued', text: { lt: `a${i}` } });
@@ -168,4 +184,17 @@ it('a path into a large object decodes none of its other fields', () => {
   const names = vi.spyOn(Reader.prototype, 'string');
   expect(collection.count({ 'o.k7.i': 7, 'o.größe.cm': 5, 'o.k': null })).toBe(1);
   expect(names.mock.calls.length).toBeLessThan(10);
+});
+
+it('a query ends during a bulk load into a collection with many indexes', () => {
+  const db = store();
+  const fields = times(16, (i) => `f${i}`);
+  const [loaded, other] = [db.collection('loaded', { indexes: fields }), db.collection('other')];
+  other.set('one', { n: 1 });
+  for (const collection of [loaded, other]) collection.buildIndexes();
+  const steps = other.countInSteps();
+  let turns = 0;
+  do for (let i = 0; i < 150; i++) loaded.set(`${turns} ${i}`, Object.fromEntries(fields.map((name) => [name, i])));
+  while (steps.next().done !== true && ++turns < 50);
+  expect(turns).toBeLessThan(50);
 });
