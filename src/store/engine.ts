@@ -549,7 +549,7 @@ export class Engine extends Store {
   problems(): string[] {
     const { problem } = this.rights;
     const { clock } = this.replica.expiryIndex;
-    const problems = problem === undefined ? [] : [problem];
+    const problems = [...(problem === undefined ? [] : [problem]), ...catalogOf(this.#access).problems()];
     const seconds = Math.round(clock.offset / 1000);
     if (clock.isContradicted && seconds !== 0) {
       const difference = `${Math.abs(seconds)} s ${seconds < 0 ? 'behind' : 'ahead of'}`;

@@ -174,6 +174,8 @@ export class Replica {
   checkMemory: () => void = () => undefined;
   /** Whether this node has no memory for writes of its clients. Unlike the check of a write, it evicts nothing. */
   isMemoryFull: () => boolean = () => false;
+  /** Whether the JavaScript heap is about to run out, which would end the process. May collect garbage. */
+  isHeapExhausted: () => boolean = () => false;
   /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */
   isInTransfer: (cell: number) => boolean = () => false;
 

@@ -60,6 +60,7 @@ export class MemoryControl {
     this.#spill = folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder));
     engine.admitWrites = this.#admit;
     engine.replica.isMemoryFull = () => this.limit.isFullNow();
+    engine.replica.isHeapExhausted = () => this.limit.isHeapExhausted();
     this.#limitSnapshots(maxBytes);
   }
 

@@ -26,6 +26,10 @@ export const NEARLY_FULL = 0.65;
 /** Writes are refused from the share FULL on, until less than ACCEPTS_AGAIN is in use. */
 const FULL = 0.75;
 const ACCEPTS_AGAIN = 0.7;
+/** From 80 % of the heap on, V8 ends a process that spends most of its time collecting garbage. */
+const HEAP_EXHAUSTED = 0.79;
+/** A collection shows whether the heap is exhausted. It waits for this share, so that collections are not frequent. */
+const HEAP_MAY_BE_EXHAUSTED = 0.82;
 /** Memory that frames must leave free for everything else: a fixed amount plus a share of the limit. */
 const RESERVE_BYTES = 8 << 20;
 const RESERVE_SHARE = 0.03;
@@ -120,6 +124,14 @@ export class MemoryLimit {
   isFullNow(): boolean {
     this.#measureAfterGrowth();
     return this.#isFull;
+  }
+
+  /** Whether V8 may end the process if the heap grows further. */
+  isHeapExhausted(): boolean {
+    const heapShare = (use: MemoryUse): number => (use.kind === 'heap' ? shareOf(use) : 0);
+    if (heapShare(this.#source.measure()) < HEAP_MAY_BE_EXHAUSTED) return false;
+    this.#acceptMeasurement(this.#measureWithoutGarbage());
+    return heapShare(this.use) >= HEAP_EXHAUSTED;
   }
 
   /** Updates the decision. Called regularly, and when a peer reports its memory. */

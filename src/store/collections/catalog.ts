@@ -21,7 +21,8 @@
  * not be read meanwhile. Only one long array is decoded at a time.
  *
  * Even an empty index takes 40 kB. So while memory is full, a small collection does without new indexes, which its
- * queries do not need (`#mayGetIndexes`).
+ * queries do not need (`#mayGetIndexes`). And an index grows only after the writes were accepted, so it is dropped if it
+ * would otherwise end the process (`#relieveHeap`).
  *
  * These methods do the work:
  *
@@ -72,6 +73,10 @@ const CELLS_PER_PREFETCH = 128;
 const MIN_PREFETCHED_CELLS = 16;
 /** A collection with more documents is large. A query may read as many without an index. */
 const MAX_SMALL_COLLECTION = MAX_SKIPPED;
+/** Indexes that have grown less while memory is full are not the cause of an exhausted heap. */
+const HARMLESS_GROWTH_BYTES = 1 << 20;
+/** Otherwise at least this share of their memory is freed, so that the heap does not stay at its limit. */
+const DROPPED_SHARE = 1 / 2;
 const FIRST_CELL = 1;
 const NO_SCAN = Number.POSITIVE_INFINITY;
 
@@ -109,6 +114,8 @@ export class Catalog {
   readonly #changedPolicies = new Set<string>();
   /** Indexes that must still add or remove the elements of long arrays, with their collections. */
   readonly #unfinished = new Map<ValueIndex, ListedCollection>();
+  /** The least heap that all indexes have taken since memory became full; Infinity while it is not. */
+  #indexBytesWhenFull = Number.POSITIVE_INFINITY;
   /** Functions that begin the live queries which were requested within a transaction. */
   readonly #postponedWatches = new Set<() => void>();
 
@@ -179,9 +186,10 @@ export class Catalog {
   completeIndex(name: string, names: readonly string[]): ValueIndex | undefined {
     const collection = this.#forQuery(name, true);
     const index = collection.allIndexes.find((each) => each.hasFields(names));
-    if (index === undefined && collection.lacksIndexes)
-      throw new MerganserError('OUT_OF_MEMORY', `this node has no memory for the indexes of ${name}`);
     if (index !== undefined && !collection.indexes.includes(index)) this.#finishScan();
+    const isShort = collection.lacksIndexes || collection.hasDroppedIndex;
+    if (isShort && !collection.indexes.some((each) => each === index))
+      throw new MerganserError('OUT_OF_MEMORY', `this node has no memory for the indexes of ${name}`);
     return index;
   }
 
@@ -402,6 +410,8 @@ export class Catalog {
     // Each kind of work gets its part, so that none of them holds up the others.
     this.#continueArrays();
     const hasMoreChanges = this.#examineChanges(maxChangedCells);
+    const hasRecovered = this.#indexBytesWhenFull !== Number.POSITIVE_INFINITY && !replica.isMemoryFull();
+    if (hasMoreChanges || hasRecovered) this.#relieveHeap();
     this.#scanCells(CELLS_PER_STEP);
     if (hasMoreChanges || this.#nextCell !== NO_SCAN || this.isIndexingArrays) replica.changes.requestStep();
   }
@@ -417,7 +427,7 @@ export class Catalog {
 
   /** Completes new collections and indexes, however long that takes. */
   #finishScan(): void {
-    while (this.#nextCell !== NO_SCAN) this.#scanCells(Number.POSITIVE_INFINITY);
+    while (this.#nextCell !== NO_SCAN) this.#scanCells(CELLS_PER_QUERY);
     this.#finishArrays();
   }
 
@@ -427,6 +437,7 @@ export class Catalog {
 
   /** Runs one step for a long array. Returns whether there was one. */
   #continueArrays(): boolean {
+    if (this.isIndexingArrays) this.#relieveHeap();
     for (const [index, collection] of this.#unfinished) {
       // An index that was dropped no longer learns of released cells, so it must not read its documents.
       const isInUse = this.#collections.named(collection.name) === collection && collection.allIndexes.includes(index);
@@ -457,6 +468,33 @@ export class Catalog {
   /** Whether a scan is running, and near its end. */
   get #hasFewCellsToScan(): boolean {
     return this.#nextCell !== NO_SCAN && this.#access.replica.cells.end - this.#nextCell <= CELLS_PER_QUERY;
+  }
+
+  // Memory.
+
+  /**
+   * Drops the largest indexes if their growth is about to exhaust the heap. They would otherwise end every node, and
+   * again after each restart. They are built again when the policy changes.
+   */
+  #relieveHeap(): void {
+    const { replica } = this.#access;
+    if (!replica.isMemoryFull()) return void (this.#indexBytesWhenFull = Number.POSITIVE_INFINITY);
+    const bytes = this.#collections.indexBytes;
+    this.#indexBytesWhenFull = Math.min(this.#indexBytesWhenFull, bytes);
+    if (bytes - this.#indexBytesWhenFull <= HARMLESS_GROWTH_BYTES || !replica.isHeapExhausted()) return;
+    const dropped = this.#collections.dropLargestIndexes(DROPPED_SHARE * bytes);
+    this.#scanned = this.#scanned.map(([each, indexes]) => [each, indexes.filter((index) => !dropped.has(index))]);
+    for (const index of dropped) this.#unfinished.delete(index);
+  }
+
+  /** Problems for the operator. */
+  problems(): string[] {
+    const [first, ...others] = this.#collections.where(({ hasDroppedIndex }) => hasDroppedIndex);
+    if (first === undefined) return [];
+    const names = others.length === 0 ? first.name : `${first.name} and of ${others.length} other collections`;
+    return [
+      `OUT_OF_MEMORY: an index of ${names} did not fit into the heap, and was dropped: remove it with configure, or start the node with a larger --max-old-space-size`,
+    ];
   }
 
   // Policies.
@@ -490,6 +528,7 @@ export class Catalog {
     const known = policy.indexes.map((names) => collection.allIndexes.find((index) => index.hasFields(names)));
     collection.allIndexes = known.filter((index) => index !== undefined);
     collection.indexes = collection.indexes.filter((index) => known.includes(index));
+    collection.hasDroppedIndex = false;
     const hasNewIndex = known.includes(undefined);
     collection.policy = hasNewIndex && !this.#mayGetIndexes(collection) ? undefined : policy;
     if (!hasNewIndex || collection.lacksIndexes) return;
@@ -595,6 +634,7 @@ export class Catalog {
   /** Scans cells for new collections and indexes. */
   #scanCells(maxCells: number): void {
     if (this.#nextCell === NO_SCAN) return;
+    this.#relieveHeap();
     if (this.#nextCell === FIRST_CELL) {
       this.#scanned = Array.from(this.#toScan, (each) => [each, each.allIndexes]);
       this.#toScan.clear();

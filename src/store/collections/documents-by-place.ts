@@ -66,6 +66,11 @@ export class DocumentsByPlace {
     return entry === 0 || visit(entry);
   }
 
+  /** Number of places with several documents. */
+  get groupCount(): number {
+    return this.#groups.length - 1 - this.#freeGroups.length;
+  }
+
   /** Memory outside the heap in bytes. */
   get bytes(): number {
     return this.#entries.bytes;

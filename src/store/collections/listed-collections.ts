@@ -40,6 +40,8 @@ export class ListedCollection {
   indexes: readonly ValueIndex[] = [];
   /** All indexes, including those that are still being built. */
   allIndexes: readonly ValueIndex[] = [];
+  /** Whether an index of the policy was dropped, because it did not fit into the heap. */
+  hasDroppedIndex = false;
   /** Whether the first scan of all cells has ended, so that `documents` lacks none. */
   isComplete = false;
   /** The live queries of the embedding program, and those of clients. */
@@ -108,6 +110,29 @@ export class ListedCollections {
     const found: ListedCollection[] = [];
     for (const collection of this.#byName.values()) if (condition(collection)) found.push(collection);
     return found;
+  }
+
+  /** The heap that all indexes take. */
+  get indexBytes(): number {
+    let bytes = 0;
+    for (const { allIndexes } of this.#byName.values()) for (const index of allIndexes) bytes += index.heapBytes;
+    return bytes;
+  }
+
+  /** Drops the largest indexes until this much of the heap is freed. Returns them. */
+  dropLargestIndexes(bytes: number): Set<ValueIndex> {
+    const all = [...this.#byName.values()].flatMap((owner) => owner.allIndexes.map((index) => ({ owner, index })));
+    const dropped = new Set<ValueIndex>();
+    let freed = 0;
+    for (const { owner, index } of all.sort((a, b) => b.index.heapBytes - a.index.heapBytes)) {
+      if (freed >= bytes) break;
+      freed += index.heapBytes;
+      dropped.add(index);
+      owner.allIndexes = owner.allIndexes.filter((each) => each !== index);
+      owner.indexes = owner.indexes.filter((each) => each !== index);
+      owner.hasDroppedIndex = true;
+    }
+    return dropped;
   }
 
   /** Adds a collection without documents. There must be room for it. */

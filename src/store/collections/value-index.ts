@@ -53,6 +53,12 @@ const BATCH = 1024;
 /** Elements of a list that enter or leave an index in one step, of about a millisecond. */
 const ELEMENTS_PER_STEP = 512;
 
+/** Approximate memory in the heap: of a value with several documents, a sorted index, a list, and one of its elements. */
+const GROUP_BYTES = 350;
+const TREE_BYTES = 100;
+const LIST_BYTES = 80;
+const ELEMENT_BYTES = 8;
+
 /** Values of one kind between two limits. */
 export interface Range {
   readonly kind: typeof NUMBER | typeof STRING;
@@ -101,6 +107,8 @@ export class ValueIndex {
   #current: { readonly document: number; readonly steps: Steps<void> } | undefined;
   /** Number of documents in `#positions`. */
   #positioned = 0;
+  /** Number of places in `#listPlaces`. */
+  #listedElements = 0;
 
   constructor(fields: readonly Field[]) {
     this.fields = fields;
@@ -276,6 +284,12 @@ export class ValueIndex {
     };
   }
 
+  /** Approximate memory in the heap that depends on the documents. */
+  get heapBytes(): number {
+    const lists = (this.#listPlaces?.size ?? 0) * LIST_BYTES + this.#listedElements * ELEMENT_BYTES;
+    return lists + this.#documents.groupCount * GROUP_BYTES + (this.#tree.treeCount + this.#numbers.size) * TREE_BYTES;
+  }
+
   /** Memory outside the heap in bytes. */
   get bytes(): number {
     return this.#tree.bytes + this.#numbers.bytes + this.#documents.bytes + this.#positions.bytes;
@@ -355,6 +369,7 @@ export class ValueIndex {
       if (!outdated.delete(place) && !present.has(place)) {
         this.#documents.add(place, document);
         places.push(place);
+        this.#listedElements++;
       }
       present.add(place);
       if (++work % ELEMENTS_PER_STEP === 0) yield;
@@ -365,6 +380,7 @@ export class ValueIndex {
         this.#leave(place, document);
         places[i] = places.at(-1) as number;
         places.pop();
+        this.#listedElements--;
       }
       if (++work % ELEMENTS_PER_STEP === 0) yield;
     }

@@ -83,6 +83,11 @@ export class ValuePlaces {
     return ASCENDING.some((kind) => this.placesBelow(place, kind) !== undefined);
   }
 
+  /** Number of sorted indexes. */
+  get treeCount(): number {
+    return this.#order.size;
+  }
+
   /** Memory outside the heap in bytes. */
   get bytes(): number {
     return this.#cells.bytes + this.#order.bytes;

@@ -476,6 +476,11 @@ export class OrderTrees {
     if (this.#byParent.size > 0) this.#nodes.prefetch(cells);
   }
 
+  /** Number of indexes. */
+  get size(): number {
+    return this.#byParent.size;
+  }
+
   /** Whether a cell is a member of any index. */
   has(cell: number): boolean {
     return this.#nodes.leafOf(cell) !== NO_NODE;

@@ -54,6 +54,14 @@ describe('the memory limit', () => {
     expect(code(() => heap.limit.admit())).toBe('OUT_OF_MEMORY');
   });
 
+  it('counts the heap as exhausted neither for garbage nor for memory outside it', () => {
+    const isExhausted = (content: Partial<Pick<Heap, 'live' | 'garbage' | 'outsideHeap'>>): boolean =>
+      Object.assign(new Heap(), content).limit.isHeapExhausted();
+    expect(isExhausted({ live: 830 * MB })).toBe(true);
+    expect(isExhausted({ live: 770 * MB, garbage: 200 * MB })).toBe(false);
+    expect(isExhausted({ outsideHeap: 3800 * MB })).toBe(false);
+  });
+
   it('accepts writes again after data was deleted, even before V8 has collected it', () => {
     const heap = new Heap();
     heap.live = 760 * MB;

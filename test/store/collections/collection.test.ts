@@ -910,6 +910,30 @@ describe('the policy of a collection', () => {
       expect(code(() => users.set('u2', { email: 'a' }))).toBe('UNIQUE_VIOLATION');
     });
 
+    it.each([
+      ['is new', false],
+      ['grows', true],
+    ])('drops the largest index if it %s and exhausts the heap, until the policy changes', (_, isDeclaredFirst) => {
+      const db = store();
+      const small = calls(db);
+      const policy = { indexes: ['n'], unique: ['t[]'] };
+      const large = db.collection('large', isDeclaredFirst ? policy : {});
+      large.count();
+      for (const id of ['a', 'b', 'c']) db.map(`large:${id}`).set('t', [...Array(5000).keys()]);
+      large.configure(policy);
+      large.set('d', { n: 1 });
+      db.replica.isMemoryFull = () => true;
+      db.replica.isHeapExhausted = () => true;
+      expect(code(() => large.set('e', { t: [4999] }))).toBe('OUT_OF_MEMORY');
+      expect(large.explain({ 't[]': 4999 })).toMatchObject({ index: undefined, returned: 3 });
+      expect([large.explain({ n: 1 }).index, small.explain({ state: 'up' }).index]).toEqual([['n'], ['state']]);
+      expect(db.problems()).toEqual([expect.stringContaining('an index of large did not fit')]);
+      setFull(db, false);
+      large.configure(policy);
+      expect(code(() => large.set('e', { t: [4999] }))).toBe('UNIQUE_VIOLATION');
+      expect(db.problems()).toEqual([]);
+    });
+
     it('gives a large collection its indexes, because its queries need them', () => {
       const db = store();
       for (let n = 0; n < 10_001; n++) db.map(`c:${n}`).set('n', n);
