@@ -61,7 +61,7 @@ export class Subscriptions {
       id,
       topic,
       sent: undefined,
-      bytes: topic.bytes,
+      bytes: SUBSCRIPTION_BYTES + topic.bytes / (topic.size + 1),
       changed: () => {
         this.#changed.add(subscription);
         this.#requestPush();

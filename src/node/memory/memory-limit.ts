@@ -128,10 +128,9 @@ export class MemoryLimit {
 
   /** Whether V8 may end the process if the heap grows further. */
   isHeapExhausted(): boolean {
-    const heapShare = (use: MemoryUse): number => (use.kind === 'heap' ? shareOf(use) : 0);
-    if (heapShare(this.#source.measure()) < HEAP_MAY_BE_EXHAUSTED) return false;
+    if (shareOf(this.#source.measureHeap()) < HEAP_MAY_BE_EXHAUSTED) return false;
     this.#acceptMeasurement(this.#measureWithoutGarbage());
-    return heapShare(this.use) >= HEAP_EXHAUSTED;
+    return shareOf(this.#source.measureHeap()) >= HEAP_EXHAUSTED;
   }
 
   /** Updates the decision. Called regularly, and when a peer reports its memory. */

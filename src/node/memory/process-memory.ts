@@ -31,7 +31,9 @@ export interface MemoryUse {
 export interface MemorySource {
   /** Bytes in use in the heap and in external buffers, including garbage. */
   inUse(): number;
+  /** The use of the limit that is nearest. */
   measure(): MemoryUse;
+  measureHeap(): MemoryUse;
   collectGarbage(): void;
 }
 
@@ -68,6 +70,10 @@ export class ProcessMemory implements MemorySource {
     const heap = heapUse();
     const process = this.#processUse();
     return heap.usedBytes / heap.limitBytes >= process.usedBytes / process.limitBytes ? heap : process;
+  }
+
+  measureHeap(): MemoryUse {
+    return heapUse();
   }
 
   collectGarbage(): void {

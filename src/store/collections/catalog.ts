@@ -134,7 +134,6 @@ export class Catalog {
   /** A collection for a query, up to date. Errors: MISSING_INDEX if it is large and was not used before. */
   #forQuery(name: string, mayScan: boolean): ListedCollection {
     const collection = this.#use(name);
-    collection.lastQuery = ++this.#queryCount;
     this.#bringUpToDate();
     if (collection.isComplete) return collection;
     if (!mayScan) {
@@ -211,7 +210,7 @@ export class Catalog {
 
   #hasBuilt(name: string, wanted: StoredPolicy['indexes']): boolean {
     const collection = this.#collections.named(name);
-    if (collection === undefined || this.#access.replica.overlay !== undefined) return false;
+    if (collection?.isComplete !== true || this.#access.replica.overlay !== undefined) return false;
     if (!collection.hasUnbuiltIndex) return true;
     return wanted.every((names) => collection.indexes.some((index) => index.hasFields(names)));
   }
@@ -259,13 +258,15 @@ export class Catalog {
     return collection.policy ?? readPolicy(this.#access, name);
   }
 
-  /** Begins to list the documents of a collection and to build its indexes, unless that was done. */
+  /** A collection for a query. Begins to list its documents and to build its indexes, unless that was done. */
   #use(name: string): ListedCollection {
     const known = this.#collections.named(name);
-    if (known !== undefined) this.#retryIndexes(known);
-    if (known !== undefined) return known;
-    this.#collections.makeRoom();
-    return this.#add(name);
+    if (known === undefined) this.#collections.makeRoom();
+    else this.#retryIndexes(known);
+    const collection = known ?? this.#add(name);
+    // Also while the query waits, so that the next new collection does not replace this one.
+    collection.lastQuery = ++this.#queryCount;
+    return collection;
   }
 
   /** Like `#use`, but at the limit it replaces only an unused collection. Returns undefined if all are used. */
@@ -493,7 +494,7 @@ export class Catalog {
     if (first === undefined) return [];
     const names = others.length === 0 ? first.name : `${first.name} and of ${others.length} other collections`;
     return [
-      `OUT_OF_MEMORY: an index of ${names} did not fit into the heap, and was dropped: remove it with configure, or start the node with a larger --max-old-space-size`,
+      `OUT_OF_MEMORY: an index of ${names} did not fit into the heap, and was dropped: remove it with configure, or start the node with a larger --max-old-space-size. If memory is free again, configure with the same policy builds it anew`,
     ];
   }
 
@@ -559,6 +560,7 @@ export class Catalog {
     let examined = NO_CELL;
     // A large value counts as several cells.
     const extraReadsAtStart = this.documents.extraReads;
+    let extraReadsAtCheck = extraReadsAtStart;
     this.#hasCostlyChanges = false;
     for (let done = 0; done + this.documents.extraReads - extraReadsAtStart < maxCells; done++) {
       const cell = this.#changedCells.next();
@@ -566,6 +568,11 @@ export class Catalog {
       if (done % CELLS_PER_PREFETCH === 0) this.#prefetch(this.#changedCells.peek(CELLS_PER_PREFETCH));
       const parent = cells.parent(cell);
       if (parent !== lastParent) {
+        // Some callers examine all changes at once, and each element of an array can take memory in an index.
+        if (this.documents.extraReads - extraReadsAtCheck > CELLS_PER_STEP) {
+          extraReadsAtCheck = this.documents.extraReads;
+          this.#relieveHeap();
+        }
         lastParent = parent;
         listedIn = this.#stillListedIn(parent);
         listedIn?.noteChange(parent);

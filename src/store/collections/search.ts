@@ -187,7 +187,17 @@ export class Search {
         dropped.end();
       }
       yield* this.#indexer.catchUp(this.#collection.name);
+      // An index that was dropped during the pause no longer learns of changes.
+      const { index } = this.#plan;
+      if (index !== undefined && !this.#collection.indexes.includes(index)) return yield* this.#findWithNewPlan();
     }
+  }
+
+  *#findWithNewPlan(): Steps<Item[]> {
+    const search = new Search(this.#documents, this.#indexer, this.#collection, this.#query);
+    const items = yield* search.#findWithPauses();
+    this.hasReachedLimit = search.hasReachedLimit;
+    return items;
   }
 
   /** The result; undefined if it needs more candidates than were listed. */

@@ -24,6 +24,7 @@ class Heap {
         const process = useOf('maxMemory', heap.usedBytes + this.outsideHeap, 4000 * MB);
         return shareOf(heap) >= shareOf(process) ? heap : process;
       },
+      measureHeap: () => useOf('heap', this.live + this.garbage, 1000 * MB),
       collectGarbage: () => {
         this.collections++;
         this.garbage = 0;
@@ -60,6 +61,7 @@ describe('the memory limit', () => {
     expect(isExhausted({ live: 830 * MB })).toBe(true);
     expect(isExhausted({ live: 770 * MB, garbage: 200 * MB })).toBe(false);
     expect(isExhausted({ outsideHeap: 3800 * MB })).toBe(false);
+    expect(isExhausted({ live: 830 * MB, outsideHeap: 3000 * MB })).toBe(true);
   });
 
   it('accepts writes again after data was deleted, even before V8 has collected it', () => {

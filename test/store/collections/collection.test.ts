@@ -934,6 +934,24 @@ describe('the policy of a collection', () => {
       expect(db.problems()).toEqual([]);
     });
 
+    it('lets the unique write of a client wait until the documents are listed', () => {
+      const db = store();
+      for (let n = 0; n < 40_000; n++) db.increment(`other ${n}`);
+      db.replica.isMemoryFull = () => true;
+      expect(db.collection('users', { unique: ['email'] }).prepareWriteInSteps()).toBeDefined();
+    });
+
+    it('drops an index that exhausts the heap within a single query', () => {
+      const db = store();
+      const collection = db.collection('c', { indexes: ['t[]'] });
+      collection.count();
+      for (let n = 0; n < 60; n++)
+        collection.set(`${n}`, { t: Array.from({ length: 500 }, (_, i) => 500 * (n >> 1) + i) });
+      db.replica.isMemoryFull = () => true;
+      db.replica.isHeapExhausted = () => true;
+      expect(collection.explain({ 't[]': 1 })).toMatchObject({ index: undefined, returned: 2 });
+    });
+
     it('gives a large collection its indexes, because its queries need them', () => {
       const db = store();
       for (let n = 0; n < 10_001; n++) db.map(`c:${n}`).set('n', n);

@@ -198,3 +198,28 @@ it('a query ends during a bulk load into a collection with many indexes', () => 
   while (steps.next().done !== true && ++turns < 50);
   expect(turns).toBeLessThan(50);
 });
+
+it('two first queries do not replace each other at the limit of collections', () => {
+  const db = store();
+  for (let i = 0; i < 10_000; i++) db.collection(`c${i}`).count();
+  for (let i = 0; i < 10_000; i++) db.collection(`c${i}`).set('one', { a: 1, b: 2, c: 3 });
+  db.collection('c0').count();
+  let waiting = ['first', 'second'].map((name) => db.collection(name).countInSteps());
+  for (let step = 0; step < 200 && waiting.length > 0; step++) {
+    waiting = waiting.filter((steps) => steps.next().done !== true);
+    db.updateIndexes();
+  }
+  expect(waiting).toHaveLength(0);
+});
+
+it('a paused query does not continue in an index that was removed meanwhile', () => {
+  const db = store();
+  const calls = db.collection('calls', { indexes: ['at'] });
+  for (let at = 0; at < 5000; at++) calls.set(`${at}`, { at, state: 'up' });
+  calls.buildIndexes();
+  const steps = calls.findInSteps({ state: 'queued', order: 'at', limit: 1 });
+  steps.next();
+  calls.configure({});
+  calls.set('new', { at: 9000, state: 'queued' });
+  expect(listAll(steps).map(({ id }) => id)).toEqual(['new']);
+});
