@@ -239,6 +239,9 @@ export class RoomAwareness {
       if (isPauseAfter(states.length)) yield;
       const client = decoding.readVarUint(decoder);
       const clock = decoding.readVarUint(decoder);
+      // The decoder can return Infinity, on which the encoder would never end.
+      if (!Number.isSafeInteger(client) || !Number.isSafeInteger(clock))
+        throw new MerganserError('MALFORMED_MESSAGE', `the awareness of client ${client} has the clock ${clock}`);
       const json = decoding.readVarString(decoder);
       const isKnown = json === REMOVED || json === this.#states.get(client)?.json;
       if (!isKnown) newLength += json.length;

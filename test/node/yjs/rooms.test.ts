@@ -166,6 +166,9 @@ describe('an edited document', () => {
     expect(await ended('page', Uint8Array.of(0, 2, 4, 7, 7, 7, 7))).toBe('4400 BAD_VALUE');
     expect(await ended('page', Uint8Array.of(1, 200, 1))).toBe('4400 MALFORMED_MESSAGE');
     expect(await ended('page', said([7, `${'['.repeat(20_000)}${']'.repeat(20_000)}`]))).toBe('4400 BAD_VALUE');
+    // One state, of client 7, whose clock decodes as Infinity.
+    const endless = [1, 7, ...Array<number>(146).fill(0x80), 0x7f, 1, 0x31];
+    expect(await ended('page', Uint8Array.of(1, endless.length, 1, ...endless))).toBe('4400 MALFORMED_MESSAGE');
     const invented = Array.from({ length: 10_001 }, (_, i): [number, string] => [i + 1, '1']);
     for (const message of [said(...invented), said([7, JSON.stringify('x'.repeat(300_000))])])
       expect(await ended('page', message)).toBe('4400 VALUE_TOO_LARGE');
