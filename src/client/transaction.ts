@@ -165,8 +165,11 @@ export function collectWrites(work: (tx: Transaction) => void, conditions: reado
     const result: unknown = work(new CollectingHandles(collector));
     // An arrow function such as `(tx) => tx.set(key).add(1)` returns COLLECTED without being asynchronous.
     // A call of `isThenable` would enlarge the browser bundle.
-    if (typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then === 'function' && result !== COLLECTED)
+    if (typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then === 'function' && result !== COLLECTED) {
+      // Its later writes are refused, and that rejection must not end the process.
+      Promise.resolve(result).catch(() => undefined);
       throw new MerganserError('TRANSACTION_ASYNC', 'the transaction function returned a promise');
+    }
   } finally {
     collector.end();
   }

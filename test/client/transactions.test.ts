@@ -103,6 +103,13 @@ describe('a transaction through the SDK', () => {
     expect(await db.keys()).toEqual([]);
   });
 
+  it('causes no unhandled rejection if its function writes after an await', async () => {
+    const { db } = await connected();
+    const late = db.transaction((tx) => Promise.resolve().then(() => tx.counter('calls').increment()) as never);
+    await expect(late).rejects.toMatchObject({ code: 'TRANSACTION_ASYNC' });
+    expect(await db.keys()).toEqual([]);
+  });
+
   it('refuses writes after its end', async () => {
     const { db } = await connected();
     let kept: Transaction | undefined;
