@@ -214,6 +214,17 @@ export async function request(
   return answerOrThrow(url, response, answer);
 }
 
+/** Like `request`, but also receives the whole answer, so that a connection that breaks meanwhile is a coded error. */
+export async function requestWhole(...parameters: Parameters<typeof request>): Promise<Response> {
+  const [node, path, , timeoutMs = TIMEOUT_MS] = parameters;
+  const response = await request(...parameters);
+  try {
+    return response.body === null ? response : new Response(await response.arrayBuffer(), response);
+  } catch (error) {
+    throw connectionError(address(node, path), error as Error, timeoutMs);
+  }
+}
+
 function notReadyError({ origin }: URL, reason: string | undefined): MerganserError {
   return new MerganserError('CONNECT_FAILED', `${origin} does not serve yet: ${reason}`);
 }

@@ -7,7 +7,7 @@ import type { BuiltIn } from '../../crdt/crdt.js';
 import { methodsOf } from '../../protocol/methods.js';
 import { stringify } from '../../store/export/json-value.js';
 import { timeOf } from '../duration.js';
-import { DEFAULT_ADDRESS, request } from '../request.js';
+import { DEFAULT_ADDRESS, requestWhole } from '../request.js';
 import {
   callRequest,
   checkType,
@@ -126,7 +126,7 @@ export async function find(collection: string, conditions: readonly string[], fl
 
 export async function save(collection: string, id: string | undefined, flags: DataFlags): Promise<void> {
   await useBucket(collection, flags.to, flags);
-  await request(flags.at ?? DEFAULT_ADDRESS, `${backingPath(collection, id)}?save`, { method: 'POST' });
+  await requestWhole(flags.at ?? DEFAULT_ADDRESS, `${backingPath(collection, id)}?save`, { method: 'POST' });
   process.stdout.write('ok\n');
 }
 
@@ -135,7 +135,7 @@ export async function load(collection: string, id: string | undefined, flags: Da
   const path = backingPath(collection, id);
   if (id !== undefined) return show({ method: 'GET', path }, flags);
   // Without a time limit, because a collection can be large.
-  print(await (await request(flags.at ?? DEFAULT_ADDRESS, `${path}?load`, { method: 'POST' })).json(), flags);
+  print(await (await requestWhole(flags.at ?? DEFAULT_ADDRESS, `${path}?load`, { method: 'POST' })).json(), flags);
 }
 
 function backingPath(collection: string, id: string | undefined): string {
@@ -232,7 +232,7 @@ function send(
     ...(json && { accept: 'application/json' }),
     ...(body !== undefined && { 'content-type': 'application/json' }),
   };
-  return request(at, path, { method, headers, ...(body !== undefined && { body }) }, TIMEOUT_MS);
+  return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, TIMEOUT_MS);
 }
 
 /** Adds the settings of the key and the options of a write. Errors: BAD_ARGUMENT. */

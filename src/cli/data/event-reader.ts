@@ -71,7 +71,8 @@ async function* eventsIn(body: ReadableStream<Uint8Array>, received: () => void)
     const events = (text + part).split('\n\n');
     text = events.pop() ?? '';
     for (const event of events) {
-      const field = (name: string): string | undefined => new RegExp(`^${name}: ?(.*)$`, 'm').exec(event)?.[1];
+      // Not with the flag `m`, for which the character U+2028 in a value would end the line.
+      const field = (name: string): string | undefined => new RegExp(`(?:^|\n)${name}: ?([^\n]*)`).exec(event)?.[1];
       const data = field('data');
       if (data !== undefined) yield { id: field('id'), name: field('event') ?? 'message', data };
     }

@@ -1,6 +1,7 @@
 import { connect, createServer, type Socket } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { expect, it, vi } from 'vitest';
+import { keysAfter } from '../../../src/cli/data/data.js';
 import { readEvents } from '../../../src/cli/data/event-reader.js';
 import { Listener } from '../../../src/node/http/listener.js';
 import { aNode, atTheEnd, urlOf } from '../../node/nodes.js';
@@ -34,6 +35,24 @@ it('a live value continues after its connection has become silent without an err
   value.set(2);
   expect((await values.next()).value).toBe(2);
   await values.return(undefined);
+});
+
+it('a live value can contain the line separator of Unicode', async () => {
+  const node = await aNode();
+  node.store.register('r').set('a\u2028b');
+  const values = readEvents(urlOf(node), '/v1/registers/r');
+  expect((await values.next()).value).toBe('a\u2028b');
+  await values.return(undefined);
+});
+
+it('an answer that breaks off is reported as a failed connection', async () => {
+  const server = createServer((socket) =>
+    socket.once('data', () => socket.end('HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n[')),
+  ).listen(0, '127.0.0.1');
+  atTheEnd(() => void server.close());
+  await new Promise((resolve) => void server.once('listening', resolve));
+  const at = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await expect(keysAfter('', '', 10, { at })).rejects.toMatchObject({ code: 'CONNECT_FAILED' });
 });
 
 it('a live value is refused by a node that is not ready', async () => {
