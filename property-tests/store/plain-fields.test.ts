@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
-import { MAX_PRIMITIVE_BYTES, NOT_WRITTEN, writeShortPrimitive } from '../../src/base/encoded-primitive.js';
+import { NOT_WRITTEN, writeShortPrimitive } from '../../src/base/encoded-primitive.js';
 import { MerganserError } from '../../src/base/error.js';
 import { Engine } from '../../src/store/engine.js';
 import { PlainFields } from '../../src/store/plain-fields.js';
@@ -175,7 +175,7 @@ test('the fast path leaves the write of another region to the general path, whic
 });
 
 test('a short primitive is written as a Writer writes it', () => {
-  const bytes = new Uint8Array(3 + MAX_PRIMITIVE_BYTES);
+  const bytes = new Uint8Array(256);
   fc.assert(
     fc.property(primitive, (given) => {
       const end = writeShortPrimitive(new DataView(bytes.buffer), 3, given);

@@ -98,8 +98,6 @@ function integerAt(bytes: Uint8Array, start: number): number {
 
 /** The longest string whose length takes one byte. */
 const MAX_SHORT_CHARACTERS = 127;
-/** The most that `writeShortPrimitive` writes. */
-export const MAX_PRIMITIVE_BYTES: number = 2 + MAX_SHORT_CHARACTERS;
 export const NOT_WRITTEN: number = 0;
 
 /**

@@ -30,6 +30,7 @@ import { ACTOR, DOT, HEAD, HOME, HOME_VALUE, HOME_WORD, NEXT, recordAt, RECORDS_
 import { NO_SLOT } from '../crdt/slots.js';
 import { CONTESTED, LIVE, META, NO_CELL, NO_PARENT } from './cells.js';
 import { type ChildName, childName } from './child-name.js';
+import { OTHER_CELLS } from './register-fields.js';
 import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
 
@@ -37,8 +38,6 @@ const MAP = map.tag;
 const REGISTER = register.tag;
 const NO_FLAGS = 0;
 const MAX_FIELDS = 64;
-/** Cells that a new map can need besides those of its fields: the map, its expiry, and one that must stay free. */
-const OTHER_CELLS = 3;
 const TWO_32 = 2 ** 32;
 /** A timestamp takes up to two words. */
 const TIME_BYTES = 8;

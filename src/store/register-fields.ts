@@ -25,7 +25,7 @@ import type { WriteGuard } from './write-guard.js';
 
 const REGISTER = registers.register.tag;
 /** Cells that a write can need besides the cells of the fields: the map, its expiry, and one that must stay free. */
-const OTHER_CELLS = 3;
+export const OTHER_CELLS = 3;
 
 /** A field in `prepare` and `write`. These objects are reused, so that a write allocates little. */
 interface PreparedField {
