@@ -122,7 +122,7 @@ export class RoomAwareness {
    * - The client belongs to another editor or node, or was removed: the state is ignored, or, if `isFirst`, the client
    *   moves to this editor.
    *
-   * Errors: BAD_VALUE, VALUE_TOO_LARGE, and those of the decoder; nothing changed.
+   * Errors: BAD_VALUE, VALUE_TOO_LARGE, MALFORMED_MESSAGE, and those of the decoder; nothing changed.
    * @param isFirst whether nothing was sent to this editor yet, so that the update describes its own clients
    */
   *receiveInSteps(editor: object, update: Uint8Array, isFirst: boolean): Steps<void> {
@@ -227,7 +227,7 @@ export class RoomAwareness {
 
   /**
    * Decodes clients with their states, and checks new states. Deeply nested ones are refused, because they would
-   * overflow the stack of other nodes. Errors: BAD_VALUE, VALUE_TOO_LARGE, and those of the decoder.
+   * overflow the stack of other nodes. Errors: BAD_VALUE, VALUE_TOO_LARGE, MALFORMED_MESSAGE, and those of the decoder.
    */
   *#decodeInSteps(update: Uint8Array): Steps<[client: number, state: ClientState][]> {
     const decoder = decoding.createDecoder(update);
@@ -240,7 +240,8 @@ export class RoomAwareness {
       const client = decoding.readVarUint(decoder);
       const clock = decoding.readVarUint(decoder);
       // The decoder can return Infinity, on which the encoder would never end.
-      if (!Number.isSafeInteger(client) || !Number.isSafeInteger(clock))
+      // Other large clocks must pass, because honest editors echo those that a node has raised.
+      if (!Number.isFinite(client) || !Number.isFinite(clock))
         throw new MerganserError('MALFORMED_MESSAGE', `the awareness of client ${client} has the clock ${clock}`);
       const json = decoding.readVarString(decoder);
       const isKnown = json === REMOVED || json === this.#states.get(client)?.json;
