@@ -58,7 +58,8 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       const { name, ttl, backing, unique, replaces = false } = readCollectionOperand(operation);
       permissions.checkAll('write', documentPrefix(name));
       // Refused writes reveal which values other documents have in the fields of a unique index.
-      if (unique !== undefined) permissions.checkAll('read', documentPrefix(name));
+      const declaresUnique = Array.isArray(unique) ? unique.length > 0 : unique !== undefined;
+      if (declaresUnique) permissions.checkAll('read', documentPrefix(name));
       // An expiry deletes documents, also those that others write. A new policy can end an expiry or a backing store.
       if (ttl !== undefined || replaces) permissions.checkAll('delete', documentPrefix(name));
       if (backing !== undefined) checkBacking(permissions, name, backing);

@@ -92,6 +92,7 @@ it('declaring that documents expire needs the permission to delete them', async 
 
 it('declaring a unique index needs the permission to read the documents', async () => {
   const { db } = await aLimitedClient(['write:calls:*']);
+  await db.collection('calls', { unique: [] }).set('c1', { pin: 1 });
   await expect(db.collection('calls', { unique: ['pin'] }).set('c1', { pin: 1 })).rejects.toMatchObject(REFUSED);
 });
 
