@@ -30,7 +30,7 @@ const FRESH_MS = 60_000;
 const MAX_WAITS = 100;
 const MAX_BACKING_REQUESTS = 100;
 /** Limit for the total length of their session tokens. In most clusters, a token has a few hundred characters. */
-const MAX_CHARACTERS = 16 * MAX_TOKEN_CHARACTERS;
+const MAX_CHARACTERS = 4 * MAX_TOKEN_CHARACTERS;
 
 /** Whether an operation waits for replication or a backing store. */
 export function isWait({ code }: Operation): boolean {
