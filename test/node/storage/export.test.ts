@@ -111,10 +111,34 @@ it('an import leaves keys that exist as they are, or replaces them', async () =>
   expect(await importKeys(db, bytesOf(old), MERGE)).toMatchObject({ expired: 1 });
 });
 
+// Each case has a store of its own, because a failed import can store the default cap, which later messages name.
+it.each([
+  [
+    [{ value: Array.from({ length: 101 }, () => [NOW, 1]) }],
+    'line 2: a log without "cap" keeps 100 entries; add "cap", the number',
+  ],
+  [[true, false].map((more) => ({ value: LOG_ENTRIES, more })), 'line 3: a log without "cap"'],
+])('an import refuses more entries than a log without a cap keeps (%#)', async (parts, message) => {
+  const lines = [
+    { key: 'first', type: 'flag', value: true },
+    ...parts.map((part) => ({ key: 'k', type: 'log', ...part })),
+  ];
+  const text = lines.map((line) => JSON.stringify(line)).join('\n');
+  for (const dryRun of [false, true]) {
+    const db = store();
+    await expect(importKeys(db, bytesOf(text), { ...MERGE, dryRun })).rejects.toThrow(message);
+    expect(db.keys()).toEqual(dryRun ? [] : ['first']);
+  }
+  const db = store();
+  db.set('k').add('old');
+  await expect(importKeys(db, bytesOf(text), { ...MERGE, replace: true })).rejects.toThrow(message);
+  expect([db.keys(), db.set('k').values()]).toEqual([['first', 'k'], ['old']]);
+});
+
 it('an import names a wrong line, and changes nothing of its key', async () => {
   const db = store();
   const first = '{"key":"first","type":"flag","value":true}\n';
-  const wrong: [string, string | RegExp][] = [
+  const wrong: [string, string][] = [
     ['{"key":', 'line 2: Unexpected end of JSON input; each line must be a JSON object'],
     ['5', 'line 2: a line must be an object'],
     ['null', 'line 2: a line must be an object'],
@@ -128,15 +152,6 @@ it('an import names a wrong line, and changes nothing of its key', async () => {
     ['{"key":"k","type":"register","value":{"$bytes":"?"}}', 'line 2: the value must be bytes in base64url'],
     ['{"key":"k","type":"register","value":{"$object":1}}', 'line 2: $object must be an object'],
     [`{"key":"k","type":"register","value":${'['.repeat(9000)}${']'.repeat(9000)}}`, 'is nested deeper than 64 levels'],
-    [
-      `{"key":"k","type":"log","value":${JSON.stringify(Array.from({ length: 101 }, () => [NOW, 1]))}}`,
-      /line 2: .* keeps 100 entries; .*add "cap"/,
-    ],
-    [
-      [true, false].map((more) => JSON.stringify({ key: 'k', type: 'log', value: LOG_ENTRIES, more })).join('\n'),
-      // The first line stores the default cap, which the messages of later attempts name.
-      /line 3: .* keeps 100 entries; .*add "cap"/,
-    ],
     ['{"key":"k","type":"set","value":["a"],"more":true}', 'line 2: the rest of "k" is missing'],
     ['{"key":"k","type":"set","value":["a"],"more":true}\n{"key":"l","type":"flag","value":true}', 'line 3: the rest'],
     [
