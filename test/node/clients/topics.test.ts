@@ -2,11 +2,13 @@ import { describe, expect, it, vi } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
 import { joinBytes } from '../../../src/base/byte-array.js';
 import { MerganserError } from '../../../src/base/error.js';
+import { Subscriptions } from '../../../src/node/clients/subscriptions.js';
 import { Target } from '../../../src/node/clients/target.js';
 import { type Topic, Topics } from '../../../src/node/clients/topics.js';
 import { InternalErrors } from '../../../src/node/internal-errors.js';
 import { silentLog } from '../../../src/node/log.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
+import { AnswerWriter } from '../../../src/protocol/answer.js';
 import { Op } from '../../../src/protocol/methods.js';
 import type { HandleOptions } from '../../../src/protocol/key-target.js';
 import { blankOperation, type Operation } from '../../../src/protocol/operands.js';
@@ -219,4 +221,18 @@ it('a large value that changes constantly is read at most half of the time', () 
   timers.pass(1);
   expect(changed).toHaveBeenCalledOnce();
   clock.mockRestore();
+});
+
+it('a new subscriber is charged for its share of a live query, not for all of it', () => {
+  const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
+  const topics = new Topics({ store, internalErrors: new InternalErrors(silentLog), timers: new ManualTimers() });
+  for (let n = 0; n < 1000; n++) store.collection('calls').set(`${n}`, { n });
+  const [target, find] = [new Target('register', ' ', {}), operationOf(Op.store.find, [{ name: 'calls', query: {} }])];
+  const topic = topics.open(target, find);
+  for (let i = 0; i < 99; i++) topic.add({ changed: () => undefined });
+  finish(topic.read());
+  const subscriptions = new Subscriptions(topics, new AnswerWriter(), () => undefined);
+  subscriptions.open(1, target, find);
+  expect(topic.bytes).toBeGreaterThan(100_000);
+  expect(subscriptions.bytes).toBeLessThan(topic.bytes / 50);
 });

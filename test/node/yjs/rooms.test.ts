@@ -177,6 +177,21 @@ describe('an edited document', () => {
     await until(bob.doc, () => textOf(bob) === 'still here');
   });
 
+  it('closes no editor that echoes an awareness clock of 2^53', async () => {
+    const node = await aNode();
+    const ann = anEditor(node, 'page');
+    const socket = new WebSocket(`${urlOf(node).replace('http', 'ws')}/doc/page`);
+    atTheEnd(() => socket.terminate());
+    await once(socket, 'open');
+    // One state, of client 7, which is removed.
+    const state = [1, 7, ...Array<number>(7).fill(0x80), 0x10, 4, ...Buffer.from('null')];
+    socket.send(Uint8Array.of(1, state.length, ...state));
+    socket.send(said([8, '{"name":"Bob"}']));
+    const isClosed = (): boolean => socket.readyState !== WebSocket.OPEN;
+    await vi.waitFor(() => expect(ann.provider.awareness.getStates().has(8) || isClosed()).toBe(true));
+    expect(isClosed()).toBe(false);
+  });
+
   it('refuses an update that would take too long, and disconnects only its sender', async () => {
     const node = await aNode();
     const [ann, eve] = [anEditor(node, 'page'), anEditor(node, 'page')];
