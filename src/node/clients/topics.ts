@@ -3,8 +3,8 @@
  * the value per change, regardless of the number of subscribers. Example: a thousand clients subscribe to the counter
  * `calls`. After an increment, the node reads and encodes the value once, and sends it a thousand times.
  *
- * A failing read does not end a subscription, because its cause can disappear: a conflicting type can be deleted, and a
- * list that is too long can become shorter, and other clients can end the live queries that leave no room for this one.
+ * A failing read does not end a subscription, because its cause can disappear: a conflicting type can be deleted, a list
+ * that is too long can become shorter, and a node at its limit of live queries has room again when others end.
  * Subscribers receive the error, and the value once it can be read again.
  *
  * Invariant: a change only marks the subscribers, and each one reads the value when its socket has room. Nothing is

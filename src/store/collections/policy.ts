@@ -3,8 +3,9 @@
  * under a reserved name, so it reaches every region. Each replica builds the indexes itself (catalog.ts).
  *
  * A program declares the policy that it needs. A declaration adds missing indexes and keeps the others, so programs of
- * two releases can run side by side. If regions change the policy concurrently, all their indexes count, as unique if
- * any version says so; also the expiry of the latest version, and the backing store of the latest version that has one.
+ * two releases can run side by side. If regions change the policy concurrently, the collection has the indexes of all
+ * versions, and an index is unique if any version declares it so. The latest version decides the expiry, and the latest
+ * one with a backing store decides that store.
  *
  * Example: one release of a program declares an index of `status`, the next release one of `agent`. While both run, the
  * collection has both indexes.
@@ -83,7 +84,7 @@ export function readPolicy(access: Access, name: string): StoredPolicy {
   return { ...latest, ...indexesOfAll(versions), ...(backing !== undefined && { backing }) };
 }
 
-/** Replaces the policy. Errors: OUT_OF_MEMORY if it grows, so indexes can be removed in any case. */
+/** Replaces the policy. Errors: OUT_OF_MEMORY, but only if the policy grows, so that a full node can remove indexes. */
 export function writePolicy(access: Access, name: string, { ttl, ...rest }: StoredPolicy): void {
   // JSON has no Infinity.
   const policy = ttl === undefined || ttl === Number.POSITIVE_INFINITY ? rest : { ...rest, ttl };
