@@ -101,7 +101,8 @@ export class Replicator {
     // Frames.
     const sender = new Sender(replica, settings, links, this.#checkpoints);
     const regionOf = (node: string): string | undefined => membership.members.get(node)?.region;
-    const sources = new SourceSelection(replica.node, settings.region, replica.actors, regionOf);
+    const isSourceFor = sender.isSourceFor.bind(sender);
+    const sources = new SourceSelection(replica.node, settings.region, replica.actors, regionOf, isSourceFor);
     const claims = new FrameClaims(replica, settings, links, this.barriers);
     const isSendingSmallerTransfer = sender.isSendingSmallerTransfer.bind(sender);
     this.#sender = sender;

@@ -19,6 +19,18 @@ function mesh(size: number): { lab: Lab; nodes: LabNode[]; cells: () => number }
   return { lab, nodes, cells: () => cells };
 }
 
+it('a node takes no changes from a relay that receives them through this node', () => {
+  const lab = new Lab();
+  const [hub, leaf] = ['hub', 'leaf'].map((node) => lab.start(node, { region: 'eu' })) as [LabNode, LabNode];
+  // Hashing makes the leaf the relay for about half of these nodes.
+  const writers = Array.from({ length: 6 }, (_, i) => lab.start(`n${i}`));
+  for (const node of [leaf, ...writers]) lab.link(node, hub);
+  lab.run(500);
+  for (const { store } of writers) store.increment('calls');
+  lab.run(50);
+  expect([hub, leaf].map(({ store }) => store.counter('calls').value())).toEqual([6, 6]);
+});
+
 describe('a mesh', () => {
   it('of eight nodes sends each change once to each node', () => {
     const { lab, nodes, cells } = mesh(8);

@@ -60,6 +60,11 @@ export class LazyPush {
     this.#heldUntil = want.hold ? now + HOLD_MS : 0;
   }
 
+  /** Whether the peer has sent a WANT that names no other source for the changes of this writer. */
+  isSourceOf(writer: string): boolean {
+    return this.#want?.lazy.has(writer) === false;
+  }
+
   /** Whether the peer wants to receive nothing at the moment. */
   isOnHold(now: number, lateAfterMs: number): boolean {
     if (this.#want !== undefined) return now < this.#heldUntil;

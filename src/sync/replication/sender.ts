@@ -147,6 +147,13 @@ export class Sender {
     this.#stream(link).lazyPush.receive(want, now);
   }
 
+  /** Whether the peer requests the changes of this writer from this node. */
+  isSourceFor(peer: string, writer: string): boolean {
+    for (const [link, { lazyPush }] of this.#streams)
+      if (link.member?.node === peer) return lazyPush.isSourceOf(writer);
+    return false;
+  }
+
   receiveResume(link: Link, resume: Resume, now: number): void {
     this.#bulk.receiveResume(link, resume, now);
   }

@@ -10,7 +10,8 @@
  *   2. A writer in this node's region is the source itself, if there is a link to it.
  *   3. Every other writer has a *relay*, one node of this region. The relay is the source, so a change crosses into a
  *      region once, regardless of the number of nodes there. Rendezvous hashing assigns the relays.
- *   4. If this node is the relay, the writer is the source, if there is a link to it.
+ *   4. If this node is the relay, or the relay requests these changes from this node, the writer is the source, if
+ *      there is a link to it.
  *   5. Without that link, the peer with most of the writer's changes is the source, until a link opens or ends. Peers
  *      in other regions are preferred.
  *
@@ -52,6 +53,8 @@ export class SourceSelection {
   readonly #actors: ActorTable;
   /** Returns the region of a node. */
   readonly #regionOf: (node: string) => string | undefined;
+  /** Returns whether a peer requests the changes of a writer from this node. */
+  readonly #isSourceFor: (peer: string, writer: string) => boolean;
   readonly #catchUp: CatchUp;
   /**
    * Writer → its source by rule 1 or 5, which is kept (*pinned*) until the given time. An entry expires only while
@@ -72,7 +75,14 @@ export class SourceSelection {
   #offered = new VersionVector();
   #comparedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(ownName: string, region: string, actors: ActorTable, regionOf: (node: string) => string | undefined) {
+  constructor(
+    ownName: string,
+    region: string,
+    actors: ActorTable,
+    regionOf: (node: string) => string | undefined,
+    isSourceFor: (peer: string, writer: string) => boolean,
+  ) {
+    this.#isSourceFor = isSourceFor;
     this.#ownName = ownName;
     this.#region = region;
     this.#catchUp = new CatchUp(region);
@@ -173,7 +183,8 @@ export class SourceSelection {
     // Rule 3.
     const sameRegion = peers.filter((peer) => peer.region === this.#region && peer.node !== writer);
     const relay = rendezvous(writer, [this.#ownName, ...sameRegion.map((peer) => peer.node)]);
-    if (relay !== this.#ownName) return relay;
+    // A relay without a link to the writer may depend on this node. Each would then wait for the other.
+    if (relay !== this.#ownName && !this.#isSourceFor(relay, writer)) return relay;
     // Rule 4.
     if (isLinked) return writer;
     // Rule 5.

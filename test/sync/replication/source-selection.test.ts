@@ -19,7 +19,7 @@ function world(own: string, nodes: readonly string[]): World {
   const regionOf = (node: string): string => node[0] as string;
   return {
     actors,
-    routes: new SourceSelection(own, regionOf(own), actors, regionOf),
+    routes: new SourceSelection(own, regionOf(own), actors, regionOf, () => false),
     source: (node, row = [], bytes = 0) => ({
       node,
       region: regionOf(node),
