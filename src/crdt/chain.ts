@@ -14,6 +14,15 @@ export function hasDotsBeyond(slots: Slots, head: number, context: VersionVector
   return false;
 }
 
+/** Whether the chain has a dot that `context` covers. */
+export function hasDotsWithin(slots: Slots, head: number, context: VersionVector): boolean {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    const actor = slots.actor(slot);
+    if (isActorKind(actor) && slots.dot(slot) <= context.get(actor)) return true;
+  }
+  return false;
+}
+
 /** Raises `into` to the cell's *mods*: the last dot of each actor that changed the cell. */
 export function joinDotsInto(slots: Slots, head: number, into: VersionVector): void {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {

@@ -196,7 +196,8 @@ export function releaseContent(type: Crdt, slots: Slots, slot: number): void {
   else if (type.content === 'pair per BASE' && isBaseKind(slots.actor(slot))) slots.pairs.drop(slots.value(slot));
 }
 
-function canonical(type: Crdt, slots: Slots, head: number): Uint8Array {
+/** The bytes of `Crdt.canonical`. */
+export function canonical(type: Crdt, slots: Slots, head: number): Uint8Array {
   const w = new Writer();
   type.canonical(slots, head, w);
   return w.finish();

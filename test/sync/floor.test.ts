@@ -65,6 +65,61 @@ describe('a dropped removal', () => {
     expect(a.store.digest()).toBe(b.store.digest());
   });
 
+  it.each([2000, 1])(
+    'does not keep a new member out that has dropped the ghosts of this node (slices of %i)',
+    (sliceCells) => {
+      const lab = new Lab();
+      const [a, between, alone, away] = ['a', 'between', 'alone', 'away'].map((node) =>
+        lab.start(node, { maxGhosts: node === 'a' ? 1000 : 0, sliceCells, lightCells: 1 }),
+      ) as [LabNode, LabNode, LabNode, LabNode];
+      forgets(lab, alone);
+      lab.link(away, a);
+      away.store.set('s').add('again');
+      a.store.set('s').add('kept');
+      a.store.set('s').add('x');
+      lab.run(500);
+      lab.kill(away);
+      a.store.set('s').delete('again');
+      a.store.set('s').delete('x');
+      lab.link(between, a);
+      lab.run(2000);
+      expect([floorOf(a, a), floorOf(between, a)]).toEqual([0, 4]);
+
+      // The full frame of `between` omits this element, which also has the trace of a write that its floor covers.
+      lab.hold(a, between, true);
+      a.store.set('s').add('again');
+      lab.link(alone, between);
+      lab.run(100);
+      lab.hold(a, between, false);
+      lab.run(5000);
+      expect([elements([a])[0]?.sort(), a.closed]).toEqual([['again', 'kept'], []]);
+      expect(new Set([a, between, alone].map(({ store }) => store.digest())).size).toBe(1);
+    },
+  );
+
+  it('of a new member is not skipped because this node has dropped later removals of its own', () => {
+    const lab = new Lab();
+    const [a, b] = ['a', 'b'].map((node) => lab.start(node, { maxGhosts: 0 })) as [LabNode, LabNode];
+    a.store.set('s').add('x');
+    lab.link(b, a);
+    lab.run(500);
+    lab.cut(a, b);
+    b.store.set('s').delete('x');
+    b.store.increment('calls');
+    a.store.set('s').add('y');
+    a.store.set('s').delete('y');
+    lab.run(2000);
+    const { room } = a.store.replica.cells;
+    lab.link(b, a);
+    lab.run(5000);
+    // The refused frame leaves no cell behind.
+    expect([a.closed.map(({ code }) => code), a.store.replica.cells.room]).toEqual([['MALFORMED_MESSAGE'], room]);
+    lab.run(60_000);
+    lab.link(b, a);
+    lab.run(500);
+    expect(elements([a, b])).toEqual([[], []]);
+  });
+
   it('is conveyed by full frames to further nodes that may still have the removed cell', () => {
     const lab = new Lab();
     const [a, b, c] = ['a', 'b', 'c'].map((node) => lab.start(node, FORGETFUL)) as [LabNode, LabNode, LabNode];

@@ -78,6 +78,16 @@ export class FrameMerger implements MergeTarget {
     else this.#applyJointly(frames);
   }
 
+  /**
+   * Releases the states of a small frame that will not be applied. The cells that were created for it become ghosts.
+   */
+  discard({ cells, heads, slots }: DecodedFrame): void {
+    cells.forEach((cell, i) => {
+      this.#replica.type(cell).free(slots, heads[i] as number);
+      this.#replica.reindex(cell);
+    });
+  }
+
   /** The usual case: merges each cell under the version vector, and then raises the version vector. */
   #applyOne(frame: DecodedFrame): void {
     const { vv, beforeImages } = this.#replica;

@@ -243,9 +243,12 @@ export class FrameApplier {
       const decoded = frame.transfer
         ? frame.transfer.finish(r, stream, frame, removesOmitted)
         : decodeCells(this.#replica, stream, r, frame, removesOmitted, slots);
-      if (decoded !== undefined) return decoded;
-      this.#refuse(link, stream);
-      return DISCARDED;
+      if (decoded === undefined) {
+        this.#refuse(link, stream);
+        return DISCARDED;
+      }
+      if (removesOmitted) this.#claims.verifyOmitted(link, decoded, now);
+      return decoded;
     });
   }
 

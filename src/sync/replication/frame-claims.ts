@@ -11,8 +11,8 @@
  *
  * 2. Removals. A *full* frame has all cells of its sender. It removes the cells that it omits, if the sender claims to
  *    have dropped their tombstones: if its *ghost floor*, a version vector, covers them. A *newcomer*, a process that
- *    has just become a member, may not do that, because the other members would send real removals too. A newcomer's
- *    claim is honest in rare cases:
+ *    has just become a member, may not do that, because the other members would send real removals too. Its frame is
+ *    refused if it would remove a write of another node here. Such a frame is honest in rare cases:
  *      - There were more tombstones than `maxGhosts`, or the peer's group of nodes did not know this one. The peer is
  *        then refused until `newcomerMs` has passed.
  *      - This node lost the end of its journal in a crash. The members on its disk are therefore no newcomers
@@ -20,9 +20,13 @@
  *
  * Claims about this node's own writes are checked earlier (`checkOwnWrites`).
  *
- * Cost: a comparison per version vector entry; a search among the links for writes that arrive through a third node.
+ * Cost: a comparison per version vector entry; a search among the links for writes that arrive through a third node; a
+ * search among all cells for a newcomer's frame that claims unknown removals.
  */
 import { MerganserError } from '../../base/error.js';
+import { VersionVector } from '../../crdt/version-vector.js';
+import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
+import { wouldRemoveOmitted } from '../../store/frames/omitted-cells.js';
 import type { Replica } from '../../store/replica.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
@@ -54,7 +58,7 @@ export class FrameClaims {
   }
 
   /**
-   * Returns whether the frame can be applied now. If a claim needs a confirmation, requests it. Errors:
+   * Returns whether the frame can be decoded now. If a claim needs a confirmation, requests it. Errors:
    * MALFORMED_MESSAGE for a false claim.
    */
   verify(link: Link, frame: ParkedFrame, now: number): boolean {
@@ -65,7 +69,21 @@ export class FrameClaims {
       if (!this.#verifyWrite(frame, actor, top, now)) return false;
     }
     const claimsUnseenRemovals = frame.full && !vv.covers(frame.ghostFloor);
-    return !claimsUnseenRemovals || this.#verifyRemovals(link, frame, now);
+    return !claimsUnseenRemovals || !this.#waitsForRemovals(link, frame, now);
+  }
+
+  /**
+   * Checks a decoded full frame whose sender has dropped removals that this node lacks. Errors: MALFORMED_MESSAGE,
+   * after the frame was discarded.
+   */
+  verifyOmitted(link: Link, frame: DecodedFrame, now: number): void {
+    const floor = this.#doubtfulFloor(link, frame.ghostFloor, now);
+    if (floor.dots.every((n) => n === 0) || !wouldRemoveOmitted(this.#replica, frame, floor)) return;
+    this.#replica.merger.discard(frame);
+    throw new MerganserError(
+      'MALFORMED_MESSAGE',
+      'the peer has just become a member, and claims removals that no other member knows',
+    );
   }
 
   /**
@@ -104,33 +122,25 @@ export class FrameClaims {
   }
 
   /**
-   * Checks a full frame whose sender has dropped removals that this node lacks. Returns whether the frame can be
-   * applied now; false while it must wait. Errors: MALFORMED_MESSAGE if it has waited for `parkMs`.
+   * Whether a full frame with removals that this node lacks must wait, because other members may still send them.
    *
-   * If the sender claims only removals that this node has dropped itself, those claims are deleted from the frame. That
-   * happens if the sender served alone before it joined, and has received this node's ghost floor since.
+   * It does not wait if this node has dropped ghosts as far as the sender. That is usual if the sender served alone
+   * before it joined, and has received this node's ghost floor since.
    */
-  #verifyRemovals({ member }: Link, { ghostFloor, parkedAt }: ParkedFrame, now: number): boolean {
-    const { vv, actors, ghostFloor: ownFloor } = this.#replica;
-    const { newcomerMs, parkMs } = this.#options;
-    const isNewcomer = member !== undefined && now - member.knownAt < newcomerMs;
-    if (!isNewcomer) return true;
-    // Each entry of the floor claims removals among the writes 1 to `n` of an actor. A harmless claim removes nothing
-    // here, or only writes of its sender.
-    const isHarmless = (n: number, actor: number): boolean =>
-      n === 0 || vv.get(actor) === 0 || actors.get(actor).node === member.node;
-    const isDroppedHereToo = (n: number, actor: number): boolean => n <= ownFloor.get(actor);
-    if (ghostFloor.dots.every((n, actor) => isDroppedHereToo(n, actor) || isHarmless(n, actor))) {
-      ghostFloor.dots.forEach((n, actor) => {
-        if (!isHarmless(n, actor)) ghostFloor.set(actor, 0);
-      });
-      return true;
-    }
-    // The frame waits, because other members may still send these removals.
-    if (now - parkedAt <= parkMs) return false;
-    throw new MerganserError(
-      'MALFORMED_MESSAGE',
-      'the peer has just become a member, and claims removals that no other member knows',
-    );
+  #waitsForRemovals(link: Link, { ghostFloor, parkedAt }: ParkedFrame, now: number): boolean {
+    const isDroppedHereToo = this.#replica.ghostFloor.covers(this.#doubtfulFloor(link, ghostFloor, now));
+    return !isDroppedHereToo && now - parkedAt <= this.#options.parkMs;
+  }
+
+  /**
+   * The part of a peer's ghost floor that must remove nothing here; empty unless the peer is a newcomer. It leaves out
+   * the peer's own writes, and actors without any write here.
+   */
+  #doubtfulFloor({ member }: Link, ghostFloor: VersionVector, now: number): VersionVector {
+    const { vv, actors } = this.#replica;
+    const isNewcomer = member !== undefined && now - member.knownAt < this.#options.newcomerMs;
+    if (!isNewcomer) return new VersionVector();
+    const isHarmless = (actor: number): boolean => vv.get(actor) === 0 || actors.get(actor).node === member.node;
+    return new VersionVector(ghostFloor.dots.map((n, actor) => (isHarmless(actor) ? 0 : n)));
   }
 }
