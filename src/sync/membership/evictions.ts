@@ -8,6 +8,10 @@
  * A node accepts an eviction only from its own administration API and from the seeds that an operator configured for
  * it, never from other members. So if a peer does not know of an eviction yet, this node sends the order to the peer's
  * administration API (`EvictOutput` in events.ts).
+ *
+ * That continues after the member table has dropped the row (forgetting.ts). A new node may have met the evicted
+ * process first, and would otherwise replicate with it for ever. The agreed time alone is no reason for an order: an
+ * old process may never have been a member, and an eviction would lose its writes.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
@@ -37,6 +41,8 @@ export class Evictions {
   readonly #temporaryMs: number;
   /** The last order to evict this process that was ignored, because this node had evicted its sender. */
   #ignoredOrder: { readonly by: IncarnationId; readonly at: number } | undefined;
+  /** The last `MAX_MEMBERS` evicted processes, oldest first, also those that the table has dropped. */
+  readonly #history = new Set<string>();
   /** The last time at which a member with a permanent name was down. */
   #permanentDownAt = Number.NEGATIVE_INFINITY;
 
@@ -104,6 +110,18 @@ export class Evictions {
     return row?.state === 'evicted' && row.incarnation === process?.incarnation;
   }
 
+  /** Must be called for each row that enters the table as evicted. */
+  remember(process: IncarnationId): void {
+    this.#history.add(labelOf(process));
+    const [oldest] = this.#history;
+    if (this.#history.size > MAX_MEMBERS) this.#history.delete(oldest as string);
+  }
+
+  /** Processes a peer's row of a process that this node has forgotten. Passes its eviction on, if it remembers one. */
+  relayIfMissed(link: Link, row: MemberRow): void {
+    if (!hasLeftOrWasEvicted(row) && this.#history.has(labelOf(row))) this.relay(link, row);
+  }
+
   /** Passes an eviction on to the administration API of a peer. */
   relay(link: Link, { node, incarnation }: IncarnationId): void {
     if (link.process === undefined) return;
@@ -132,4 +150,8 @@ export class Evictions {
     const force = false;
     for (const member of down) if (isDownFor(member, waitMs, now)) this.order(member.node, force, now);
   }
+}
+
+function labelOf({ node, incarnation }: IncarnationId): string {
+  return `${incarnation} ${node}`;
 }

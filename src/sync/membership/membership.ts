@@ -346,7 +346,7 @@ export class Membership {
       return;
     }
     // The row is that of an unknown node, or of another process than the known one.
-    if (this.#forgetting.excludes(row, forgottenByPeer)) return;
+    if (this.#forgetting.excludes(row, forgottenByPeer)) return this.evictions.relayIfMissed(from, received);
     if (this.nameOwnership.decideReplacement(row, known, now)) this.table.put(row, now);
   }
 
@@ -383,6 +383,7 @@ export class Membership {
       if (state === 'evicted') this.#stopAsEvicted(now);
       return;
     }
+    if (state === 'evicted') this.evictions.remember(row);
     // If the process announces that it continues an earlier actor, late writes of that actor are refused from now on.
     const pendingReuse = hasLeftOrWasEvicted(row) || reuses === undefined ? undefined : { ...reuses, incarnation };
     this.#store.replica.actors.nodes.setPendingReuse(node, pendingReuse);

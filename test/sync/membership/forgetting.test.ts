@@ -130,6 +130,26 @@ describe('a cluster', () => {
     expect(again.store.set('orders').has('first')).toBe(false);
   });
 
+  it.each([
+    ['ends a forgotten process that it has evicted', true],
+    ['does not end an old process that it has never known', false],
+  ])('%s, if a new node links to both', (_, wasMember) => {
+    const cluster = new Cluster();
+    const { lab, a } = cluster;
+    const old = wasMember ? cluster.join('old') : lab.start('old');
+    lab.cut(old, a);
+    if (wasMember) cluster.evict('old');
+    cluster.churn();
+    const stray = lab.start('stray', { keptMembers: KEPT, incarnation: 900 });
+    lab.link(old, stray);
+    lab.run(100);
+    lab.link(stray, a);
+    lab.run(1000);
+    expect(states(a).join()).not.toContain('old');
+    expect(states(stray)).toContain(wasMember ? 'old evicted' : 'old alive');
+    expect(old.store.isFenced).toBe(wasMember);
+  });
+
   it('takes a node that started long ago and was alone, with its data', () => {
     const cluster = new Cluster();
     const { lab, a } = cluster;
