@@ -5,8 +5,11 @@
 import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'vite';
+import { chunksOf } from '../scripts/chunks.js';
 import { constantFunctions } from '../scripts/constant-functions.js';
+import { constantBindings } from '../scripts/constant-bindings.js';
 
+const SOURCES = join(import.meta.dirname, '../src');
 const FOLDER = join(import.meta.dirname, '../.cache/bench');
 
 /** Lets each module still find the files beside its source. */
@@ -24,7 +27,7 @@ export async function bundleOf(program: string): Promise<string> {
     configFile: false,
     logLevel: 'warn',
     publicDir: false,
-    plugins: [keepsLocations, constantFunctions],
+    plugins: [keepsLocations, constantFunctions, constantBindings],
     build: {
       ssr: program,
       target: 'node20',
@@ -33,7 +36,7 @@ export async function bundleOf(program: string): Promise<string> {
         checks: { pluginTimings: false },
         external: (id) => /^[^./]/.test(id) || id === './bundle.js',
         optimization: { inlineConst: { mode: 'all', pass: 3 } },
-        output: { topLevelVar: false },
+        output: { topLevelVar: false, codeSplitting: { groups: chunksOf(SOURCES) } },
       },
     },
   });

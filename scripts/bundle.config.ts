@@ -11,36 +11,15 @@
  * The library for certificates becomes a part of the files: it consists of a hundred ES modules, which `require` loads slowly and Jest not at
  * all. So does the builder of XML, with its dependencies: its CommonJS form has another default export than its ES module.
  */
-import { relative, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { defineConfig, type Plugin, type Rolldown } from 'vite';
 import manifest from '../package.json' with { type: 'json' };
+import { chunksOf } from './chunks.js';
 import { constantFunctions } from './constant-functions.js';
+import { constantBindings } from './constant-bindings.js';
 
 const FOLDER = 'dist/bundle';
 const INCLUDED = /^(?:@peculiar\/|asn1js|fast-xml-builder|path-expression-matcher|xml-naming)/;
-
-/** A file of the bundle, for the modules whose path in `dist` matches. A module goes to the first matching file. */
-function group(name: string, paths: RegExp): { name: string; test: (id: string) => boolean } {
-  return { name, test: (id) => paths.test(relative('dist', id).replaceAll(sep, '/')) };
-}
-
-/** Modules of the engine's layers that clients and commands need too. They must not load the whole engine for them. */
-const SHARED = [
-  'crdt/crdt',
-  'crdt/escrow-parts',
-  'crdt/schema',
-  'crdt/settings',
-  'store/collections/key-parts',
-  'store/collections/schema',
-  'sync/scrub/name-list',
-];
-
-const GROUPS = [
-  group('base', new RegExp(`^(?:base/.*|${SHARED.join('|')})\\.js$`)),
-  // The hot paths of a node, which are fastest within one file.
-  group('engine', /^(?:crdt|store|sync)\//),
-];
 
 /** Maps the name of each CommonJS file to the ES module of the same package entry. */
 const entries = Object.fromEntries(
@@ -80,7 +59,7 @@ function outputWith(extension: string): Rolldown.OutputOptions {
     entryFileNames: `[name].${extension}`,
     chunkFileNames: `chunks/[name].${extension}`,
     comments: false,
-    codeSplitting: { groups: GROUPS },
+    codeSplitting: { groups: chunksOf('dist') },
     // Vite would turn all constants into variables, whose values V8 has to load again at each use.
     topLevelVar: false,
   };
@@ -89,7 +68,7 @@ function outputWith(extension: string): Rolldown.OutputOptions {
 export default defineConfig({
   logLevel: 'warn',
   publicDir: false,
-  plugins: [constantFunctions, declarations],
+  plugins: [constantFunctions, constantBindings, declarations],
   ssr: { noExternal: [INCLUDED] },
   build: {
     ssr: true,
