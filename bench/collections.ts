@@ -43,11 +43,16 @@ function ourCalls(): Calls {
   };
 }
 
+/** Other random numbers for each run, so that no run finds the documents of the last one in the processor's cache. */
+function numbersOfRuns(count: number, below: number): Int32Array[] {
+  const all = randomNumbers(RUNS * count, below);
+  return Array.from({ length: RUNS }, (_, run) => all.subarray(run * count, (run + 1) * count));
+}
+
 /** Microseconds of CPU time per call, in the best of several runs. */
 function micros(count: number, call: (i: number) => void): number {
-  const numbers = randomNumbers(count, DOCUMENTS);
   let best = Number.POSITIVE_INFINITY;
-  for (let run = 0; run < RUNS; run++) {
+  for (const numbers of numbersOfRuns(count, DOCUMENTS)) {
     const all = cpuOf(() => {
       for (let i = 0; i < count; i++) call(numbers[i] as number);
     });
@@ -73,8 +78,8 @@ function measure(calls: Calls): Measured {
   let at = DOCUMENTS;
   // Each write makes a document the newest of its account, and four in nine change its state.
   const changeAmong = (documents: number): number => {
-    const changes = (): number[] => Array.from(randomNumbers(50_000, documents), (i) => i + (at += DOCUMENTS));
-    return Math.max(...Array.from({ length: RUNS }, () => setRate(calls, changes())));
+    const changes = (numbers: Int32Array): number[] => Array.from(numbers, (i) => i + (at += DOCUMENTS));
+    return Math.max(...numbersOfRuns(50_000, documents).map((numbers) => setRate(calls, changes(numbers))));
   };
   const set = changeAmong(DOCUMENTS);
   const setHot = changeAmong(HOT);
