@@ -60,6 +60,12 @@ import { NO_FIELD, ValueIndex } from './value-index.js';
 const COLLECTION_PREFIX_WORD = 0x6c6f6300;
 /** Cells that are scanned in a step; a millisecond or two if all of them belong to documents. */
 const CELLS_PER_STEP = 1024;
+/**
+ * A scan in the background begins with shorter steps, because its code is ten times slower until V8 has compiled it.
+ * They grow by a share of the cells that were scanned.
+ */
+const FIRST_CELLS_PER_STEP = 128;
+const STEP_GROWTH = 1 / 32;
 /** A query completes the indexes itself if at most this many cells are left to scan. */
 const CELLS_PER_QUERY = 32 * CELLS_PER_STEP;
 /** It leaves the rest to the background once large values and many indexes have added this much work (`extraReads`). */
@@ -413,7 +419,7 @@ export class Catalog {
     const hasMoreChanges = this.#examineChanges(maxChangedCells);
     const hasRecovered = this.#indexBytesWhenFull !== Number.POSITIVE_INFINITY && !replica.isMemoryFull();
     if (hasMoreChanges || hasRecovered) this.#relieveHeap();
-    this.#scanCells(CELLS_PER_STEP);
+    this.#scanCells(Math.min(CELLS_PER_STEP, FIRST_CELLS_PER_STEP + Math.floor(this.#nextCell * STEP_GROWTH)));
     if (hasMoreChanges || this.#nextCell !== NO_SCAN || this.isIndexingArrays) replica.changes.requestStep();
   }
 
