@@ -600,15 +600,19 @@ function checkDocument(doc: object): Readonly<Record<string, unknown>> {
  * later. Errors: BAD_ARGUMENT, BAD_VALUE, VALUE_TOO_LARGE.
  */
 function listFields(fields: Readonly<Record<string, unknown>>): { names: string[]; values: unknown[] } {
-  const names: string[] = [];
-  const values: unknown[] = [];
-  // Only in a loop of this form does V8 read the values without searching for each name.
-  for (const name in fields) {
-    const value = Object.prototype.hasOwnProperty.call(fields, name) ? fields[name] : undefined;
+  const names = Object.keys(fields);
+  const values = Object.values(fields);
+  // The lengths differ if a getter has deleted a later field.
+  if (names.length !== values.length) return listFields({ ...fields });
+  let count = 0;
+  for (let i = 0; i < names.length; i++) {
+    const name = names[i] as string;
+    const value = values[i];
     if (value === undefined) continue;
-    names.push(name);
-    values.push(typeof value === 'object' ? toStorable(value, name) : value);
+    names[count] = name;
+    values[count++] = typeof value === 'object' ? toStorable(value, name) : value;
   }
+  if (count < names.length) names.length = values.length = count;
   checkFieldCount(names.length);
   if (names.length === 0) throw new MerganserError('BAD_ARGUMENT', 'a document needs at least one field');
   return { names, values };

@@ -1185,3 +1185,21 @@ it('a query compares the parts of large values, and pauses after each of them', 
   expect([idsOf({ 'large.tags[]': 'tag 3' }), idsOf({ 'large.tags.0': 'tag 4' })]).toEqual([['3'], ['4']]);
   expect([...collection.countInSteps({ 'large.n': 9 })].length).toBeGreaterThan(6);
 });
+
+it('set keeps names and values together if a field is undefined, or a getter deletes one', () => {
+  const collection = store().collection<Record<string, unknown>>('c');
+  collection.set('undefined', { a: undefined, b: 2, c: [3] });
+  const doc: Record<string, unknown> = {
+    get a() {
+      delete doc['b'];
+      return 1;
+    },
+    b: 2,
+    c: 3,
+  };
+  collection.set('getter', doc);
+  expect([collection.get('undefined'), collection.get('getter')]).toEqual([
+    { b: 2, c: [3] },
+    { a: 1, c: 3 },
+  ]);
+});
