@@ -5,6 +5,7 @@
  *   connections of clients and peers   an eighth of the heap; less while memory is short
  *   uploads and downloads of objects   a quarter of the process
  *   snapshots                          an eighth of the process
+ *   documents as JavaScript objects    1/64 of the lower limit, up to 32 MB
  *   one log, top or shared text (Yjs)  a sixteenth of the lower limit
  *
  * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole. Transfers from peers have
@@ -64,6 +65,11 @@ export function ghostBudget(maxMemory: number): number {
  */
 export function keyBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;
+}
+
+/** The heap that a node can spare for the cache of documents (store/collections/document-cache.ts). */
+export function documentCacheBudget(maxMemory: number): number {
+  return Math.min(heapLimit(), processLimit(maxMemory)) / 64;
 }
 
 /** The number of clients that a node accepts. */

@@ -12,7 +12,7 @@
 import type { Engine } from '../../store/engine.js';
 import type { NodeLog } from '../log.js';
 import { DiskSpillFile } from '../storage/spill-file.js';
-import { snapshotBudget } from './budgets.js';
+import { documentCacheBudget, snapshotBudget } from './budgets.js';
 import { CacheEviction } from './cache-eviction.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
@@ -61,6 +61,7 @@ export class MemoryControl {
     engine.admitWrites = this.#admit;
     engine.replica.isMemoryFull = () => this.limit.isFullNow();
     engine.replica.isHeapExhausted = () => this.limit.isHeapExhausted();
+    engine.replica.documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#limitSnapshots(maxBytes);
   }
 

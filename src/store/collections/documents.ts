@@ -2,10 +2,10 @@
  * Reads documents. A document is a map (handles/map.ts): each of its fields is a cell below the document's cell.
  * The parameter `document` is always the number of that cell.
  *
- * Small documents are cached as JavaScript objects after they were read, until one of their cells changes.
+ * Small documents are cached as JavaScript objects after they were read (document-cache.ts).
  *
  * Cost: 0.3 microseconds for a document that was read before; for others another 0.1 to 0.5 per field, and more for
- * sets. At most 16,384 documents with 256 characters each are cached.
+ * sets.
  */
 import { ANY_STRING } from '../../base/bytes.js';
 import { EncodedPrimitive } from '../../base/encoded-primitive.js';
@@ -17,6 +17,7 @@ import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { CONTESTED, LIVE, NO_CELL } from '../cells.js';
 import { MapHandle } from '../handles/map.js';
+import { bytesOfField, DocumentCache, type Fields, type IdentifiedDocument } from './document-cache.js';
 import { type Field, valueWithin } from './field.js';
 import { FieldNames } from './field-names.js';
 import { type Filter, isMatch } from './query.js';
@@ -33,40 +34,19 @@ const BYTES_PER_READ = 256;
 /** The same for the elements of a set. */
 const ELEMENTS_PER_READ = 8;
 
-const MAX_CACHED = 16_384;
-const MAX_CACHED_CHARACTERS = 256;
-/**
- * A full cache refuses so many documents before it begins anew. If readers use far more documents than it holds, caching
- * each of them would only give the garbage collector more to copy.
- */
-const REFUSED_BEFORE_RENEWAL = 8 * MAX_CACHED;
+/** After so many reads of documents that have just changed, the changes feed is sealed, so that they can be cached. */
+const READS_PER_SEAL = 256;
 /** Up to this many fields are sorted by insertion, which is faster for few. */
 const MAX_INSERTION_SORT = 64;
-
-/** The fields of a document by name. */
-export type Fields = Readonly<Record<string, Value>>;
 
 /** In a document for a client, large values stay encoded: the node copies their bytes into its answer. */
 export type Form = 'decoded' | 'for a client';
 
-/** A document with its id. */
-export interface IdentifiedDocument {
-  readonly id: string;
-  readonly doc: Fields;
-}
-
-interface CachedDocument {
-  readonly doc: Fields;
-  /** Undefined until a query finds the document. */
-  entry: IdentifiedDocument | undefined;
-}
-
 export class Documents {
   readonly #access: Access;
-  /** Documents that were read and have not changed since. */
-  readonly #cache = new Map<number, CachedDocument>();
-  /** Number of documents that the full cache has refused. */
-  #refused = 0;
+  readonly #cache: DocumentCache;
+  /** Counts the reads that were not cached because the document had changed since the last `Changes.seal`. */
+  #readsOfChanged = 0;
   readonly #names: FieldNames;
   readonly #primitive = new EncodedPrimitive();
   /**
@@ -78,9 +58,10 @@ export class Documents {
   constructor(access: Access) {
     this.#access = access;
     this.#names = new FieldNames(access.replica.cells);
+    this.#cache = new DocumentCache(() => access.replica.documentCacheBytes);
     // A change of any cell of a document removes the document from the cache.
     access.replica.changes.onMove = (cell) => {
-      if (this.#cache.size > 0) this.#cache.delete(access.replica.keyOf(cell));
+      if (!this.#cache.isEmpty) this.#cache.delete(access.replica.keyOf(cell));
     };
   }
 
@@ -109,9 +90,9 @@ export class Documents {
   readEntry(document: number, prefix: string, form: Form = 'decoded'): IdentifiedDocument {
     const known = this.#cache.get(document)?.entry;
     if (known !== undefined) return known;
-    const entry = Object.freeze({ id: this.keyOf(document).slice(prefix.length), doc: this.read(document, form) });
-    const kept = this.#cache.get(document);
-    if (kept !== undefined) kept.entry = entry;
+    const key = this.keyOf(document);
+    const entry = Object.freeze({ id: key.slice(prefix.length), doc: this.read(document, form) });
+    this.#cache.addId(document, entry, key.length);
     return entry;
   }
 
@@ -122,8 +103,9 @@ export class Documents {
     const { cells, changes, containers, slots } = this.#access.replica;
     const names: string[] = [];
     const values: Value[] = [];
-    let characters = 0;
+    let bytes = 0;
     let mayCache = true;
+    let hasJustChanged = false;
     const children = containers.children(document);
     slots.prefetchValues(children);
     for (const cell of children) {
@@ -134,25 +116,19 @@ export class Documents {
       if (needsHandle) return this.#readByHandle(document, form);
       // No caching if `onMove` could miss a change: the cell has just changed, or is a set that can change below its
       // cell. This includes removed fields, because they can return.
-      if (changes.hasJustChanged(cell) || !isRegister) mayCache = false;
+      if (changes.hasJustChanged(cell)) hasJustChanged = true;
+      if (!isRegister) mayCache = false;
       if (!isLive) continue;
       const value = inForm(this.#counted(registers.valueOnce(slots, cells.head(cell))), form);
-      addField(names, values, this.#names.of(cell), value);
-      characters += charactersOf(value);
+      const name = this.#names.of(cell);
+      addField(names, values, name, value);
+      bytes += bytesOfField(name, value);
     }
     const fields = sortedFields(names, values);
-    if (mayCache && characters <= MAX_CACHED_CHARACTERS && this.#makeRoom())
-      this.#cache.set(document, { doc: fields, entry: undefined });
+    if (mayCache && !hasJustChanged) this.#cache.add(document, fields, bytes);
+    // The node seals the changes feed in each step. A program that writes and then reads in a loop lets no step run.
+    else if (mayCache && ++this.#readsOfChanged % READS_PER_SEAL === 0) changes.seal();
     return Object.freeze(fields);
-  }
-
-  /** Returns whether the cache takes another document. */
-  #makeRoom(): boolean {
-    if (this.#cache.size < MAX_CACHED) return true;
-    if (++this.#refused < REFUSED_BEFORE_RENEWAL) return false;
-    this.#refused = 0;
-    this.#cache.clear();
-    return true;
   }
 
   #readByHandle(document: number, form: Form): Fields {
@@ -265,12 +241,6 @@ function sortedFields(names: readonly string[], values: readonly Value[]): Field
   const order = [...names.keys()].sort((a, b) => ((names[a] as string) < (names[b] as string) ? -1 : 1));
   for (const i of order) fields[names[i] as string] = values[i] as Value;
   return fields;
-}
-
-/** The memory of a value as text; Infinity for objects, because the caller can change bytes in them. */
-function charactersOf(value: Value): number {
-  if (typeof value === 'string') return value.length;
-  return typeof value === 'object' && value !== null ? Number.POSITIVE_INFINITY : 1;
 }
 
 /** A hash of 45 bits for one write to a cell. */

@@ -17,7 +17,8 @@
  */
 import { finish } from '../../base/steps.js';
 import { Anchors } from './anchors.js';
-import type { Documents, Fields } from './documents.js';
+import type { Fields } from './document-cache.js';
+import type { Documents } from './documents.js';
 import type { CheckedQuery } from './query.js';
 import type { Search } from './search.js';
 

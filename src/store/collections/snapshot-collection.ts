@@ -17,7 +17,8 @@ import { NO_CELL } from '../cells.js';
 import type { SnapshotView } from '../snapshots/snapshot-view.js';
 import { catalogOf } from './catalog.js';
 import type { AnyDocument, Entry } from './collection.js';
-import { Documents, type Fields, type Form } from './documents.js';
+import type { Fields } from './document-cache.js';
+import { Documents, type Form } from './documents.js';
 import { type Field, valueWithin } from './field.js';
 import { type CollectionKeysOptions, listIds } from './ids.js';
 import {

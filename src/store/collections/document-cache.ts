@@ -1,0 +1,101 @@
+/**
+ * Keeps small documents that were read as JavaScript objects, so that the next read need not decode their fields. The
+ * owner (documents.ts) removes a document when one of its cells changes. A document is identified by its cell.
+ *
+ * A full cache evicts nothing, and refuses further documents. If readers use far more documents than it holds, caching
+ * each of them would only give the garbage collector more to copy. After many refusals it begins anew, because readers
+ * may have turned to other documents.
+ *
+ * Cost: about 250 bytes of the heap for a document with four short fields, up to the limit.
+ */
+import type { Value } from '../../base/value.js';
+
+/** Larger documents would displace many small ones. */
+const MAX_DOCUMENT_BYTES = 2048;
+/** The cache begins anew when the documents that it has refused would have filled it so many times. */
+const REFUSED_SIZES_BEFORE_RENEWAL = 4;
+/** Approximate memory of a cached document apart from its fields, of a field apart from its text, and of an id. */
+const DOCUMENT_BYTES = 128;
+const FIELD_BYTES = 24;
+const ID_BYTES = 96;
+
+/** The fields of a document by name. */
+export type Fields = Readonly<Record<string, Value>>;
+
+/** A document with its id. */
+export interface IdentifiedDocument {
+  readonly id: string;
+  readonly doc: Fields;
+}
+
+interface CachedDocument {
+  readonly doc: Fields;
+  /** Undefined until a query finds the document. */
+  entry: IdentifiedDocument | undefined;
+  bytes: number;
+}
+
+export class DocumentCache {
+  readonly #documents = new Map<number, CachedDocument>();
+  readonly #maxBytes: () => number;
+  #bytes = 0;
+  #refusedBytes = 0;
+
+  constructor(maxBytes: () => number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  get isEmpty(): boolean {
+    return this.#documents.size === 0;
+  }
+
+  get(document: number): Readonly<CachedDocument> | undefined {
+    return this.#documents.get(document);
+  }
+
+  /** Caches a document that is not cached, if there is room. @param fieldBytes the sum of `bytesOfField` */
+  add(document: number, doc: Fields, fieldBytes: number): void {
+    const bytes = DOCUMENT_BYTES + fieldBytes;
+    if (bytes > MAX_DOCUMENT_BYTES || !this.#makeRoom(bytes)) return;
+    this.#documents.set(document, { doc, entry: undefined, bytes });
+    this.#bytes += bytes;
+  }
+
+  /** Adds the id to a document, if that is cached and there is room. @param keyLength the id is a slice of the key */
+  addId(document: number, entry: IdentifiedDocument, keyLength: number): void {
+    const cached = this.#documents.get(document);
+    const bytes = ID_BYTES + keyLength;
+    if (cached === undefined || this.#bytes + bytes > this.#maxBytes()) return;
+    cached.entry = entry;
+    cached.bytes += bytes;
+    this.#bytes += bytes;
+  }
+
+  delete(document: number): void {
+    const cached = this.#documents.get(document);
+    if (cached === undefined) return;
+    this.#documents.delete(document);
+    this.#bytes -= cached.bytes;
+  }
+
+  /** Returns whether the cache takes so many more bytes. */
+  #makeRoom(bytes: number): boolean {
+    const maxBytes = this.#maxBytes();
+    if (this.#bytes + bytes <= maxBytes) return true;
+    this.#refusedBytes += bytes;
+    if (this.#refusedBytes < REFUSED_SIZES_BEFORE_RENEWAL * maxBytes) return false;
+    this.#documents.clear();
+    this.#bytes = 0;
+    this.#refusedBytes = 0;
+    return bytes <= maxBytes;
+  }
+}
+
+/**
+ * The approximate memory of a field. Infinity for an object, which must not be cached, because the caller can change
+ * bytes in it.
+ */
+export function bytesOfField(name: string, value: Value): number {
+  if (typeof value === 'object' && value !== null) return Number.POSITIVE_INFINITY;
+  return FIELD_BYTES + name.length + (typeof value === 'string' ? value.length : 0);
+}
