@@ -114,6 +114,8 @@ const TAG_BITS = 0xff << TAG_SHIFT;
 /** No type has this tag. */
 const NO_TAG = 0;
 
+type RecordMemory = new (bytes: number) => ArrayBufferLike;
+
 export class Cells {
   /** Handles remember the cells of their keys. When this number rises, they must look up the keys again. */
   lookupVersion = 0;
@@ -137,6 +139,7 @@ export class Cells {
   #adjacentCount = 0;
   /** Number of cells that can still be created. */
   room: number;
+  readonly #memory: RecordMemory;
   #arena = new KeyArena();
   readonly #index = new KeyIndex({
     prefetch: (cells, from, to) => this.#prefetchKeys(cells, from, to),
@@ -148,7 +151,9 @@ export class Cells {
    */
   prefetchedKeys = 0;
 
-  constructor(maxCells: number = MAX_CELLS) {
+  /** @param memory for the records; see `#addSegment` */
+  constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer) {
+    this.#memory = memory;
     this.room = maxCells;
     this.#addSegment(FIRST_CELLS);
     assert(new Uint8Array(Int32Array.of(1).buffer)[0] === 1, 'keys are kept in little-endian words');
@@ -553,7 +558,7 @@ export class Cells {
     return this.recordBytes + this.#arena.bytes + this.#index.bytes;
   }
 
-  /** Memory of the records in bytes, which V8 does not count as external memory. */
+  /** Memory of the records in bytes, which V8 does not count as external memory if it is shared. */
   get recordBytes(): number {
     return this.#capacity * RECORD_WORDS * 4;
   }
@@ -645,12 +650,12 @@ export class Cells {
   }
 
   /**
-   * Uses a SharedArrayBuffer although no other thread reads it, because shared memory triggers no garbage collection.
+   * The default is a SharedArrayBuffer although no other thread reads it, because that triggers no garbage collection.
    * With ordinary buffers, V8 collects the whole heap after every 20 MB or so, which takes a tenth of the time of
-   * creating cells.
+   * creating cells. But V8 does not count shared memory, so the owner must report `recordBytes` to the memory limit.
    */
   #addSegment(cells: number): void {
-    const memory = new SharedArrayBuffer((FRONT_WORDS + cells * RECORD_WORDS) * 4);
+    const memory = new this.#memory((FRONT_WORDS + cells * RECORD_WORDS) * 4);
     this.records.words.push(new Int32Array(memory));
     this.records.values.push(new Float64Array(memory));
     this.#capacity += cells;

@@ -30,6 +30,9 @@ const ACCEPTS_AGAIN = 0.7;
 const HEAP_EXHAUSTED = 0.79;
 /** A collection shows whether the heap is exhausted. It waits for this share, so that collections are not frequent. */
 const HEAP_MAY_BE_EXHAUSTED = 0.82;
+/** The same two shares for the whole process. They leave room for the frames that peers have yet to send. */
+const PROCESS_EXHAUSTED = 0.87;
+const PROCESS_MAY_BE_EXHAUSTED = 0.9;
 /** Memory that frames must leave free for everything else: a fixed amount plus a share of the limit. */
 const RESERVE_BYTES = 8 << 20;
 const RESERVE_SHARE = 0.03;
@@ -131,6 +134,20 @@ export class MemoryLimit {
     if (shareOf(this.#source.measureHeap()) < HEAP_MAY_BE_EXHAUSTED) return false;
     this.#acceptMeasurement(this.#measureWithoutGarbage());
     return shareOf(this.#source.measureHeap()) >= HEAP_EXHAUSTED;
+  }
+
+  /**
+   * Whether the process is about to exceed its limit.
+   * @param releasable bytes that the node can release. They count as free, unless the process has reached its limit
+   */
+  isProcessExhausted(releasable: number): boolean {
+    const reaches = (share: number): boolean => {
+      const { usedBytes, limitBytes } = this.#source.measureProcess();
+      return usedBytes - Math.min(releasable, (1 - PROCESS_MAY_BE_EXHAUSTED) * limitBytes) >= share * limitBytes;
+    };
+    if (!reaches(PROCESS_MAY_BE_EXHAUSTED)) return false;
+    this.#acceptMeasurement(this.#measureWithoutGarbage());
+    return reaches(PROCESS_EXHAUSTED);
   }
 
   /** Updates the decision. Called regularly, and when a peer reports its memory. */

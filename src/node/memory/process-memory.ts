@@ -34,6 +34,7 @@ export interface MemorySource {
   /** The use of the limit that is nearest. */
   measure(): MemoryUse;
   measureHeap(): MemoryUse;
+  measureProcess(): MemoryUse;
   collectGarbage(): void;
 }
 
@@ -68,7 +69,7 @@ export class ProcessMemory implements MemorySource {
 
   measure(): MemoryUse {
     const heap = heapUse();
-    const process = this.#processUse();
+    const process = this.measureProcess();
     return heap.usedBytes / heap.limitBytes >= process.usedBytes / process.limitBytes ? heap : process;
   }
 
@@ -88,7 +89,7 @@ export class ProcessMemory implements MemorySource {
     this.#gc({ type: 'minor' });
   }
 
-  #processUse(): MemoryUse {
+  measureProcess(): MemoryUse {
     const { processBytes, availableBytes: available } = systemMemory();
     const needed = this.inUse() + PROGRAM_BYTES - this.#store.reusable();
     const isOwnLimit = this.#maxBytes < available;

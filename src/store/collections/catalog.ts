@@ -22,7 +22,7 @@
  *
  * Even an empty index takes 40 kB. So while memory is full, a small collection does without new indexes, which its
  * queries do not need (`#mayGetIndexes`). And an index grows only after the writes were accepted, so it is dropped if it
- * would otherwise end the process (`#relieveHeap`).
+ * would otherwise end the process (index-memory.ts).
  *
  * These methods do the work:
  *
@@ -48,6 +48,7 @@ import { Documents } from './documents.js';
 import { parseField } from './field.js';
 import { COMPARED_PER_STEP, type Follower, Followers } from './followers.js';
 import { Homes } from './homes.js';
+import { IndexMemoryGuard } from './index-memory.js';
 import type { CheckedQuery } from './query.js';
 import { LiveQueries, type Report } from './live-queries.js';
 import { type ListedCollection, ListedCollections } from './listed-collections.js';
@@ -79,10 +80,6 @@ const CELLS_PER_PREFETCH = 128;
 const MIN_PREFETCHED_CELLS = 16;
 /** A collection with more documents is large. A query may read as many without an index. */
 const MAX_SMALL_COLLECTION = MAX_SKIPPED;
-/** Indexes that have grown less while memory is full are not the cause of an exhausted heap. */
-const HARMLESS_GROWTH_BYTES = 1 << 20;
-/** Otherwise at least this share of their memory is freed, so that the heap does not stay at its limit. */
-const DROPPED_SHARE = 1 / 2;
 const FIRST_CELL = 1;
 const NO_SCAN = Number.POSITIVE_INFINITY;
 
@@ -120,8 +117,8 @@ export class Catalog {
   readonly #changedPolicies = new Set<string>();
   /** Indexes that must still add or remove the elements of long arrays, with their collections. */
   readonly #unfinished = new Map<ValueIndex, ListedCollection>();
-  /** The least heap that all indexes have taken since memory became full; Infinity while it is not. */
-  #indexBytesWhenFull = Number.POSITIVE_INFINITY;
+  /** One for the heap, and one for the whole process. */
+  readonly #memoryGuards: readonly IndexMemoryGuard[];
   /** Functions that begin the live queries which were requested within a transaction. */
   readonly #postponedWatches = new Set<() => void>();
 
@@ -131,6 +128,16 @@ export class Catalog {
     this.homes = new Homes(access);
     const { replica } = access;
     this.#changedCells = new ChangesReader(replica.changes, 0);
+    this.#memoryGuards = [
+      new IndexMemoryGuard(
+        ({ heapBytes }) => heapBytes,
+        () => replica.isHeapExhausted(),
+      ),
+      new IndexMemoryGuard(
+        ({ heapBytes, bytes }) => heapBytes + bytes,
+        () => replica.isProcessExhausted(),
+      ),
+    ];
     replica.onReservedChange.add((cell) => this.#noteReserved(cell));
     replica.onDrop.add((gone) => this.#forget(gone));
   }
@@ -417,8 +424,8 @@ export class Catalog {
     // Each kind of work gets its part, so that none of them holds up the others.
     this.#continueArrays();
     const hasMoreChanges = this.#examineChanges(maxChangedCells);
-    const hasRecovered = this.#indexBytesWhenFull !== Number.POSITIVE_INFINITY && !replica.isMemoryFull();
-    if (hasMoreChanges || hasRecovered) this.#relieveHeap();
+    const hasRecovered = this.#memoryGuards.some(({ wasFull }) => wasFull) && !replica.isMemoryFull();
+    if (hasMoreChanges || hasRecovered) this.#relieveMemory();
     this.#scanCells(Math.min(CELLS_PER_STEP, FIRST_CELLS_PER_STEP + Math.floor(this.#nextCell * STEP_GROWTH)));
     if (hasMoreChanges || this.#nextCell !== NO_SCAN || this.isIndexingArrays) replica.changes.requestStep();
   }
@@ -444,7 +451,7 @@ export class Catalog {
 
   /** Runs one step for a long array. Returns whether there was one. */
   #continueArrays(): boolean {
-    if (this.isIndexingArrays) this.#relieveHeap();
+    if (this.isIndexingArrays) this.#relieveMemory();
     for (const [index, collection] of this.#unfinished) {
       // An index that was dropped no longer learns of released cells, so it must not read its documents.
       const isInUse = this.#collections.named(collection.name) === collection && collection.allIndexes.includes(index);
@@ -479,19 +486,20 @@ export class Catalog {
 
   // Memory.
 
-  /**
-   * Drops the largest indexes if their growth is about to exhaust the heap. They would otherwise end every node, and
-   * again after each restart. They are built again when the policy changes.
-   */
-  #relieveHeap(): void {
-    const { replica } = this.#access;
-    if (!replica.isMemoryFull()) return void (this.#indexBytesWhenFull = Number.POSITIVE_INFINITY);
-    const bytes = this.#collections.indexBytes;
-    this.#indexBytesWhenFull = Math.min(this.#indexBytesWhenFull, bytes);
-    if (bytes - this.#indexBytesWhenFull <= HARMLESS_GROWTH_BYTES || !replica.isHeapExhausted()) return;
-    const dropped = this.#collections.dropLargestIndexes(DROPPED_SHARE * bytes);
-    this.#scanned = this.#scanned.map(([each, indexes]) => [each, indexes.filter((index) => !dropped.has(index))]);
-    for (const index of dropped) this.#unfinished.delete(index);
+  /** Drops indexes that are about to exhaust the memory. They are built again when the policy changes. */
+  #relieveMemory(): void {
+    const isFull = this.#access.replica.isMemoryFull();
+    for (const guard of this.#memoryGuards) {
+      const dropped = guard.check(this.#collections, isFull);
+      if (dropped.length === 0) continue;
+      this.#scanned = this.#scanned.map(([each, indexes]) => [
+        each,
+        indexes.filter((one) => each.allIndexes.includes(one)),
+      ]);
+      for (const index of dropped) this.#unfinished.delete(index);
+      // The next guard would still measure the dropped indexes, because this call refers to them.
+      return;
+    }
   }
 
   /** Problems for the operator. */
@@ -500,7 +508,7 @@ export class Catalog {
     if (first === undefined) return [];
     const names = others.length === 0 ? first.name : `${first.name} and of ${others.length} other collections`;
     return [
-      `OUT_OF_MEMORY: an index of ${names} did not fit into the heap, and was dropped: remove it with configure, or start the node with a larger --max-old-space-size. If memory is free again, configure with the same policy builds it anew`,
+      `OUT_OF_MEMORY: an index of ${names} did not fit into the memory, and was dropped: remove it with configure, or give the node more memory (--max-memory and --max-old-space-size). If memory is free again, configure with the same policy builds it anew`,
     ];
   }
 
@@ -577,7 +585,7 @@ export class Catalog {
         // Some callers examine all changes at once, and each element of an array can take memory in an index.
         if (this.documents.extraReads - extraReadsAtCheck > CELLS_PER_STEP) {
           extraReadsAtCheck = this.documents.extraReads;
-          this.#relieveHeap();
+          this.#relieveMemory();
         }
         lastParent = parent;
         listedIn = this.#stillListedIn(parent);
@@ -647,7 +655,7 @@ export class Catalog {
   /** Scans cells for new collections and indexes. */
   #scanCells(maxCells: number): void {
     if (this.#nextCell === NO_SCAN) return;
-    this.#relieveHeap();
+    this.#relieveMemory();
     if (this.#nextCell === FIRST_CELL) {
       this.#scanned = Array.from(this.#toScan, (each) => [each, each.allIndexes]);
       this.#toScan.clear();

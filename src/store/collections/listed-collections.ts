@@ -40,7 +40,7 @@ export class ListedCollection {
   indexes: readonly ValueIndex[] = [];
   /** All indexes, including those that are still being built. */
   allIndexes: readonly ValueIndex[] = [];
-  /** Whether an index of the policy was dropped, because it did not fit into the heap. */
+  /** Whether an index of the policy was dropped, because it did not fit into the memory. */
   hasDroppedIndex = false;
   /** Whether the first scan of all cells has ended, so that `documents` lacks none. */
   isComplete = false;
@@ -112,22 +112,23 @@ export class ListedCollections {
     return found;
   }
 
-  /** The heap that all indexes take. */
-  get indexBytes(): number {
+  sumOverIndexes(bytesOf: (index: ValueIndex) => number): number {
     let bytes = 0;
-    for (const { allIndexes } of this.#byName.values()) for (const index of allIndexes) bytes += index.heapBytes;
+    for (const { allIndexes } of this.#byName.values()) for (const index of allIndexes) bytes += bytesOf(index);
     return bytes;
   }
 
-  /** Drops the largest indexes until this much of the heap is freed. Returns them. */
-  dropLargestIndexes(bytes: number): Set<ValueIndex> {
-    const all = [...this.#byName.values()].flatMap((owner) => owner.allIndexes.map((index) => ({ owner, index })));
-    const dropped = new Set<ValueIndex>();
+  /** Drops the largest indexes until so many bytes are freed. Returns them. */
+  dropLargestIndexes(bytes: number, bytesOf: (index: ValueIndex) => number): ValueIndex[] {
+    const all = [...this.#byName.values()].flatMap((owner) =>
+      owner.allIndexes.map((index) => ({ owner, index, size: bytesOf(index) })),
+    );
+    const dropped: ValueIndex[] = [];
     let freed = 0;
-    for (const { owner, index } of all.sort((a, b) => b.index.heapBytes - a.index.heapBytes)) {
+    for (const { owner, index, size } of all.sort((a, b) => b.size - a.size)) {
       if (freed >= bytes) break;
-      freed += index.heapBytes;
-      dropped.add(index);
+      freed += size;
+      dropped.push(index);
       owner.allIndexes = owner.allIndexes.filter((each) => each !== index);
       owner.indexes = owner.indexes.filter((each) => each !== index);
       owner.hasDroppedIndex = true;

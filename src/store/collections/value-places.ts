@@ -8,6 +8,7 @@
  * below a place are kept in order (indexes/order-tree.ts), separately for each kind of value (value-order.ts).
  */
 import { EncodedPrimitive } from '../../base/encoded-primitive.js';
+import { MAX_CELLS } from '../../base/limits.js';
 import type { Value } from '../../base/value.js';
 import { Cells, NO_CELL, NO_PARENT } from '../cells.js';
 import { type OrderTree, OrderTrees } from '../indexes/order-tree.js';
@@ -32,7 +33,8 @@ const scratch = new Float64Array(1);
 const scratchBytes = new Uint8Array(scratch.buffer);
 
 export class ValuePlaces {
-  readonly #cells = new Cells();
+  /** In ordinary memory, which V8 counts, so that the memory limit sees it. */
+  readonly #cells = new Cells(MAX_CELLS, ArrayBuffer);
   readonly #order = new OrderTrees(this.#cells);
   readonly root: number = this.#cells.create(ROOT_TAG, this.#cells.encode('', NO_PARENT), NO_PARENT, NO_FLAGS);
 

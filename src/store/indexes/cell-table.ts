@@ -9,6 +9,8 @@ const PAGE = 1 << PAGE_BITS;
 export class CellTable {
   /** Depends on all numbers that `prefetch` reads, so that the compiler does not remove the reads. */
   prefetched = 0;
+  /** Memory of the pages. */
+  bytes = 0;
   readonly #pages: (Int32Array | undefined)[] = [];
 
   get(cell: number): number {
@@ -24,12 +26,15 @@ export class CellTable {
 
   set(cell: number, value: number): void {
     const i = cell >>> PAGE_BITS;
-    if (value === 0 && this.#pages[i] === undefined) return;
-    while (this.#pages.length <= i) this.#pages.push(undefined);
-    (this.#pages[i] ??= new Int32Array(PAGE))[cell & (PAGE - 1)] = value;
+    const page = this.#pages[i] ?? (value === 0 ? undefined : this.#addPage(i));
+    if (page !== undefined) page[cell & (PAGE - 1)] = value;
   }
 
-  get bytes(): number {
-    return this.#pages.reduce((sum, page) => sum + (page?.byteLength ?? 0), 0);
+  #addPage(i: number): Int32Array {
+    while (this.#pages.length <= i) this.#pages.push(undefined);
+    const page = new Int32Array(PAGE);
+    this.#pages[i] = page;
+    this.bytes += page.byteLength;
+    return page;
   }
 }

@@ -12,6 +12,7 @@
  */
 import { fromUtf8, utf8 } from '../../base/text.js';
 import { compareBytes } from '../../base/byte-array.js';
+import { MAX_CELLS } from '../../base/limits.js';
 import { LATER, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { SnapshotImages } from './snapshot-images.js';
@@ -158,7 +159,8 @@ const ANY_TAG = 1;
 
 /** A set of names in the order of their bytes. It uses a cell table of its own, to reuse the index of keys. */
 class SortedNames {
-  readonly #cells = new Cells();
+  /** In ordinary memory, which V8 counts, so that the memory limit sees it. */
+  readonly #cells = new Cells(MAX_CELLS, ArrayBuffer);
   readonly #order = new KeyOrder(this.#cells, new OrderTrees(this.#cells));
 
   add(name: Uint8Array): void {

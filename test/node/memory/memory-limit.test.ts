@@ -25,6 +25,7 @@ class Heap {
         return shareOf(heap) >= shareOf(process) ? heap : process;
       },
       measureHeap: () => useOf('heap', this.live + this.garbage, 1000 * MB),
+      measureProcess: () => useOf('maxMemory', this.live + this.garbage + this.outsideHeap, 4000 * MB),
       collectGarbage: () => {
         this.collections++;
         this.garbage = 0;
@@ -62,6 +63,15 @@ describe('the memory limit', () => {
     expect(isExhausted({ live: 770 * MB, garbage: 200 * MB })).toBe(false);
     expect(isExhausted({ outsideHeap: 3800 * MB })).toBe(false);
     expect(isExhausted({ live: 830 * MB, outsideHeap: 3000 * MB })).toBe(true);
+  });
+
+  it('counts the process as exhausted neither for garbage nor, below its limit, for memory that it can release', () => {
+    const isExhausted = (content: Partial<Pick<Heap, 'garbage' | 'outsideHeap'>>, releasable = 0): boolean =>
+      Object.assign(new Heap(), content).limit.isProcessExhausted(releasable);
+    expect(isExhausted({ outsideHeap: 3600 * MB })).toBe(true);
+    expect(isExhausted({ outsideHeap: 3200 * MB, garbage: 500 * MB })).toBe(false);
+    expect(isExhausted({ outsideHeap: 3600 * MB }, 2000 * MB)).toBe(false);
+    expect(isExhausted({ outsideHeap: 4000 * MB }, 2000 * MB)).toBe(true);
   });
 
   it('accepts writes again after data was deleted, even before V8 has collected it', () => {

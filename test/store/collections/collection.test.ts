@@ -934,6 +934,20 @@ describe('the policy of a collection', () => {
       expect(db.problems()).toEqual([]);
     });
 
+    it('drops an index whose memory outside the heap exhausts the process', () => {
+      const db = store();
+      const collection = db.collection('c', { indexes: ['state'] });
+      for (let n = 0; n < 30_000; n++) collection.set(`${n}`, { state: 'up', name: `name ${n}` });
+      collection.buildIndexes();
+      collection.configure({ indexes: ['state', 'name'] });
+      db.replica.isMemoryFull = () => true;
+      db.replica.isProcessExhausted = () => true;
+      while (db.hasIndexWork) db.updateIndexes();
+      expect(db.problems()).toEqual([expect.stringContaining('an index of c did not fit')]);
+      expect(code(() => collection.find({ name: 'none' }))).toBe('MISSING_INDEX');
+      expect(collection.explain({ state: 'up', limit: 1 }).index).toEqual(['state']);
+    });
+
     it('lets the unique write of a client wait until the documents are listed', () => {
       const db = store();
       for (let n = 0; n < 40_000; n++) db.increment(`other ${n}`);

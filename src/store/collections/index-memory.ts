@@ -1,0 +1,47 @@
+/**
+ * Decides which indexes are dropped when memory runs out. An index grows only after the writes or the policy were
+ * accepted, so refusing writes does not stop it. It would end every node, and again after each restart.
+ *
+ * The JavaScript heap and the whole process have separate limits, so the catalog (catalog.ts) has one guard for each.
+ * A guard blames the indexes only if they have grown since the node began to refuse writes.
+ *
+ * Example: a node is full at 75 % of its limit, and its indexes take 100 MB then. A new index is being built. At 93 %,
+ * all indexes take 180 MB, and the guard drops the largest ones until 90 MB are freed.
+ */
+import type { ListedCollections } from './listed-collections.js';
+import type { ValueIndex } from './value-index.js';
+
+/** Indexes that have grown less while memory is full are not the cause of exhausted memory. */
+const HARMLESS_GROWTH_BYTES = 1 << 20;
+/** Otherwise at least this share of their memory is freed, so that the node does not stay at its limit. */
+const DROPPED_SHARE = 1 / 2;
+
+export class IndexMemoryGuard {
+  readonly #bytesOf: (index: ValueIndex) => number;
+  readonly #isExhausted: () => boolean;
+  /** The least memory that all indexes have taken since memory became full; Infinity while it is not. */
+  #bytesWhenFull = Number.POSITIVE_INFINITY;
+
+  /** @param bytesOf the memory of an index that counts towards the limit @param isExhausted may collect garbage */
+  constructor(bytesOf: (index: ValueIndex) => number, isExhausted: () => boolean) {
+    this.#bytesOf = bytesOf;
+    this.#isExhausted = isExhausted;
+  }
+
+  /** Whether memory was full at the last `check`. */
+  get wasFull(): boolean {
+    return this.#bytesWhenFull !== Number.POSITIVE_INFINITY;
+  }
+
+  /** Drops the largest indexes if their growth is about to exhaust the memory. Returns the dropped ones. */
+  check(collections: ListedCollections, isFull: boolean): ValueIndex[] {
+    if (!isFull) {
+      this.#bytesWhenFull = Number.POSITIVE_INFINITY;
+      return [];
+    }
+    const bytes = collections.sumOverIndexes(this.#bytesOf);
+    this.#bytesWhenFull = Math.min(this.#bytesWhenFull, bytes);
+    if (bytes - this.#bytesWhenFull <= HARMLESS_GROWTH_BYTES || !this.#isExhausted()) return [];
+    return collections.dropLargestIndexes(DROPPED_SHARE * bytes, this.#bytesOf);
+  }
+}
