@@ -163,9 +163,9 @@ export class Catalog {
   /**
    * Lists a collection for a query that cannot wait for the background. Scanning the cells of other keys is fast, so it
    * gives up only if the collection itself is large. If few cells are left to scan, it also completes the indexes.
-   * Waits until large frames are merged.
+   * Waits until large frames are merged. Returns whether all documents are listed.
    */
-  *listIfSmall(name: string): Steps<void> {
+  *listIfSmall(name: string): Steps<boolean> {
     for (;;) {
       while (this.#access.replica.overlay !== undefined) yield LATER;
       const collection = this.#use(name);
@@ -173,7 +173,7 @@ export class Catalog {
       const isDone = this.#hasFewCellsToScan
         ? collection.isComplete && !collection.hasUnbuiltIndex
         : collection.isComplete || collection.size > MAX_SMALL_COLLECTION;
-      if (isDone) return;
+      if (isDone) return collection.isComplete;
       this.#scanCells(CELLS_PER_STEP);
       yield;
     }

@@ -99,11 +99,12 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     const dropped = replica.watchDrops();
     try {
       for (;;) {
-        yield* catalogOf(this.#view.present).listIfSmall(this.name);
+        const catalog = catalogOf(this.#view.present);
+        if (yield* catalog.listIfSmall(this.name)) yield* catalog.catchUp(this.name);
         yield* this.#view.noteChangesInSteps();
         // Changed documents are dropped from this search's result, so its limit is raised by their number.
         const limit = checked.limit + this.#view.changes;
-        const search = catalogOf(this.#view.present).search(this.name, { ...checked, limit });
+        const search = catalog.search(this.name, { ...checked, limit });
         const documents = yield* search.findInSteps();
         this.#view.noteChanges();
         const found = yield* this.#readUnchanged(documents, dropped.cells, form);

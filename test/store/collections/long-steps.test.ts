@@ -223,3 +223,19 @@ it('a paused query does not continue in an index that was removed meanwhile', ()
   calls.set('new', { at: 9000, state: 'queued' });
   expect(listAll(steps).map(({ id }) => id)).toEqual(['new']);
 });
+
+it('a query of a snapshot brings the indexes up to date in steps', () => {
+  const db = store();
+  const collection = db.collection('c', { indexes: ['n'] });
+  collection.count();
+  for (let n = 0; n < 10_000; n++) collection.set(`${n}`, { n });
+  const steps = db.snapshot().collection('c').findInSteps({ n: 7 });
+  const puts = vi.spyOn(ValueIndex.prototype, 'put');
+  let step;
+  do {
+    puts.mockClear();
+    step = steps.next();
+    expect(puts.mock.calls.length).toBeLessThan(1100);
+  } while (step.done !== true);
+  expect(step.value).toEqual([{ id: '7', doc: { n: 7 } }]);
+});
