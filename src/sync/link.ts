@@ -3,7 +3,7 @@
  * accepts data. The parts of the protocol keep all other state about a peer themselves (per-link.ts).
  */
 import type { Member } from './membership/member.js';
-import type { ReplicaView } from './replication/diverged-writes.js';
+import type { Replica } from '../store/replica.js';
 import { ActorNumbers } from './wire/actor-numbers.js';
 import type { Hello } from './wire/handshake.js';
 
@@ -31,12 +31,12 @@ export class Link implements Origin {
   /** Whether the transport accepts data. */
   writable = true;
 
-  constructor(id: number, { dialled, isTrusted, certifiedNodes }: Origin, replica: ReplicaView) {
+  constructor(id: number, { dialled, isTrusted, certifiedNodes }: Origin, replica: Replica) {
     this.id = id;
     this.dialled = dialled;
     this.isTrusted = isTrusted;
     this.certifiedNodes = certifiedNodes;
-    this.actors = new ActorNumbers(replica);
+    this.actors = new ActorNumbers(replica, () => replica.clock.wall);
   }
 
   /** Whether the peer is admitted, and this link has neither ended nor been replaced by a newer one. */

@@ -58,7 +58,7 @@ export function proof(greeting: Uint8Array, theirs: Uint8Array, by: Identity = i
   const { challenge, key } = readHello(r);
   const { node, incarnation, protocol } = hellos.get(greeting) as Hello;
   return writeProof({
-    signature: by.sign(proofText(challenge, key)),
+    signature: by.sign(proofText(challenge, key, true)),
     row: row({ node, incarnation, protocol, region: 'nowhere' }, by),
   });
 }

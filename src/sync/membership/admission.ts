@@ -32,7 +32,7 @@ import type { Replica } from '../../store/replica.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import { PerLink } from '../per-link.js';
-import { checkClaim, checkOwnWrites } from '../replication/diverged-writes.js';
+import { checkClaim, checkNewIssuers, checkOwnWrites } from '../replication/diverged-writes.js';
 import { type Identity, proofText } from '../wire/identity.js';
 import * as wire from '../wire/message.js';
 import { type Hello, type Proof, PROTOCOL, readHello, readProof, writeHello, writeProof } from '../wire/handshake.js';
@@ -100,7 +100,7 @@ export class Admission {
       return this.#receiveHello(link, readHello(r), now);
     }
     if (kind === wire.PROOF) {
-      handshake.row = this.#checkProof(handshake.challenge, hello, readProof(r));
+      handshake.row = this.#checkProof(link, handshake.challenge, hello, readProof(r));
       return this.#admitIfBothProved(link, now);
     }
     // Besides PROOF, the peer may only repeat its HELLO.
@@ -123,7 +123,7 @@ export class Admission {
     ownIncarnation.renumberIfSuperseded(link, hello, now);
     const mayTakePart = nameOwnership.decideConnection(link, hello, now) === 'admit';
     if (!mayTakePart) return undefined;
-    const signature = this.#options.identity.sign(proofText(hello.challenge, hello.key));
+    const signature = this.#options.identity.sign(proofText(hello.challenge, hello.key, link.dialled));
     this.#links.send(link, writeProof({ signature, row: this.#membership.own }));
     handshake.hasProved = true;
     return this.#admitIfBothProved(link, now);
@@ -175,12 +175,13 @@ export class Admission {
   }
 
   /** Verifies the peer's PROOF, and returns the peer's row of the member table. Errors: MALFORMED_MESSAGE. */
-  #checkProof(challenge: string, hello: Hello, { signature, row }: Proof): MemberRow {
+  #checkProof(link: Link, challenge: string, hello: Hello, { signature, row }: Proof): MemberRow {
     const { identity } = this.#options;
     const { node, incarnation, key } = hello;
     const isRowOfSender = row.node === node && row.incarnation === incarnation && row.key === key;
+    const text = proofText(challenge, identity.key, !link.dialled);
     // The marks `suspect` and `evicted` are not signed, so they are ignored here.
-    if (isRowOfSender && identity.verify(key, proofText(challenge, identity.key), signature)) return withoutMark(row);
+    if (isRowOfSender && identity.verify(key, text, signature)) return withoutMark(row);
     throw new MerganserError('MALFORMED_MESSAGE', `the peer is not the process of ${node} that it claims to be`);
   }
 
@@ -249,13 +250,16 @@ function checkCertificate({ certifiedNodes }: Link, { node }: Hello): void {
 
 /**
  * Adds the actors of the peer's version vector to the local actor table, and returns the vector in local actor numbers.
- * Errors: DUPLICATE_NODE, TOO_MANY_ACTORS, DIVERGED_WRITES; MALFORMED_MESSAGE as `checkOwnWrites`.
+ * Errors: DUPLICATE_NODE, TOO_MANY_ACTORS, DIVERGED_WRITES; those of `checkNewIssuers` and `checkOwnWrites`.
  */
 function importVersionVector(hello: Hello, replica: Replica): VersionVector {
   const vv = new VersionVector();
   const { actors } = replica;
   const claims = hello.vv.map(({ issuers, n, ...actor }) => ({ actor, issuers, n }));
-  for (const claim of claims) checkClaim(replica, hello.node, claim);
+  for (const claim of claims) {
+    checkNewIssuers(replica, replica.clock.wall, claim);
+    checkClaim(replica, hello.node, claim);
+  }
   const unknownCount = hello.vv.filter((actor) => actors.actorNamed(actor) === undefined).length;
   // A single peer may use at most half of the free actor numbers, so that a faulty peer cannot exhaust them.
   if (unknownCount > 1 + actors.room / 2)

@@ -154,8 +154,11 @@ export class Forgetting {
     const { keptMembers } = this.#options;
     if (this.#table.endedCount <= 2 * keptMembers) return 0;
     const startTimes = [...this.#table.all()].filter(hasLeftOrWasEvicted).map(({ incarnation }) => incarnation);
-    startTimes.sort((a, b) => a - b);
-    const newestToDrop = startTimes.at(-keptMembers - 1) as number;
+    // A T in the future would exclude all new processes.
+    const wall = this.#options.wall();
+    const past = startTimes.filter((time) => time <= wall).sort((a, b) => a - b);
+    if (past.length <= 2 * keptMembers) return 0;
+    const newestToDrop = past.at(-keptMembers - 1) as number;
     // T must exceed the last agreed one, even if all rows to drop are older: those processes have ended since then.
     return Math.max(own.forgotten + 1, newestToDrop);
   }

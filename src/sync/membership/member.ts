@@ -20,6 +20,8 @@ export interface Member {
   readonly node: string;
   region: string;
   incarnation: number;
+  /** The public key of its process. */
+  key: string;
   /** The tags of the registered data types that the member knows. */
   types: readonly number[];
   /** When this incarnation became known; LONG_AGO if it may be an old member that this node has just met. */
@@ -82,11 +84,12 @@ export function isRemote({ linkId, wasConnected, down, suspectedAt }: Member): b
   return linkId === undefined && !wasConnected && !down && suspectedAt === undefined;
 }
 
-export function newMember({ node, region, incarnation, state, types = [] }: MemberRow, now: number): Member {
+export function newMember({ node, region, incarnation, key, state, types = [] }: MemberRow, now: number): Member {
   return {
     node,
     region,
     incarnation,
+    key,
     types,
     acknowledged: new VersionVector(),
     writeTimeline: new Timeline(),

@@ -30,7 +30,7 @@
 import { type ActorTable, INITIAL_ACTOR } from '../../base/actor.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { isLinked, type Member, newMember } from './member.js';
-import { hasLeftOrWasEvicted, withMark, type MemberTable, type MemberRow } from './member-table.js';
+import { hasLeftOrWasEvicted, isSameProcess, withMark, type MemberTable, type MemberRow } from './member-table.js';
 
 /** See `Member.suspicionFactor`. */
 const MAX_SUSPICION_FACTOR = 8;
@@ -84,8 +84,8 @@ export class Members {
     this.#byNode.set(node, member);
     this.#former.delete(node);
     member.region = row.region;
-    // The node has restarted. Of the earlier process, only the traffic counters remain.
-    if (member.incarnation !== incarnation) {
+    // Another process runs as the node. Of the earlier process, only the traffic counters remain.
+    if (!isSameProcess(member, row)) {
       const { linkId, traffic } = member;
       Object.assign(member, newMember(row, now), { traffic });
       this.#actors.nodes.setDown(node, false);
@@ -269,7 +269,7 @@ export class Members {
     this.#byNode.delete(node);
     this.#former.set(node, known);
     if (known.wasConnected && !known.down) this.#observeUnlinked(now);
-    // A node that leaves closes its links itself, after its last messages.
+    // A node that leaves closes its links itself, after its last messages. membership.ts limits the time for that.
     const closesLinkItself = state !== 'evicted' && known.incarnation === incarnation;
     return closesLinkItself ? undefined : known.linkId;
   }

@@ -65,6 +65,8 @@ export interface MembershipOptions
   extends OwnRowOptions, NameOwnershipOptions, OwnIncarnationOptions, ForgettingOptions {
   /** A temporary member, one with a new name at each start, is evicted when it has been down for this long. */
   readonly temporaryMs: number;
+  /** A member that has left has this long to close its link. */
+  readonly silenceMs: number;
 }
 
 export class Membership {
@@ -81,6 +83,8 @@ export class Membership {
   readonly #ownRow: OwnRow;
   readonly #forgetting: Forgetting;
   readonly #rejection: Rejection;
+  /** For each link to a member that has left, since when it has been open nevertheless. */
+  readonly #leftAt = new WeakMap<Link, number>();
   /** The last value that was passed to `announceSearching`. */
   #isSearching = true;
   /** Describes the diverged writes of this node (diverged-writes.ts); undefined if none. replicator.ts sets it. */
@@ -307,10 +311,28 @@ export class Membership {
       this.#links.report('down', node, `${node} counts as down`);
     this.evictions.evictTemporary(now);
     this.savedMembers.tick(now);
+    this.#closeLinksOfLeft(now);
     const isTableShared = [...this.#links.all()].some((link) => this.gossip.hasSameTable(link));
     this.#forgetting.tick(isTableShared, now);
     for (const link of this.#links.all()) this.gossip.send(link, now, heartbeatMs);
     if (!hasLeftOrWasEvicted(this.own)) this.#rejection.tick(now);
+  }
+
+  /** Closes the link of a member that has left, if it has not done so itself. It could write, but not be evicted. */
+  #closeLinksOfLeft(now: number): void {
+    for (const link of this.#links.all()) {
+      const { member } = link;
+      if (member === undefined || this.members.get(member.node) === member) continue;
+      const leftAt = this.#leftAt.get(link) ?? now;
+      this.#leftAt.set(link, leftAt);
+      if (now - leftAt > this.#options.silenceMs)
+        this.#links.close(
+          link,
+          'STALE_INCARNATION',
+          `incarnation ${member.incarnation} of ${member.node} has left`,
+          now,
+        );
+    }
   }
 
   #announceEnding(announced: 'stopping' | 'leaving', now: number): void {

@@ -13,7 +13,8 @@
  */
 import { type Actor, INITIAL_ACTOR } from '../../base/actor.js';
 import { MerganserError } from '../../base/error.js';
-import { issuerOf, type Issuers, firstDivergedDot } from '../../base/issuers.js';
+import { issuerOf, type Issuer, type Issuers, firstDivergedDot } from '../../base/issuers.js';
+import { MAX_START_AHEAD_MS } from '../../base/limits.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 
@@ -59,6 +60,32 @@ export function checkClaim({ actors, node, vv }: ReplicaView, peer: string, { ac
   if (divergedAtPeer !== undefined) throw new DivergedWrites(peer, actor, divergedAtPeer);
   const divergedHere = firstDivergedDot(knownIssuers, vv.get(local), issuers);
   if (divergedHere !== undefined) throw new DivergedWrites(node, actor, divergedHere);
+}
+
+/**
+ * Refuses a peer's statement that an incarnation has continued an actor, if that cannot be true. The dots before such a
+ * reuse belong to an ended process, which cannot deny them, so a false statement would let the peer claim any writes.
+ * Errors: MALFORMED_MESSAGE; CLOCK_SKEW if no later incarnation would be left for the node.
+ * @param wall milliseconds since 1970
+ */
+export function checkNewIssuers({ actors, node: ownName, vv }: ReplicaView, wall: number, claim: Claim): void {
+  const { node } = claim.actor;
+  const { incarnation, since } = claim.issuers.at(-1) as Issuer;
+  if (since === 0) return;
+  const local = actors.actorNamed(claim.actor);
+  const known = local === undefined ? undefined : actors.issuers(local).find((one) => one.incarnation === incarnation);
+  if (known?.since === since) return;
+  if (incarnation > Math.max(wall + MAX_START_AHEAD_MS, actors.nodes.newest(node) ?? 0))
+    throw new MerganserError('CLOCK_SKEW', `the peer names a process of ${node} that starts in more than 100 years`);
+  if (incarnation !== actors.nodes.running(node)) return;
+  // A process reuses an actor once, and only before its first write. Its own replica learns of that first.
+  const initialActor = actors.actorNamed({ node, incarnation });
+  const hasWrittenAsNewActor = initialActor !== undefined && vv.get(initialActor) > 0;
+  if (node === ownName || known !== undefined || hasWrittenAsNewActor)
+    throw new MerganserError(
+      'MALFORMED_MESSAGE',
+      `the peer claims wrongly that ${node} continues after write ${since}`,
+    );
 }
 
 /**

@@ -12,7 +12,7 @@
  * 2. Removals. A *full* frame has all cells of its sender. It removes the cells that it omits, if the sender claims to
  *    have dropped their tombstones: if its *ghost floor*, a version vector, covers them. A *newcomer*, a process that
  *    has just become a member, may not do that, because the other members would send real removals too. Its frame is
- *    refused if it would remove a write of another node here. Such a frame is honest in rare cases:
+ *    refused if it would remove a write of another process here. Such a frame is honest in rare cases:
  *      - There were more tombstones than `maxGhosts`, or the peer's group of nodes did not know this one. The peer is
  *        then refused until `newcomerMs` has passed.
  *      - This node lost the end of its journal in a crash. The members on its disk are therefore no newcomers
@@ -134,13 +134,15 @@ export class FrameClaims {
 
   /**
    * The part of a peer's ghost floor that must remove nothing here; empty unless the peer is a newcomer. It leaves out
-   * the peer's own writes, and actors without any write here.
+   * actors without any write here, and the actor that the peer's process has begun. Earlier processes with its name do
+   * not count, because any process can take a name that is free.
    */
   #doubtfulFloor({ member }: Link, ghostFloor: VersionVector, now: number): VersionVector {
     const { vv, actors } = this.#replica;
     const isNewcomer = member !== undefined && now - member.knownAt < this.#options.newcomerMs;
     if (!isNewcomer) return new VersionVector();
-    const isHarmless = (actor: number): boolean => vv.get(actor) === 0 || actors.get(actor).node === member.node;
+    const ownActor = actors.actorNamed(member);
+    const isHarmless = (actor: number): boolean => vv.get(actor) === 0 || actor === ownActor;
     return new VersionVector(ghostFloor.dots.map((n, actor) => (isHarmless(actor) ? 0 : n)));
   }
 }

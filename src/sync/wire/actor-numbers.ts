@@ -26,7 +26,13 @@ import { MAX_ACTORS, MAX_DOT } from '../../base/limits.js';
 import { type Issuer, type Issuers, MAX_ISSUERS } from '../../base/issuers.js';
 import { readName } from '../../base/name.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { checkClaim, checkPendingReuse, type Claim, type ReplicaView } from '../replication/diverged-writes.js';
+import {
+  checkClaim,
+  checkNewIssuers,
+  checkPendingReuse,
+  type Claim,
+  type ReplicaView,
+} from '../replication/diverged-writes.js';
 
 /** Minimum length of a definition, and of an issuer in it. */
 const DEFINITION_BYTES = 5;
@@ -45,6 +51,7 @@ interface DefinedActor {
 /** Translates the peer's actor numbers into local ones, and counts the local definitions that it has confirmed. */
 export class ActorNumbers {
   readonly #replica: ReplicaView;
+  readonly #wall: (() => number) | undefined;
   /** Indexed by the sender's numbers. */
   readonly #defined: DefinedActor[] = [];
   /** Indexed by the local numbers. */
@@ -58,8 +65,10 @@ export class ActorNumbers {
   /** Version of the local actor table at the last `recheckDivergedWrites`. */
   #checkedVersion = 0;
 
-  constructor(replica: ReplicaView) {
+  /** @param wall the clock, to check the definitions of a peer. Those of the node's own files need no check */
+  constructor(replica: ReplicaView, wall?: () => number) {
     this.#replica = replica;
+    this.#wall = wall;
   }
 
   /**
@@ -137,6 +146,7 @@ export class ActorNumbers {
 
   /** Adds the definition's issuers to those known here. */
   #addIssuers(defined: DefinedActor): void {
+    if (this.#wall !== undefined) checkNewIssuers(this.#replica, this.#wall(), claimOf(defined, 0));
     // The definition claims no dots, but its issuers may reveal that this node has diverged writes.
     checkClaim(this.#replica, this.peer, claimOf(defined, 0));
     this.#replica.actors.addIssuers(defined.local as number, defined.issuers);
@@ -215,6 +225,7 @@ export function writeIssuers(w: Writer, first: number, issuers: Issuers): void {
 export function readIssuers(r: Reader, first: number): Issuers {
   const count = r.count(ISSUER_BYTES);
   if (count === 0) return [{ incarnation: first, since: 0 }];
+  if (count === 1) throw new MerganserError('MALFORMED_MESSAGE', 'a list of issuers has only one entry');
   const issuers: Issuer[] = [];
   let before: Issuer = { incarnation: first, since: 0 };
   for (let i = 0; i < count; i++) {

@@ -14,9 +14,10 @@ export interface Identity {
 
 /**
  * The text that a process signs to prove its identity: the peer's challenge, together with the peer's key, so that the
- * signature is worthless to any other node.
- * @param verifier the public key of the peer
+ * signature is worthless to any other node. It includes the signer's end of the connection, so that a stranger cannot
+ * connect to two nodes and pass the proof of one to the other.
+ * @param verifier the public key of the peer @param hasDialled whether the signer has opened the connection
  */
-export function proofText(challenge: string, verifier: string): string {
-  return JSON.stringify(['link', challenge, verifier]);
+export function proofText(challenge: string, verifier: string, hasDialled: boolean): string {
+  return JSON.stringify(['link', challenge, verifier, hasDialled]);
 }

@@ -1,10 +1,25 @@
 /** A peer that lies about members. The nodes that it lies about are there as before, and so is all that they hold. */
 import { describe, expect, it } from 'vitest';
+import { excludedUpTo } from '../../../src/sync/membership/forgetting.js';
 import { withMark, type MemberRow, statementOf } from '../../../src/sync/membership/member-table.js';
 import * as wire from '../../../src/sync/wire/message.js';
 import { testIdentity } from '../../../src/testing/identity.js';
-import type { LabNode } from '../lab.js';
-import { counter, frame, connect, hello, LIAR, LINK, lives, message, row, Scene, table } from '../liar.js';
+import { EPOCH_MS, type LabNode } from '../lab.js';
+import {
+  counter,
+  frame,
+  connect,
+  hello,
+  HONEST,
+  LIAR,
+  LINK,
+  lives,
+  message,
+  removesAll,
+  row,
+  Scene,
+  table,
+} from '../liar.js';
 
 const MALFORMED = 'MALFORMED_MESSAGE';
 
@@ -140,5 +155,116 @@ describe('a frame', () => {
     const taken = [0, 1, 1, 0, 0, 'honest', 1, 2, 0, 0, 8, 1];
     scene.receive(undefined, message(wire.FRAME, 0, 0, 0, 0, 0, ...taken, 1, LIAR, 9, 9));
     expect(outcome(scene)).toEqual(['DUPLICATE_NODE']);
+  });
+});
+
+describe('a stranger', () => {
+  /** The number of writes of a node that the victim has. */
+  function dotsOf({ victim }: Scene, node: string): number {
+    const { actors, vv } = victim.store.replica;
+    return vv.get(actors.actorNamed({ node, incarnation: 1 }) as number);
+  }
+
+  /** The victim, after the honest node has left. */
+  function afterDeparture(): Scene {
+    const scene = new Scene();
+    scene.victim.replicator.membership.announceServing(scene.lab.now);
+    scene.honest.replicator.membership.announceClosed(scene.lab.now);
+    scene.lab.run(100);
+    scene.lab.kill(scene.honest);
+    return scene;
+  }
+
+  it('cannot pass the handshake of one member to another', () => {
+    const scene = new Scene();
+    const { lab, victim, honest } = scene;
+    for (const { replicator } of [victim, honest]) replicator.open(LINK, false, lab.now);
+    honest.replicator.receive(LINK, lab.takeMessages(victim)[0] as Uint8Array, lab.now);
+    scene.receive(undefined, ...lab.takeMessages(honest));
+    expect(outcome(scene)).toEqual([MALFORMED]);
+  });
+
+  it('cannot remove the writes of a node whose name it takes', () => {
+    const scene = afterDeparture();
+    scene.receive(hello({ node: 'honest', incarnation: 2 }), removesAll([HONEST, dotsOf(scene, 'honest') + 1]));
+    scene.lab.run(4000);
+    expect(scene.victim.store.register('mood').get()).toBe('good');
+  });
+
+  it('is a newcomer also under the name and the start time of a member that has left', () => {
+    const scene = afterDeparture();
+    const impostor = Array.from({ length: 50 }, (_, i) => testIdentity(`~${i}`)).find(
+      ({ key }) => key > rowOf(scene.victim, 'honest').key,
+    );
+    scene.receive(hello(), table(row({}, impostor)));
+    expect(scene.victim.replicator.membership.members.get('honest')).toMatchObject({
+      knownAt: scene.lab.now,
+      wasConnected: false,
+    });
+  });
+
+  it.each(['victim', 'honest'])('cannot claim writes of %s with a list of one issuer', (node) => {
+    const scene = new Scene();
+    const dot = 2 ** 40;
+    scene.receive(hello(), message(wire.FRAME, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, node, 1, 1, 1, dot, 1, 0, dot, dot));
+    expect(outcome(scene)).toEqual([MALFORMED]);
+  });
+
+  it.each(['victim', 'honest'])('cannot claim that the running process of %s continues an actor', (node) => {
+    const scene = new Scene();
+    const issuers = [
+      { incarnation: 0, since: 0 },
+      { incarnation: 1, since: 5 },
+    ];
+    scene.receive(hello({ vv: [{ node, incarnation: 0, n: 0, issuers }] }));
+    expect(outcome(scene)).toEqual([MALFORMED]);
+  });
+
+  it('cannot move the dot after which a restarted node has continued its actor', () => {
+    const { lab, victim, honest } = new Scene();
+    lab.kill(victim);
+    const restarted = lab.start('victim', { incarnation: 2, joining: true });
+    lab.link(restarted, honest);
+    lab.run(6000);
+    const { actors, self } = restarted.store.replica;
+    expect(actors.issuers(self)).toHaveLength(2);
+    const [dot, before] = [2 ** 40, restarted.store.vv()];
+    connect(lab, restarted, LINK);
+    const forged = message(wire.FRAME, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 'victim', 1, 2, 0, 0, 1, dot, 1, 0, dot, dot);
+    restarted.replicator.receive(LINK, forged, lab.now);
+    lab.run(100);
+    expect(restarted.store.vv()).toEqual(before);
+  });
+
+  it('cannot lock out a node that is down by naming a process of it in the far future', () => {
+    const scene = afterDeparture();
+    const issuers = [
+      { incarnation: 1, since: 0 },
+      { incarnation: 2 ** 52, since: 1000 },
+    ];
+    scene.receive(hello({ vv: [{ node: 'honest', incarnation: 1, n: 0, issuers }] }));
+    const restarted = scene.lab.start('honest', { incarnation: 2 });
+    scene.lab.link(restarted, scene.victim);
+    scene.lab.run(1000);
+    expect(restarted.store.register('mood').get()).toBe('good');
+  });
+
+  it('cannot make the members forget processes up to a time in the future', () => {
+    const scene = new Scene();
+    const ended = (i: number): MemberRow => row({ node: `x${i}`, incarnation: 2 * EPOCH_MS, announced: 'closed' });
+    scene.receive(hello(), table(...Array.from({ length: 70 }, (_, i) => ended(i))));
+    outcome(scene);
+    expect(excludedUpTo(scene.victim.replicator.membership.own)).toBe(0);
+  });
+
+  it('loses its link some seconds after it has announced that it has left', () => {
+    const scene = new Scene();
+    const closed = table(row({ node: 'liar', version: 2, announced: 'closed' }));
+    scene.receive(hello(), closed);
+    for (let second = 0; second < 7 && scene.codes.length === 0; second++) {
+      scene.lab.run(1000);
+      scene.receive(undefined, closed);
+    }
+    expect(scene.codes).toEqual(['STALE_INCARNATION']);
   });
 });
