@@ -60,9 +60,9 @@ export class LazyPush {
     this.#heldUntil = want.hold ? now + HOLD_MS : 0;
   }
 
-  /** Whether the peer has sent a WANT that names no other source for the changes of this writer. */
+  /** Whether the peer has sent a WANT that is no hold, and names no other source for the changes of this writer. */
   isSourceOf(writer: string): boolean {
-    return this.#want?.lazy.has(writer) === false;
+    return this.#want?.hold === false && !this.#want.lazy.has(writer);
   }
 
   /** Whether the peer wants to receive nothing at the moment. */

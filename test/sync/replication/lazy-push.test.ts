@@ -75,3 +75,12 @@ describe('the changes that a peer is sent', () => {
     }
   });
 });
+
+it('a peer does not count on this node as a source while it asks it to send nothing', () => {
+  const out = lazyPush();
+  const isSource = (hold: boolean): boolean => {
+    out.receive({ version: hold ? 1 : 2, hold, lazy: new Set() }, 0);
+    return out.isSourceOf('x');
+  };
+  expect([isSource(true), isSource(false)]).toEqual([false, true]);
+});
