@@ -176,8 +176,8 @@ export class Replica {
   isMemoryFull: () => boolean = () => false;
   /** Whether the JavaScript heap is about to run out, which would end the process. May collect garbage. */
   isHeapExhausted: () => boolean = () => false;
-  /** The same for the memory of the whole process. */
-  isProcessExhausted: () => boolean = () => false;
+  /** Whether something that has grown by so many bytes is about to exhaust the memory of the whole process. */
+  exhaustsProcess: (grownBytes: number) => boolean = () => false;
   /** The heap for documents that were read (collections/document-cache.ts). A node with little memory lowers it. */
   documentCacheBytes: number = 32 << 20;
   /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */

@@ -61,7 +61,7 @@ export class MemoryControl {
     engine.admitWrites = this.#admit;
     engine.replica.isMemoryFull = () => this.limit.isFullNow();
     engine.replica.isHeapExhausted = () => this.limit.isHeapExhausted();
-    engine.replica.isProcessExhausted = () => this.limit.isProcessExhausted(this.releasableBytes);
+    engine.replica.exhaustsProcess = (grownBytes) => this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
     engine.replica.documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#limitSnapshots(maxBytes);
   }

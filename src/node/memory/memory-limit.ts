@@ -30,9 +30,13 @@ const ACCEPTS_AGAIN = 0.7;
 const HEAP_EXHAUSTED = 0.79;
 /** A collection shows whether the heap is exhausted. It waits for this share, so that collections are not frequent. */
 const HEAP_MAY_BE_EXHAUSTED = 0.82;
-/** The same two shares for the whole process. They leave room for the frames that peers have yet to send. */
+/** The same two shares for the whole process. */
 const PROCESS_EXHAUSTED = 0.87;
 const PROCESS_MAY_BE_EXHAUSTED = 0.9;
+/** Growth below this share is not the cause of an exhausted process: frames of peers can fill it too. */
+const HARMLESS_GROWTH_SHARE = 0.03;
+/** At most this share counts as free because it can be released. Releasing takes time. */
+const MAX_RELEASABLE_SHARE = 0.05;
 /** Memory that frames must leave free for everything else: a fixed amount plus a share of the limit. */
 const RESERVE_BYTES = 8 << 20;
 const RESERVE_SHARE = 0.03;
@@ -137,13 +141,14 @@ export class MemoryLimit {
   }
 
   /**
-   * Whether the process is about to exceed its limit.
-   * @param releasable bytes that the node can release. They count as free, unless the process has reached its limit
+   * Whether the process is about to exceed its limit because something has grown by so many bytes.
+   * @param releasable bytes that the node can release
    */
-  isProcessExhausted(releasable: number): boolean {
+  exhaustsProcess(grownBytes: number, releasable: number): boolean {
     const reaches = (share: number): boolean => {
       const { usedBytes, limitBytes } = this.#source.measureProcess();
-      return usedBytes - Math.min(releasable, (1 - PROCESS_MAY_BE_EXHAUSTED) * limitBytes) >= share * limitBytes;
+      if (grownBytes < HARMLESS_GROWTH_SHARE * limitBytes) return false;
+      return usedBytes - Math.min(releasable, MAX_RELEASABLE_SHARE * limitBytes) >= share * limitBytes;
     };
     if (!reaches(PROCESS_MAY_BE_EXHAUSTED)) return false;
     this.#acceptMeasurement(this.#measureWithoutGarbage());

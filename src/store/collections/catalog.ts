@@ -135,7 +135,7 @@ export class Catalog {
       ),
       new IndexMemoryGuard(
         ({ heapBytes, bytes }) => heapBytes + bytes,
-        () => replica.isProcessExhausted(),
+        (grownBytes) => replica.exhaustsProcess(grownBytes),
       ),
     ];
     replica.onReservedChange.add((cell) => this.#noteReserved(cell));

@@ -18,12 +18,15 @@ const DROPPED_SHARE = 1 / 2;
 
 export class IndexMemoryGuard {
   readonly #bytesOf: (index: ValueIndex) => number;
-  readonly #isExhausted: () => boolean;
+  readonly #isExhausted: (grownBytes: number) => boolean;
   /** The least memory that all indexes have taken since memory became full; Infinity while it is not. */
   #bytesWhenFull = Number.POSITIVE_INFINITY;
 
-  /** @param bytesOf the memory of an index that counts towards the limit @param isExhausted may collect garbage */
-  constructor(bytesOf: (index: ValueIndex) => number, isExhausted: () => boolean) {
+  /**
+   * @param bytesOf the memory of an index that counts towards the limit
+   * @param isExhausted receives the growth of the indexes since memory became full. May collect garbage
+   */
+  constructor(bytesOf: (index: ValueIndex) => number, isExhausted: (grownBytes: number) => boolean) {
     this.#bytesOf = bytesOf;
     this.#isExhausted = isExhausted;
   }
@@ -41,7 +44,8 @@ export class IndexMemoryGuard {
     }
     const bytes = collections.sumOverIndexes(this.#bytesOf);
     this.#bytesWhenFull = Math.min(this.#bytesWhenFull, bytes);
-    if (bytes - this.#bytesWhenFull <= HARMLESS_GROWTH_BYTES || !this.#isExhausted()) return [];
+    const grownBytes = bytes - this.#bytesWhenFull;
+    if (grownBytes <= HARMLESS_GROWTH_BYTES || !this.#isExhausted(grownBytes)) return [];
     return collections.dropLargestIndexes(DROPPED_SHARE * bytes, this.#bytesOf);
   }
 }

@@ -65,14 +65,19 @@ describe('the memory limit', () => {
     expect(isExhausted({ live: 830 * MB, outsideHeap: 3000 * MB })).toBe(true);
   });
 
-  it('counts the process as exhausted neither for garbage nor, below its limit, for memory that it can release', () => {
-    const isExhausted = (content: Partial<Pick<Heap, 'garbage' | 'outsideHeap'>>, releasable = 0): boolean =>
-      Object.assign(new Heap(), content).limit.isProcessExhausted(releasable);
-    expect(isExhausted({ outsideHeap: 3600 * MB })).toBe(true);
-    expect(isExhausted({ outsideHeap: 3200 * MB, garbage: 500 * MB })).toBe(false);
-    expect(isExhausted({ outsideHeap: 3600 * MB }, 2000 * MB)).toBe(false);
-    expect(isExhausted({ outsideHeap: 4000 * MB }, 2000 * MB)).toBe(true);
-  });
+  it.each([
+    { case: 'at 92 %', outsideHeap: 3600, is: true },
+    { case: 'with garbage', outsideHeap: 3200, garbage: 500, is: false },
+    { case: 'at 92 %, if memory can be released', outsideHeap: 3600, releasable: 2000, is: false },
+    { case: 'at 97 %, although memory can be released', outsideHeap: 3800, releasable: 2000, is: true },
+    { case: 'at 97 %, after little growth', outsideHeap: 3800, grown: 100, is: false },
+  ])(
+    'blames growth for an exhausted process $case: $is',
+    ({ outsideHeap, garbage = 0, releasable = 0, grown = 200, is }) => {
+      const { limit } = Object.assign(new Heap(), { outsideHeap: outsideHeap * MB, garbage: garbage * MB });
+      expect(limit.exhaustsProcess(grown * MB, releasable * MB)).toBe(is);
+    },
+  );
 
   it('accepts writes again after data was deleted, even before V8 has collected it', () => {
     const heap = new Heap();

@@ -941,7 +941,7 @@ describe('the policy of a collection', () => {
       collection.buildIndexes();
       collection.configure({ indexes: ['state', 'name'] });
       db.replica.isMemoryFull = () => true;
-      db.replica.isProcessExhausted = () => true;
+      db.replica.exhaustsProcess = () => true;
       while (db.hasIndexWork) db.updateIndexes();
       expect(db.problems()).toEqual([expect.stringContaining('an index of c did not fit')]);
       expect(code(() => collection.find({ name: 'none' }))).toBe('MISSING_INDEX');
