@@ -46,6 +46,7 @@ import { ExpiryCleanup } from './expiry/expiry-cleanup.js';
 import { KeyImport } from './export/key-import.js';
 import { addToCopy, canAddToCopy, isNewerThanCopy, type Move, updateCopy } from './moved-key.js';
 import { KeyWatches } from './key-watches.js';
+import { PausedDeletions } from './paused-deletions.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
 import { TokenCoverage } from './tokens/token-coverage.js';
@@ -78,6 +79,7 @@ export class Engine extends Store {
   readonly #maxCells: number;
   readonly #presences: PresenceCleanup;
   readonly #expiry: ExpiryCleanup;
+  readonly #deletions = new PausedDeletions();
 
   constructor(options: ReplicaOptions) {
     const access = new Access(new Replica(options));
@@ -341,16 +343,23 @@ export class Engine extends Store {
     const access = this.#access;
     const type = this.type(key);
     const handle: unknown = type === undefined ? undefined : this.open(type, key);
-    if (!(handle instanceof ContainerHandle)) {
-      if (move === undefined || !this.#hasChangedSince(move) || (yield* addToCopy(access, move))) this.delete(key);
-    } else {
-      const version = expiryVersion(access, key);
-      yield* handle.clearExceptInSteps(
-        move && ((cell) => isNewerThanCopy(access, cell, move) && !updateCopy(access, cell, move)),
-      );
-      const mayKeepExpiry = move !== undefined || expiryVersion(access, key) !== version;
-      if (!mayKeepExpiry || this.type(key) === undefined) removeExpiry(access, key);
-    }
+    if (handle instanceof ContainerHandle) yield* this.#deletions.run(key, this.#deleteContainer(key, handle, move));
+    else if (move === undefined || !this.#hasChangedSince(move) || (yield* addToCopy(access, move))) this.delete(key);
+  }
+
+  *#deleteContainer(key: string, handle: ContainerHandle, move: Move | undefined): Steps<void> {
+    const access = this.#access;
+    const version = expiryVersion(access, key);
+    yield* handle.clearExceptInSteps(
+      move && ((cell) => isNewerThanCopy(access, cell, move) && !updateCopy(access, cell, move)),
+    );
+    const mayKeepExpiry = move !== undefined || expiryVersion(access, key) !== version;
+    if (!mayKeepExpiry || this.type(key) === undefined) removeExpiry(access, key);
+  }
+
+  /** Runs the remaining steps of all `deleteInSteps` of these keys (paused-deletions.ts). Errors: theirs. */
+  completeDeletions(keys: readonly string[]): Steps<void> {
+    return this.#deletions.complete(keys);
   }
 
   /** Whether the source of a move is a single value, such as a counter, and has writes that its copy lacks. */

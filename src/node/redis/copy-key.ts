@@ -33,7 +33,7 @@ export function copyKey(
 export function moveKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   const { store, strings, server, client } = context;
   function* copy(replacesTarget: boolean): Steps<Move | undefined> {
-    yield* waitForImport(store, from);
+    yield* waitUntilWhole(store, from);
     const copied = store.replica.vv.clone();
     const snapshot = yield* snapshotOf(store, from);
     const content = yield* listInSteps(readCopy(store, snapshot, from));
@@ -54,8 +54,17 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
 }
 
 /**
- * Must be called before a command copies content from or to a key. The command would wait for an import of that key,
- * however slow its upload is, and other clients would wait for the held keys. Errors: KEY_IN_IMPORT.
+ * Must run before a command examines the source and the target of its copy, with no pause between that and the hold.
+ * Completes deletions of these keys that have paused. Errors: KEY_IN_IMPORT, and those of a deletion.
+ */
+export function* prepareCopy(store: Engine, keys: readonly string[]): Steps<void> {
+  yield* store.completeDeletions(keys);
+  for (const key of keys) refuseKeyInImport(store, key);
+}
+
+/**
+ * A command that copies content from or to a key would wait for an import of that key, however slow its upload is, and
+ * other clients would wait for the held keys. Errors: KEY_IN_IMPORT.
  */
 export function refuseKeyInImport(store: Engine, key: string): void {
   if (store.replica.keysInImport.has(key))
@@ -67,14 +76,18 @@ export function notCopyable(type: string): RedisError {
   return new RedisError(`ERR a key of the type ${type} cannot be copied or moved`);
 }
 
-/** Like `contentOf`, but waits while an import has written only a part of the key. */
+/** Like `contentOf`, but never returns the part of a key that an import has written or a deletion has left so far. */
 export function* sourceOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
-  yield* waitForImport(store, key);
+  yield* waitUntilWhole(store, key);
   return yield* contentOf(store, key);
 }
 
-function* waitForImport(store: Engine, key: string): Steps<void> {
-  while (store.replica.keysInImport.has(key)) yield LATER;
+function* waitUntilWhole(store: Engine, key: string): Steps<void> {
+  for (;;) {
+    yield* store.completeDeletions([key]);
+    if (!store.replica.keysInImport.has(key)) return;
+    yield LATER;
+  }
 }
 
 /**

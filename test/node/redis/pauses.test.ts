@@ -1,7 +1,9 @@
 /** Commands in steps, while another client changes their keys between two steps. */
+import { Redis } from 'ioredis';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { markOf } from '../../../src/base/databases.js';
-import { finish } from '../../../src/base/steps.js';
+import { MerganserError } from '../../../src/base/error.js';
+import { finish, type Steps } from '../../../src/base/steps.js';
 import { TURN_MS, TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import { engineOf } from '../../../src/store/engine.js';
@@ -336,6 +338,63 @@ it('an element that RENAME has copied is not popped by a command that has begun 
   const popped = finishPop();
   await finishRename();
   expect(((await popped) as Reply[]).length + store.list('to').size()).toBe(length);
+});
+
+/** Fills a set with more elements than a deletion removes in one step, and returns their number. */
+function fillSet(key: string): number {
+  const size = 200;
+  for (let i = 0; i < size; i++) store.set(key).add(`${i}`);
+  return size;
+}
+
+it.each([
+  ['RENAME from to', 'no such key'],
+  ['RENAMENX from to', 'no such key'],
+  ['COPY from to', '0'],
+  ['MOVE from 1', '0'],
+  ['SWAPDB 0 1', 'OK'],
+  ["EVAL return(redis.call('COPY','from','to')) 0", '0'],
+])('%s copies no part of a key whose DEL has paused', async (command, expected) => {
+  await call('EVAL return(1) 0');
+  const size = fillSet('from');
+  const finishDel = await pausedWhen(await RawClient.open(url), 'DEL from', () => store.set('from').size() < size);
+  const reply = String(await call(command));
+  expect([await finishDel(), store.keys(), reply]).toEqual([1, [], expect.stringContaining(expected)]);
+});
+
+it.each(['RENAME from to', 'COPY from to REPLACE', 'RESTORE', 'SWAPDB 0 1'])(
+  'a DEL that has paused removes no part of the key that %s writes',
+  async (command) => {
+    const target = command.startsWith('SWAPDB') ? `${markOf(1)}from` : 'to';
+    const size = fillSet('from');
+    fillSet(target);
+    const redis = new Redis({ port: Number(new URL(url).port) });
+    onTestFinished(() => redis.disconnect());
+    const payload = await redis.dumpBuffer('from');
+    const deletion = engineOf(store).deleteInSteps(target);
+    deletion.next();
+    await (command === 'RESTORE' ? redis.restore('to', 0, payload, 'REPLACE') : call(command));
+    finish(deletion);
+    expect(store.set(target).size()).toBe(size);
+  },
+);
+
+it('a deletion that a copy continues ends although its client gives up, and fails for both', () => {
+  const engine = engineOf(store);
+  const begin = (key: string): [deletion: Steps<void>, copy: Steps<void>] => {
+    const both: [Steps<void>, Steps<void>] = [engine.deleteInSteps(key), engine.completeDeletions([key])];
+    fillSet(key);
+    for (const steps of both) steps.next();
+    return both;
+  };
+  const [givenUp, completing] = begin('a');
+  givenUp.return();
+  finish(completing);
+  expect(store.keys()).toEqual([]);
+  const failing = begin('b');
+  engine.fence(new MerganserError('SHUTTING_DOWN', 'refused'), { isTemporary: true });
+  for (const steps of failing.toReversed()) expect(() => finish(steps)).toThrow('refused');
+  engine.removeTemporaryFence();
 });
 
 it('a blocked pop waits until the target of RENAME is complete', async () => {

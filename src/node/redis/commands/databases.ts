@@ -9,7 +9,7 @@ import type { Engine } from '../../../store/engine.js';
 import type { PlainKey } from '../../../store/export/key-format.js';
 import { isImportable } from '../../../store/export/plain-key.js';
 import { type Commands, type Context, ONE_KEY } from '../command.js';
-import { moveKey, notCopyable, refuseKeyInImport, sourceOf, writeContent } from '../copy-key.js';
+import { moveKey, notCopyable, prepareCopy, refuseKeyInImport, sourceOf, writeContent } from '../copy-key.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -37,7 +37,7 @@ export const DATABASE_COMMANDS: Commands = {
       const [from, to] = [request.key(1), markOf(database) + request.name(1)];
       if (from === to) throw new RedisError(SAME_KEY);
       client.permissions.check('write', to);
-      for (const key of [from, to]) refuseKeyInImport(store, key);
+      yield* prepareCopy(store, [from, to]);
       const isPossible = store.type(from) !== undefined && store.type(to) === undefined;
       const replaces = false;
       reply.oneOrZero(isPossible && (yield* moveKey(context, from, to, replaces)));
@@ -119,6 +119,7 @@ function* exchange(context: Context, [first, second]: readonly [string, string])
 function* exchangeKeys(context: Context, [first, second]: readonly [string, string]): Steps<void> {
   const { store } = context;
   const replaces = true;
+  yield* store.completeDeletions([first, second]);
   // A key that exists in only one database is written to the other before it is deleted, so it never vanishes.
   if (store.type(second) === undefined) return void (yield* moveKey(context, first, second, replaces));
   if (store.type(first) === undefined) return void (yield* moveKey(context, second, first, replaces));

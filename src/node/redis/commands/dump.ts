@@ -37,6 +37,7 @@ export const DUMP: Commands = {
       checkFree();
       const payload = Buffer.from(request.bytesAt(3));
       const parts = yield* plainPartsOf(key, yield* contentIn(payload));
+      yield* store.completeDeletions([key]);
       // Another client may have created the key while the payload was read.
       checkFree();
       const expiringParts = expireAt === undefined ? parts : parts.map((part) => ({ ...part, expireAt }));

@@ -4,7 +4,7 @@ import type { Steps } from '../../../base/steps.js';
 import type { Engine } from '../../../store/engine.js';
 import type { Client } from '../client.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, type Splitting, ONE_KEY, TWO_KEYS } from '../command.js';
-import { copyKey, moveKey, refuseKeyInImport } from '../copy-key.js';
+import { copyKey, moveKey, prepareCopy } from '../copy-key.js';
 import { databaseIn, forEachKey, hasOwnContent, SAME_KEY } from './databases.js';
 import { Glob } from '../glob.js';
 import { withLimitedMemory } from '../large-reads.js';
@@ -110,7 +110,7 @@ export const KEYS: Commands = {
       if (from === to) throw new RedisError(SAME_KEY);
       client.permissions.check('write', to);
       if (replaces) client.permissions.check('delete', to);
-      for (const key of [from, to]) refuseKeyInImport(store, key);
+      yield* prepareCopy(store, [from, to]);
       const isPossible = store.type(from) !== undefined && (replaces || store.type(to) === undefined);
       reply.oneOrZero(isPossible && (yield* copyKey(context, from, to, replaces)));
     },
@@ -164,7 +164,7 @@ function countExisting({ store, reply }: Context, request: Request): void {
 
 /** Returns false if the target exists and must not be replaced. Errors: ERR without a source, KEY_IN_IMPORT. */
 function* move(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
-  for (const key of [from, to]) refuseKeyInImport(context.store, key);
+  yield* prepareCopy(context.store, [from, to]);
   if (context.store.type(from) === undefined) throw new RedisError(NO_KEY);
   return from === to || (yield* moveKey(context, from, to, replaces));
 }

@@ -1,0 +1,49 @@
+/**
+ * The deletions in steps that have begun and not ended. A command that copies a key completes them first. Otherwise it
+ * would copy half of its source, or a deletion of its target would later remove elements of the copy.
+ *
+ * The command runs the remaining steps itself instead of waiting for the deleting client. That client may be waiting
+ * for the command, and a script cannot wait at all.
+ *
+ * Cost: `complete` examines each paused deletion; there is at most one for each client.
+ */
+import type { Steps } from '../base/steps.js';
+
+interface Deletion {
+  readonly key: string;
+  readonly steps: Steps<void>;
+  /** The number of callers that run the steps. The deletion is given up when the last one gives up. */
+  callers: number;
+  /** The error of a step, which each caller must receive. */
+  failure?: { readonly error: unknown };
+}
+
+export class PausedDeletions {
+  readonly #deletions = new Set<Deletion>();
+
+  /** Runs the steps that delete a key. They must not yield LATER. */
+  run(key: string, steps: Steps<void>): Steps<void> {
+    return this.#continue({ key, steps, callers: 0 });
+  }
+
+  /** Completes the deletions of these keys, including those that begin meanwhile. Errors: those of a deletion. */
+  *complete(keys: readonly string[]): Steps<void> {
+    for (const deletion of this.#deletions) if (keys.includes(deletion.key)) yield* this.#continue(deletion);
+  }
+
+  *#continue(deletion: Deletion): Steps<void> {
+    this.#deletions.add(deletion);
+    deletion.callers++;
+    try {
+      while (deletion.steps.next().done !== true) yield;
+    } catch (error) {
+      deletion.failure = { error };
+    } finally {
+      if (--deletion.callers === 0) {
+        this.#deletions.delete(deletion);
+        deletion.steps.return();
+      }
+    }
+    if (deletion.failure !== undefined) throw deletion.failure.error;
+  }
+}
