@@ -5,14 +5,17 @@
  * Subscribers at this node receive a message at once. Those at other nodes receive it through the outbox of this node
  * (message-outbox.ts) and the inbox of theirs (message-inbox.ts).
  *
- * Comparing the name of a channel with many patterns takes long, so other clients are served in between. After that,
- * all subscribers of a node receive the message without a pause. Meanwhile, keyspace notifications wait in a queue,
- * because their senders cannot wait.
+ * Comparing the name of a channel with many patterns takes long, and so does sending a message to many subscribers. So
+ * other clients are served in between. Meanwhile, keyspace notifications wait in a queue, because their senders cannot
+ * wait.
+ *
+ * Invariant: a message is sent to all its subscribers before the next one is sent to any. So the subscribers of a node
+ * see one order, and an answer never overtakes its question.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
-import type { Steps } from '../../base/steps.js';
+import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { TURN_MS, type TurnQueue } from '../clients/turn-queue.js';
 import type { Timers } from '../timers.js';
 import type { Client, SubscriptionKind } from './client.js';
@@ -32,6 +35,8 @@ const MAX_QUEUED_BYTES = 64 << 20;
 /** Each queued message lengthens a turn of the delivery, up to a limit, so that it keeps up with busy writers. */
 const EXTRA_MS_PER_MESSAGE = 0.1;
 const MAX_EXTRA_MS = 20;
+/** One step sends a message to `ITEMS_PER_STEP` subscribers, or to fewer if the copies reach this length together. */
+const BYTES_PER_STEP = 256 << 10;
 
 /** The first item of the message that a subscriber receives. */
 const MESSAGE_TYPES: Readonly<Record<SubscriptionKind, string>> = {
@@ -57,6 +62,8 @@ export class Channels {
   #queuedBytes = 0;
   /** The delivery of these messages, while it is interrupted. */
   #delivery: Steps<void> | undefined;
+  /** The steps that send one message to its remaining subscribers, while they have paused. */
+  #sending: Steps<void> | undefined;
   /** How long deliveries have taken since the last microtask. One command can cause a thousand notifications. */
   #spentMs = 0;
 
@@ -128,18 +135,41 @@ export class Channels {
   }
 
   /** Sends a message to the subscribers at this node only. Returns their number. */
-  *#deliver([kind, channel, content]: Message): Steps<number> {
+  *#deliver(message: Message): Steps<number> {
+    const [kind, channel] = message;
     const patterns = kind === 'channel' ? yield* this.#patternsOf(channel) : [];
+    while (this.#sending?.next().done === false) yield;
     let count = 0;
-    const send = (to: SubscriptionKind, name: string, clients: Iterable<Client> = []): void => {
-      for (const client of clients) {
-        count++;
-        client.connection.push((reply) => writeMessage(reply, to, name, channel, content));
-      }
-    };
-    send(kind, channel, this.#subscribers[kind].get(channel));
-    for (const pattern of patterns) send('pattern', pattern, this.#subscribers.pattern.get(pattern));
+    const sending = this.#send(message, patterns, () => count++);
+    if (sending.next().done === true) return count;
+    this.#sending = sending;
+    // The other subscribers must receive the message even if its publisher leaves, or does not read its replies.
+    this.#turns.add(() => this.#continueDelivery(sending));
+    do yield;
+    while (sending.next().done !== true);
     return count;
+  }
+
+  /** Sends a message to the subscribers of its channel and of these patterns. */
+  *#send([kind, channel, content]: Message, patterns: readonly string[], onSent: () => void): Steps<void> {
+    const perStep = Math.min(ITEMS_PER_STEP, BYTES_PER_STEP / (channel.length + content.length));
+    let sentInStep = 0;
+    for (const [i, name] of [channel, ...patterns].entries()) {
+      const to = i === 0 ? kind : 'pattern';
+      // A copy, so that a client that subscribes again during a pause does not receive the message twice.
+      for (const client of Array.from(this.#subscribers[to].get(name) ?? [])) {
+        if (sentInStep >= perStep) {
+          sentInStep = 0;
+          yield;
+        }
+        // The subscription may have ended during a pause, for example with the client's credentials.
+        if (!client.subscriptions[to].has(name)) continue;
+        client.connection.push((reply) => writeMessage(reply, to, name, channel, content));
+        sentInStep++;
+        onSent();
+      }
+    }
+    this.#sending = undefined;
   }
 
   /** The patterns that match the name of a channel. */

@@ -1,5 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { TURN_MS, type TurnQueue } from '../../../src/node/clients/turn-queue.js';
+import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { Channels } from '../../../src/node/redis/channels.js';
 import type { Client } from '../../../src/node/redis/client.js';
@@ -119,10 +120,12 @@ it('the memory budget is checked while one message is pushed for many patterns',
   const patterns = Array.from({ length: 20 }, (_, i) => '*'.repeat(i + 1));
   client.send(requestOf(['PSUBSCRIBE', ...patterns]));
   for (const _ of patterns) await client.reply();
+  // As in a script, the command does not pause. In a pause, the connection would send the messages so far.
+  const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(false);
   const sizes: number[] = [];
   const noteGrowth = vi.spyOn(ConnectionMemory.prototype, 'noteGrowth');
   noteGrowth.mockImplementation((consumer) => void sizes.push(consumer.usedBytes()));
   await client.call('PUBLISH', 'news', 'x'.repeat(60_000));
-  noteGrowth.mockRestore();
+  for (const spy of [checks, noteGrowth]) spy.mockRestore();
   expect(Math.max(...sizes)).toBeGreaterThan(1 << 20);
 });

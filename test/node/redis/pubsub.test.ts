@@ -1,15 +1,19 @@
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame, replicate } from '../../../property-tests/store/exchange.js';
 import { MerganserError } from '../../../src/base/error.js';
-import { finish } from '../../../src/base/steps.js';
+import { finish, type Steps } from '../../../src/base/steps.js';
+import type { Shares } from '../../../src/node/clients/shares.js';
 import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { Channels } from '../../../src/node/redis/channels.js';
+import { Client, type ClientConnection } from '../../../src/node/redis/client.js';
 import { MessageInbox } from '../../../src/node/redis/message-inbox.js';
 import { MessageLogs } from '../../../src/node/redis/message-logs.js';
 import { MessageOutbox } from '../../../src/node/redis/message-outbox.js';
+import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
 import { realTimers } from '../../../src/node/timers.js';
 import { Engine, engineOf } from '../../../src/store/engine.js';
 import type { Log } from '../../../src/store/handles/log.js';
@@ -107,6 +111,62 @@ it('a client receives the reply to its command before the messages that the comm
     [1, 'PONG'],
     ['message', 'news', 'second'],
   ]);
+});
+
+describe('a message for many subscribers', () => {
+  const COUNT = 200;
+
+  /** Subscribes clients to a pattern, and publishes until the first of them have the message. */
+  function begun(message = 'first'): {
+    channels: Channels;
+    clients: Client[];
+    received: string[][];
+    steps: Steps<number>;
+  } {
+    const channels = new Channels(store(), { after: () => () => undefined }, new TurnQueue());
+    const received = Array.from({ length: COUNT }, (): string[] => []);
+    const reply = new ReplyWriter();
+    const clients = received.map((messages, id) => {
+      const push: ClientConnection['push'] = (write) => {
+        write(reply);
+        messages.push(reply.take().toString().split('\r\n').at(-2) as string);
+      };
+      return new Client(id, { push } as ClientConnection, {} as Shares);
+    });
+    for (const client of clients) channels.subscribe(client, 'pattern', '*');
+    const steps = channels.publish('channel', 'news', Buffer.from(message));
+    while (received[0]?.length === 0) steps.next();
+    return { channels, clients, received, steps };
+  }
+
+  it.each([
+    { length: 5, perStep: 64 },
+    { length: 65_000, perStep: 5 },
+  ])('is sent in steps, which are shorter for long messages ($length bytes)', ({ length, perStep }) => {
+    const { received, steps } = begun('x'.repeat(length));
+    expect(received.flat().length).toBe(perStep);
+    expect([finish(steps), received.flat().length]).toEqual([COUNT, COUNT]);
+  });
+
+  it('reaches all of them before the next message', () => {
+    const { channels, received, steps } = begun();
+    expect([finish(channels.publish('channel', 'news', Buffer.from('second'))), finish(steps)]).toEqual([COUNT, COUNT]);
+    expect(received).toEqual(received.map(() => ['first', 'second']));
+  });
+
+  it('reaches all of them although its publisher leaves', async () => {
+    const { received, steps } = begun();
+    steps.return(0);
+    await vi.waitFor(() => expect(received.flat().length).toBe(COUNT));
+  });
+
+  it('reaches no client twice, and none whose subscription has ended meanwhile', () => {
+    const { channels, clients, received, steps } = begun();
+    const [first, last] = [clients[0] as Client, clients.at(-1) as Client];
+    for (const client of [first, last]) channels.remove(client);
+    channels.subscribe(first, 'pattern', '*');
+    expect([finish(steps), received[0], received.at(-1)]).toEqual([COUNT - 1, ['first'], []]);
+  });
 });
 
 it('subscribers receive messages although a restored backup has malformed ones', async () => {
