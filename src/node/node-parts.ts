@@ -22,6 +22,7 @@ import { Replicator } from '../sync/replicator.js';
 import { AccessControl } from './access/access-control.js';
 import type { Credentials } from './access/credentials.js';
 import { Tokens } from './access/tokens.js';
+import { AwaitedMembers } from './awaited-members.js';
 import { ClusterAdmin } from './cluster.js';
 import { checkName, type ListenAddress } from './config.js';
 import { Departure } from './departure.js';
@@ -113,6 +114,7 @@ export class NodeParts {
   isBootstrapped = false;
   /** Whether the node has read data from its folder, without damage. `MerganserNode.start` sets it. */
   hasOwnData = false;
+  readonly #awaitedMembers: AwaitedMembers;
   readonly #options: ResolvedOptions;
   readonly #listening: ListenAddress | undefined;
 
@@ -175,6 +177,7 @@ export class NodeParts {
     this.memberDialler = new MemberDialler(replicator.membership, dropAfterMs, (urls) =>
       this.internalErrors.watch(this.endpoints.dialMembers(urls)),
     );
+    this.#awaitedMembers = new AwaitedMembers(replicator.membership, this.stored?.members);
     this.readiness = this.#makeReadiness();
     this.history = this.#makeHistory();
   }
@@ -386,7 +389,10 @@ export class NodeParts {
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
       hasCaughtUpWith: (member) => this.driver.hasCaughtUpWith(member),
       hasOwnData: () => this.hasOwnData,
-      membersAhead: () => membership.members.membersAhead(this.engine.replica.vv),
+      membersAhead: () => [
+        ...membership.members.membersAhead(this.engine.replica.vv),
+        ...(this.isAlone || joinsNone ? [] : this.#awaitedMembers.fromEarlierRun),
+      ],
       searching: () => membership.searching,
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),
@@ -401,6 +407,7 @@ export class NodeParts {
         for (const { url, trouble } of missing) log.warn({ seed: url, trouble }, 'serving without a seed');
         log.info({ node, region, release: RELEASE }, 'ready');
         for (const problem of this.reachabilityProblems()) log.warn({}, problem);
+        this.#awaitedMembers.forget();
         this.driver.changeMembership((_, now) => membership.announceServing(now));
         // These tasks begin in a later turn, because this callback runs at the end of a step of the driver.
         const areAllMembersUp = this.#runningMembers().length === [...membership.members.others()].length;
@@ -419,6 +426,7 @@ export class NodeParts {
     this.endpoints.sendChanges();
     this.waits.check();
     if (!this.readiness.isReady) this.readiness.update();
+    if (!this.readiness.isReady && !this.hasOwnData) this.#awaitedMembers.remember(this.engine.replica.vv);
     this.memberDialler.check(now);
   }
 }

@@ -356,6 +356,7 @@ export class MerganserNode {
     const members = membersOf(saved, this.name);
     if (members !== undefined) {
       this.#parts.replicator.membership.savedMembers.load(members);
+      stored.members.awaited = members.awaited ?? [];
       return;
     }
     // The folder was copied from another node. The saved members are not used, because they are incomplete: they lack

@@ -17,7 +17,8 @@
  *      would never start. A node without own data also waits for a seed that is still starting, without a timeout
  *   3. a link to a serving member, if the member table has one. While another node refuses this one, for example
  *      because of its clock or version, the wait continues as well. A node without own data also waits for a member
- *      that has reported writes and was lost before it sent them, until that member returns, restarts or is removed
+ *      that has reported writes and was lost before it sent them, until that member returns, restarts or is removed.
+ *      With a data folder, it also does so after its own restart (awaited-members.ts)
  *   4. members from before its restart. The node dials the members saved on its disk once, and gives other members
  *      `returnMs` to dial it. An empty node waits longer while a member dials it and gets no link, for example because
  *      their secrets differ

@@ -1,13 +1,10 @@
 /** Tests that a node never stops or leaves with the only copy of data, and never waits in vain. */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
-import { aNode, atTheEnd, urlOf } from './nodes.js';
+import { aFolder, aNode, atTheEnd, urlOf } from './nodes.js';
 import { aClientAt } from '../client/wire.js';
 import { nextTurn } from '../next-turn.js';
 
@@ -17,12 +14,6 @@ const LONG_MS = 600_000;
 async function readyz(url: string, query = ''): Promise<{ readonly status: number; readonly text: string }> {
   const response = await fetch(`${url}/readyz${query}`);
   return { status: response.status, text: await response.text() };
-}
-
-async function aFolder(): Promise<string> {
-  const data = await mkdtemp(join(tmpdir(), 'merganser-'));
-  atTheEnd(() => rm(data, { recursive: true }));
-  return data;
 }
 
 /** A data folder on a disk that is full. */

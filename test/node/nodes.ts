@@ -1,4 +1,7 @@
 /** Creates nodes and clients on loopback with free ports, and closes them after the test. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterEach, vi } from 'vitest';
 import { connect, type ConnectOptions, type Database } from '../../src/client/index.js';
 import type { Driver } from '../../src/node/driver.js';
@@ -15,6 +18,13 @@ export function atTheEnd(close: () => Promise<void> | void): void {
 afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close();
 });
+
+/** An empty data folder, which is removed after the test. */
+export async function aFolder(): Promise<string> {
+  const path = await mkdtemp(join(tmpdir(), 'merganser-'));
+  atTheEnd(() => rm(path, { recursive: true }));
+  return path;
+}
 
 export async function aNode(options: NodeOptions = {}): Promise<MerganserNode> {
   const node = await createNode({ listen: '127.0.0.1:0', flushMs: 1, settleMs: 0, ...options });

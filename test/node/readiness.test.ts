@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
 import { describe, expect, it, vi } from 'vitest';
 import { Listener } from '../../src/node/http/listener.js';
 import { Readiness, type ReadinessOptions } from '../../src/node/readiness.js';
@@ -8,7 +9,7 @@ import type { Objects } from '../../src/objects/objects.js';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from 'merganser';
 import { newSecret } from '../../src/node/access/secret.js';
 import { administer, ask, SECRET } from './access/credentials.js';
-import { aNode, atTheEnd, urlOf } from './nodes.js';
+import { aFolder, aNode, atTheEnd, urlOf } from './nodes.js';
 
 type Peers = Parameters<typeof describeTransfer>[0];
 
@@ -289,19 +290,65 @@ describe('a joining node that loses the sender of its data', () => {
   const down = [{ node: 'us', state: 'down' }] as const;
 
   /** Cuts the transfer from `us` to `eu`, and waits until `eu` names the remedy. */
-  async function interrupted(): Promise<{ us: MerganserNode; eu: MerganserNode; link: DelayedLink }> {
+  async function interrupted(
+    options: NodeOptions = {},
+  ): Promise<{ us: MerganserNode; eu: MerganserNode; link: DelayedLink; join: string[] }> {
     const us = await aNode({ node: 'us', advertise: [], secret: SECRET, maxBandwidth: 10_000 });
     for (let i = 0; i < 3000; i++) us.store.register(`key ${i}`).set(randomBytes(200).toString('hex'));
     const link = new DelayedLink({ oneWayMs: 0 });
     atTheEnd(() => link.close());
     const join = [await link.urlTo(urlOf(us))];
-    const eu = await aNode({ node: 'eu', advertise: [], secret: SECRET, join, eager: true });
+    const eu = await aNode({ node: 'eu', advertise: [], secret: SECRET, join, eager: true, ...options });
     await vi.waitFor(() => expect(eu.joiningReason).toMatch(/^receiving/));
     link.cut();
     await vi.waitFor(() => expect(eu.joiningReason ?? 'ready').toMatch(/^ready|was lost/));
     expect(eu.joiningReason).toMatch(LOST);
-    return { us, eu, link };
+    return { us, eu, link, join };
   }
+
+  /** Restarts a waiting `eu` that has a data folder. `restart` starts it once more. */
+  async function afterRestart(): Promise<{
+    us: MerganserNode;
+    eu: MerganserNode;
+    link: DelayedLink;
+    data: string;
+    restart: (options?: NodeOptions) => Promise<MerganserNode>;
+  }> {
+    const data = await aFolder();
+    const { us, link, join, eu: first } = await interrupted({ data });
+    let eu = first;
+    const restart = async (options: NodeOptions = {}): Promise<MerganserNode> => {
+      await eu.close();
+      eu = await aNode({ node: 'eu', advertise: [], secret: SECRET, join, eager: true, data, ...options });
+      await vi.waitFor(() => expect(eu.joiningReason ?? 'ready').toMatch(/^ready|was lost/));
+      return eu;
+    };
+    expect((await restart()).joiningReason).toMatch(LOST);
+    return { us, eu, link, data, restart };
+  }
+
+  it('still waits after restarts with its data folder, until it has served with --join none', async () => {
+    const { data, restart } = await afterRestart();
+    expect((await restart()).joiningReason).toMatch(LOST);
+    expect((await restart({ join: [] })).joiningReason).toBeUndefined();
+    await vi.waitFor(async () => expect(await readFile(`${data}/members`, 'latin1')).not.toContain('awaited'));
+    expect((await restart()).joiningReason).toBeUndefined();
+  });
+
+  it('ends its wait after a restart when an operator evicts the sender', async () => {
+    const { eu } = await afterRestart();
+    expect((await administer(eu, '/v1/admin/evict', { node: 'us', force: true })).status).toBe(200);
+    await eu.ready();
+  });
+
+  it('ends its wait after a restart when the sender has restarted without data', async () => {
+    const { us, eu, link } = await afterRestart();
+    const listen = new URL(urlOf(us)).host;
+    await us.close();
+    await aNode({ node: 'us', listen, secret: SECRET, eager: true });
+    link.heal();
+    await expect(eu.ready()).resolves.toBeUndefined();
+  });
 
   it('waits until an operator evicts the sender there', async () => {
     const { eu } = await interrupted();

@@ -26,16 +26,26 @@ const RETRY_MS = 5000;
 /** The longest time for which the node waits for the disk. */
 const MAX_WAIT_MS = 2000;
 
+/** One run of another node. */
+export interface MemberProcess {
+  readonly node: string;
+  readonly incarnation: number;
+}
+
 /** The members that a node knew, and its name. */
 export interface SavedMembers extends SavedTable {
   readonly node: string;
   /** The incarnation of the process that wrote the file. */
   readonly incarnation?: number;
+  /** The members whose data the node was waiting for (../awaited-members.ts); absent if there are none. */
+  readonly awaited?: readonly MemberProcess[] | undefined;
   /** What the file contained before a node with another name used the folder. */
   readonly former?: SavedMembers | undefined;
 }
 
 export class MemberFile {
+  /** The members whose data the node waits for. The next `ensureSaved` after an assignment writes them. */
+  awaited: readonly MemberProcess[] = [];
   readonly #disk: Disk;
   readonly #log: NodeLog;
   readonly #isAlone: () => boolean;
@@ -43,6 +53,8 @@ export class MemberFile {
   #loaded: SavedMembers | undefined;
   /** The hash of the table at the last check. */
   #hash: number | undefined;
+  /** The value of `awaited` at the last check. */
+  #checkedAwaited = this.awaited;
   /** The fields of the file that must not be lost, as text. The file is written only when this text changes. */
   #writtenEssentials = '';
   /** The value of `Disk.replacements` at the last check. */
@@ -87,9 +99,11 @@ export class MemberFile {
     if (this.#replacements !== this.#disk.replacements) this.#noteReplacement();
     if (this.#isStranger(membership)) return true;
     const { hash } = membership.table;
-    if (hash === this.#hash || now < this.#retryAt || this.#isClosed) return true;
+    const isUnchanged = hash === this.#hash && this.awaited === this.#checkedAwaited;
+    if (isUnchanged || now < this.#retryAt || this.#isClosed) return true;
     this.#hash = hash;
-    const members = this.#membersToSave(membership);
+    this.#checkedAwaited = this.awaited;
+    const members = { ...this.#membersToSave(membership), awaited: this.awaited.length > 0 ? this.awaited : undefined };
     const essentials = essentialsOf(members);
     if (essentials === this.#writtenEssentials) return true;
     this.#beganAt = now;
@@ -175,7 +189,7 @@ export function incarnationIn(saved: SavedMembers, name: string): number {
 }
 
 /** The fields that must not be lost, as text. Of each row: its process, the public key, and whether it has ended. */
-function essentialsOf({ complete, incarnation, forgotten, rows }: SavedMembers): string {
+function essentialsOf({ complete, incarnation, forgotten, rows, awaited }: SavedMembers): string {
   const processes = rows.map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasLeftOrWasEvicted(row)}`);
-  return JSON.stringify([complete, incarnation, forgotten, processes.sort()]);
+  return JSON.stringify([complete, incarnation, forgotten, processes.sort(), awaited]);
 }

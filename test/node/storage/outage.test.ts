@@ -1,6 +1,5 @@
 /** All nodes of a cluster are killed at once, while clients write, and start again from their disks. */
-import { cp, mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../../src/client/index.js';
@@ -8,14 +7,8 @@ import { createNode } from '../../../src/node/create-node.js';
 import { MemoryLimit } from '../../../src/node/memory/memory-limit.js';
 import type { NodeEnd } from '../../../src/node/node-options.js';
 import type { RegionProcess } from '../../../src/testing/real/region-process.js';
-import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
+import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { threeRegions } from '../regions.js';
-
-async function aFolder(): Promise<string> {
-  const path = await mkdtemp(join(tmpdir(), 'merganser-'));
-  atTheEnd(() => rm(path, { recursive: true }));
-  return path;
-}
 
 describe('a cluster on disk', () => {
   it(

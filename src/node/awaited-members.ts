@@ -1,0 +1,53 @@
+/**
+ * The members whose data an empty, joining node lacks, for the wait after an interrupted transfer (readiness.ts). The
+ * data folder keeps them, so that the wait continues after a restart.
+ *
+ * Example: `us` reports its writes to the empty node `eu`, and the link breaks. `eu` restarts, and cannot reach `us`.
+ * Its folder names `us`, so it waits instead of serving an empty store.
+ *
+ * Cost: the list only grows until the node is ready, so a join causes a few writes of the member file.
+ */
+import type { VersionVector } from '../crdt/version-vector.js';
+import { hasLeftOrWasEvicted } from '../sync/membership/member-table.js';
+import type { Membership } from '../sync/membership/membership.js';
+import type { MemberFile, MemberProcess } from './storage/member-file.js';
+
+export class AwaitedMembers {
+  readonly #membership: Membership;
+  readonly #file: MemberFile | undefined;
+
+  /** @param file undefined without a data folder */
+  constructor(membership: Membership, file: MemberFile | undefined) {
+    this.#membership = membership;
+    this.#file = file;
+  }
+
+  /** Saves the members that have reported writes beyond `vv`. */
+  remember(vv: VersionVector): void {
+    const file = this.#file;
+    if (file === undefined) return;
+    const { members } = this.#membership;
+    for (const node of members.membersAhead(vv)) {
+      const incarnation = members.get(node)?.incarnation ?? 0;
+      if (file.awaited.some((saved) => saved.node === node && saved.incarnation === incarnation)) continue;
+      file.awaited = [...file.awaited.filter((saved) => saved.node !== node), { node, incarnation }];
+    }
+  }
+
+  /** Called when the node is ready. */
+  forget(): void {
+    if (this.#file !== undefined) this.#file.awaited = [];
+  }
+
+  /** The saved members that have reported their writes only to an earlier process of this node, and may still run. */
+  get fromEarlierRun(): string[] {
+    return (this.#file?.awaited ?? []).filter((saved) => this.#isUnheard(saved)).map(({ node }) => node);
+  }
+
+  #isUnheard({ node, incarnation }: MemberProcess): boolean {
+    const { members, savedMembers, table } = this.#membership;
+    const row = table.get(node) ?? savedMembers.unmet.find((unmet) => unmet.node === node);
+    if (row?.incarnation !== incarnation || hasLeftOrWasEvicted(row)) return false;
+    return members.get(node)?.acknowledged.dots.some((writes) => writes > 0) !== true;
+  }
+}
