@@ -7,6 +7,8 @@ import { Gateway } from '../../src/node/clients/gateway.js';
 import { Driver } from '../../src/node/driver.js';
 import { DelayedLink, type MerganserNode } from '../../src/node/index.js';
 import { Waits } from '../../src/node/waits.js';
+import { writeDots } from '../../src/store/tokens/dot-codec.js';
+import { SEED } from '../../src/store/tokens/session-token.js';
 import { aClient, aCluster, aNode, atTheEnd, holdMessages, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 
@@ -275,6 +277,23 @@ describe('the waits of one client', () => {
     abort.abort();
     await givenUp;
     await expect(db.fresh()).resolves.toEqual({ unreachable: [] });
+  });
+
+  it('have room for four of the longest tokens, and again once the client has given them up', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const dots = Array.from({ length: 900 }, (_, i) => ({ node: `${i}`.padEnd(50, 'x'), incarnation: 1, n: 1 }));
+    const token = writeDots(dots, SEED);
+    expect(token.length).toBeGreaterThan(60_000);
+    for (const _ of ['first', 'again']) {
+      const abort = new AbortController();
+      const wait = (): Promise<void> => db.waitFor(token, { signal: abort.signal });
+      const outcomes = many(5, () => wait().catch((error: unknown) => error));
+      // A wait without a token still has room, and its answer follows any refusal.
+      await db.fresh();
+      abort.abort();
+      const refused = (await Promise.all(outcomes)).map((error) => (error as MerganserError).code === 'QUEUE_FULL');
+      expect(refused).toEqual([false, false, false, false, true]);
+    }
   });
 });
 
