@@ -9,13 +9,14 @@
  * other clients are served in between. Meanwhile, keyspace notifications wait in a queue, because their senders cannot
  * wait.
  *
- * Invariant: a message is sent to all its subscribers before the next one is sent to any. So the subscribers of a node
- * see one order, and an answer never overtakes its question.
+ * Invariant: a message is sent to all its subscribers before the next one is sent to any, so the subscribers of a node
+ * see one order. The next message does not wait for that: it sends the remaining copies itself, without a pause. So no
+ * publisher can starve another one, and no queue can grow.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
-import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { TURN_MS, type TurnQueue } from '../clients/turn-queue.js';
 import type { Timers } from '../timers.js';
 import type { Client, SubscriptionKind } from './client.js';
@@ -118,8 +119,10 @@ export class Channels {
     const content = storedValueOf(message);
     // The message must not overtake the notifications of earlier commands.
     while (this.#delivery?.next().done === false) yield;
+    const patterns = yield* this.#patternsOf(kind, channel);
+    // No pause may follow before the first copy: the publisher could leave, or the answer of another node could arrive.
     this.outbox.send([kind, channel, content]);
-    return yield* this.#deliver([kind, channel, content]);
+    return yield* this.#sendInOrder([kind, channel, content], patterns);
   }
 
   /** Sends a keyspace notification. It reports a write that is complete, so it neither fails nor waits. */
@@ -137,8 +140,12 @@ export class Channels {
   /** Sends a message to the subscribers at this node only. Returns their number. */
   *#deliver(message: Message): Steps<number> {
     const [kind, channel] = message;
-    const patterns = kind === 'channel' ? yield* this.#patternsOf(channel) : [];
-    while (this.#sending?.next().done === false) yield;
+    return yield* this.#sendInOrder(message, yield* this.#patternsOf(kind, channel));
+  }
+
+  /** Completes the previous message and begins this one in its first step. Returns the number of subscribers. */
+  *#sendInOrder(message: Message, patterns: readonly string[]): Steps<number> {
+    if (this.#sending !== undefined) finish(this.#sending);
     let count = 0;
     const sending = this.#send(message, patterns, () => count++);
     if (sending.next().done === true) return count;
@@ -172,9 +179,10 @@ export class Channels {
     this.#sending = undefined;
   }
 
-  /** The patterns that match the name of a channel. */
-  *#patternsOf(channel: string): Steps<string[]> {
+  /** The patterns that match the name of a channel. None match a shard channel. */
+  *#patternsOf(kind: Message[0], channel: string): Steps<string[]> {
     const found: string[] = [];
+    if (kind !== 'channel') return found;
     for (const [pattern, glob] of this.#patterns) {
       if (!channel.startsWith(glob.prefix)) continue;
       if (glob.matches(channel)) found.push(pattern);

@@ -154,6 +154,24 @@ describe('a message for many subscribers', () => {
     expect(received).toEqual(received.map(() => ['first', 'second']));
   });
 
+  it('lets no later message wait, so a busy publisher cannot starve another one', () => {
+    const { channels, received } = begun();
+    const other = channels.publish('shard', 'other', Buffer.from('second'));
+    expect([other.next().done, received.flat().length]).toEqual([true, COUNT]);
+  });
+
+  it.each([1, 2, 3])('reaches this node if it reaches others, when its publisher leaves after step %d', (count) => {
+    const { channels, received, steps } = begun();
+    const sendToOthers = vi.spyOn(channels.outbox, 'send');
+    const second = channels.publish('channel', 'news', Buffer.from('second'));
+    for (let i = 0; i < count; i++) second.next();
+    second.return(0);
+    finish(steps);
+    finish(channels.publish('channel', 'news', Buffer.from('third')));
+    const atOthers = ['first', ...sendToOthers.mock.calls.map(([message]) => message[2])];
+    expect(received).toEqual(received.map(() => atOthers));
+  });
+
   it('reaches all of them although its publisher leaves', async () => {
     const { received, steps } = begun();
     steps.return(0);
