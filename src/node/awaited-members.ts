@@ -1,6 +1,6 @@
 /**
- * The members whose data an empty, joining node lacks, for the wait after an interrupted transfer (readiness.ts). The
- * data folder keeps them, so that the wait continues after a restart.
+ * The members whose data a joining node without own data lacks, for the wait after an interrupted transfer
+ * (readiness.ts). The data folder keeps them, so that the wait continues after a restart.
  *
  * Example: `us` reports its writes to the empty node `eu`, and the link breaks. `eu` restarts, and cannot reach `us`.
  * Its folder names `us`, so it waits instead of serving an empty store.
@@ -46,7 +46,7 @@ export class AwaitedMembers {
 
   #isUnheard({ node, incarnation }: MemberProcess): boolean {
     const { members, savedMembers, table } = this.#membership;
-    const row = table.get(node) ?? savedMembers.unmet.find((unmet) => unmet.node === node);
+    const row = table.get(node) ?? savedMembers.expected.find((unmet) => unmet.node === node);
     if (row?.incarnation !== incarnation || hasLeftOrWasEvicted(row)) return false;
     return members.get(node)?.acknowledged.dots.some((writes) => writes > 0) !== true;
   }

@@ -112,7 +112,7 @@ export class NodeParts {
   isAlone: boolean;
   /** Whether an operator has confirmed that the cluster is new. `MerganserNode.bootstrap` sets it. */
   isBootstrapped = false;
-  /** Whether the node has read data from its folder, without damage. `MerganserNode.start` sets it. */
+  /** Whether the node has read *own data* (readiness.ts) from its folder. `MerganserNode.start` sets it. */
   hasOwnData = false;
   readonly #awaitedMembers: AwaitedMembers;
   readonly #options: ResolvedOptions;

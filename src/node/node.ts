@@ -357,6 +357,8 @@ export class MerganserNode {
     if (members !== undefined) {
       this.#parts.replicator.membership.savedMembers.load(members);
       stored.members.awaited = members.awaited ?? [];
+      // The earlier run was still waiting for data, so the folder may have only a part. `--join none` accepts that.
+      if (stored.members.awaited.length > 0 && this.#options.join?.length !== 0) this.#parts.hasOwnData = false;
       return;
     }
     // The folder was copied from another node. The saved members are not used, because they are incomplete: they lack

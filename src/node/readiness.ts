@@ -7,7 +7,8 @@
  *   seed       a node that this one was configured to join
  *   serving    a member that has become ready itself, and therefore has all data
  *   supplied   this node, once a serving member has sent it all data
- *   own data   the data that this node has read from its disk, if there is any and it is not damaged
+ *   own data   the data that this node has read from its disk, if there is any, it is not damaged, and the earlier run
+ *              was not still waiting for the data of a member
  *   blocker    a reason to wait
  *
  * A node waits for the following, in this order:
@@ -94,7 +95,7 @@ export interface ReadinessOptions {
   readonly members: () => readonly JoiningMember[];
   /** Whether this node has all data that a linked member had at the first call. */
   readonly hasCaughtUpWith: (node: string) => boolean;
-  /** Whether this node has started with undamaged data from its disk. */
+  /** Whether this node has started with own data. */
   readonly hasOwnData: () => boolean;
   /** The members whose present incarnation has reported writes that this node lacks, linked or not. */
   readonly membersAhead: () => readonly string[];

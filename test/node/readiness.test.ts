@@ -307,7 +307,7 @@ describe('a joining node that loses the sender of its data', () => {
   }
 
   /** Restarts a waiting `eu` that has a data folder. `restart` starts it once more. */
-  async function afterRestart(): Promise<{
+  async function afterRestart(whileWaiting?: (eu: MerganserNode) => void): Promise<{
     us: MerganserNode;
     eu: MerganserNode;
     link: DelayedLink;
@@ -316,6 +316,7 @@ describe('a joining node that loses the sender of its data', () => {
   }> {
     const data = await aFolder();
     const { us, link, join, eu: first } = await interrupted({ data });
+    whileWaiting?.(first);
     let eu = first;
     const restart = async (options: NodeOptions = {}): Promise<MerganserNode> => {
       await eu.close();
@@ -333,6 +334,12 @@ describe('a joining node that loses the sender of its data', () => {
     expect((await restart({ join: [] })).joiningReason).toBeUndefined();
     await vi.waitFor(async () => expect(await readFile(`${data}/members`, 'latin1')).not.toContain('awaited'));
     expect((await restart()).joiningReason).toBeUndefined();
+  });
+
+  it('still waits after a restart if its folder has a part of the data, as after damage', async () => {
+    const { eu, restart } = await afterRestart((waiting) => waiting.store.register('part').set(1));
+    expect(eu.store.register('part').get()).toBe(1);
+    expect((await restart({ join: [] })).joiningReason).toBeUndefined();
   });
 
   it('ends its wait after a restart when an operator evicts the sender', async () => {

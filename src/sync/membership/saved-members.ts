@@ -44,6 +44,8 @@ export class SavedMembers {
   readonly #times: Times;
   /** The time of the first `tick` with saved members. */
   #waitingSince: number | undefined;
+  /** Whether `temporaryMs` have passed since then. */
+  #areTemporaryOverdue = false;
   /** The member table on the disk, until it is clear whether it is needed. */
   #saved: SavedTable | undefined;
   /** Nodes in the member table that are known from the disk only. */
@@ -97,6 +99,11 @@ export class SavedMembers {
   /** Members on the disk that are not in the member table yet. */
   get unmet(): readonly MemberRow[] {
     return this.#onlyOnDisk.filter((row) => !hasLeftOrWasEvicted(row));
+  }
+
+  /** The `unmet` members that may still return. A complete table keeps temporary ones for longer, to evict them. */
+  get expected(): readonly MemberRow[] {
+    return this.unmet.filter((row) => !(row.temporary && this.#areTemporaryOverdue));
   }
 
   /** The `unmet` members, for reports only. They count as silent since the start of this process. */
@@ -180,7 +187,8 @@ export class SavedMembers {
     if (saved === undefined) return;
     this.#waitingSince ??= now;
     // Temporary members are evicted after this time (evictions.ts), but only those in the member table.
-    if (saved.complete || now - this.#waitingSince < this.#times.temporaryMs) return;
+    this.#areTemporaryOverdue = now - this.#waitingSince >= this.#times.temporaryMs;
+    if (saved.complete || !this.#areTemporaryOverdue) return;
     this.#saved = { ...saved, rows: saved.rows.filter((row) => !row.temporary || hasLeftOrWasEvicted(row)) };
   }
 

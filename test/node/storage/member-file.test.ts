@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { AwaitedMembers } from '../../../src/node/awaited-members.js';
 import { silentLog } from '../../../src/node/log.js';
 import type { Disk } from '../../../src/node/storage/disk.js';
 import { MemberFile } from '../../../src/node/storage/member-file.js';
@@ -83,6 +84,21 @@ it('reports a saved member with a generated name for a limited time, and removes
   expect(missing()).toEqual(['region of b']);
   lab.run(1000);
   expect(missing()).toEqual([]);
+});
+
+it.each([true, false])('limits the wait for the data of a saved member if its name is generated (%s)', (temporary) => {
+  const lab = new Lab();
+  const a = lab.start('a', { incarnation: 900, joining: true, isFirst: () => false, temporaryMs: 1000 });
+  const rows = membership.savedMembers.tableToSave.rows.map((row) => ({ ...row, temporary }));
+  a.replicator.membership.savedMembers.load({ complete: true, forgotten: 0, rows });
+  const file = fileOn(new FailingDisk(Random.seeded(1)));
+  file.awaited = rows;
+  const awaited = new AwaitedMembers(a.replicator.membership, file);
+  lab.run(500);
+  expect(awaited.fromEarlierRun).toEqual(['b']);
+  lab.run(1000);
+  expect(awaited.fromEarlierRun).toEqual(temporary ? [] : ['b']);
+  expect(a.replicator.membership.savedMembers.tableToSave.rows).toEqual(rows);
 });
 
 it('lets an operator evict a saved member without force once it is down, and saves the eviction', () => {
