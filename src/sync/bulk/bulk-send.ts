@@ -11,8 +11,9 @@
  * The changes feed, which lists the cells in the order of their last change, is read from where the previous frame
  * ended (cell-cursor.ts). Each cell is sent in its current state. A cell that changes after it was sent moves to the
  * end of the feed and is sent again, in the next round. When the remaining cells fit into one slice, their chunks and
- * COMMIT are sent in one synchronous step. If writes are faster than the link, the rounds do not get shorter; after
- * ROUNDS rounds, all remaining cells are sent in one step, however many they are.
+ * COMMIT are sent in one synchronous step, unless they are too long to be in transit at once. If writes are faster than
+ * the link, the rounds do not get shorter; after ROUNDS rounds, all remaining cells are sent in one step, however many
+ * they are.
  *
  * Example: 50,000 cells have changed. While they are sent, 3,000 of them change again. While these are sent, 200 change
  * again, which fit into one slice and are sent in the same step as COMMIT.

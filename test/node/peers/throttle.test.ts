@@ -118,6 +118,15 @@ describe('a node with a bandwidth limit', () => {
     await vi.waitFor(() => expect(engineOf(eu.store).digest()).toBe(engineOf(us.store).digest()));
   });
 
+  it('hands over a frame of large values when it stops, although the limit would need longer', async () => {
+    const us = await aNode({ region: 'us', maxBandwidth: 100_000 });
+    const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
+    await vi.waitFor(() => expect(us.status().peers[0]?.state).toBe('live'));
+    for (let i = 0; i < 200; i++) us.store.register(`r${i}`).set(randomBytes(20_000));
+    await us.close();
+    await vi.waitFor(() => expect(eu.store.keys().length).toBe(200));
+  });
+
   it('refuses a limit that is too low for heartbeats', async () => {
     await expect(aNode({ maxBandwidth: 100 })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
     await expect(aNode({ maxBandwidth: Number.NaN })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
