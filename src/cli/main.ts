@@ -21,6 +21,7 @@ import { RELEASE } from '../node/package-folder.js';
 import type { Flags } from './settings/settings.js';
 import type { ReadyFlags } from './ready.js';
 import type { ServiceFlags } from './service.js';
+import { stopWithNpm } from './shutdown.js';
 import type { SlowlogFlags } from './slowlog.js';
 import type { StatusFlags } from './status.js';
 import type { TokenFlags } from './token.js';
@@ -424,7 +425,9 @@ for (const command of contactingCommands)
     );
 // By default, these commands contact the node of this folder, with the address and the secret in its settings.
 program.hook('preAction', async (_, command) => {
-  if (contactingCommands.includes(command)) (await import('./settings/own-node.js')).useOwnNode(command);
+  if (!contactingCommands.includes(command)) return;
+  stopWithNpm();
+  (await import('./settings/own-node.js')).useOwnNode(command);
 });
 
 // After a wrong argument, each command prints the error in the usual form, and points to its own help.

@@ -7,10 +7,10 @@
  */
 import { isatty } from 'node:tty';
 import type { NodeLog } from '../node/log.js';
+import { watchNpm } from './npm-process.js';
 
 /** Signals within this time count as one: Ctrl-C reaches all processes of a terminal, and npm sends it once more. */
 export const SAME_SIGNAL_MS = 500;
-const PARENT_CHECK_MS = 250;
 /** The signals with which an operator or a closed terminal ends a command. */
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
@@ -49,14 +49,29 @@ export function onShutdown(stop: () => Promise<void>, log: NodeLog, reload: () =
   });
   // Emitted when the program that started this process with a channel (IPC) has ended.
   process.once('disconnect', () => begin('disconnect'));
-  if (isStartedByNpm(process.env)) watchParent(() => begin('the npm process that started the server has ended'));
+  watchNpm(() => begin('the npm process that started the server has ended'));
+}
+
+/** Whether a handler of `onStopSignals` has received a signal. */
+let isStopping = false;
+
+/** Lets the end of npm stop a command other than the server and the demo, as SIGTERM does. */
+export function stopWithNpm(): void {
+  watchNpm(() => {
+    // A signal to the whole group has ended npm too. A second one would interrupt a command that is ending in order.
+    if (!isStopping) process.kill(process.pid, 'SIGTERM');
+  });
 }
 
 /** Handles the signals that end a command other than the server. Returns a function that removes the handler. */
 export function onStopSignals(handler: (signal: NodeJS.Signals) => void): () => void {
-  for (const signal of STOP_SIGNALS) process.on(signal, handler);
+  const onSignal = (signal: NodeJS.Signals): void => {
+    isStopping = true;
+    handler(signal);
+  };
+  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
   return () => {
-    for (const signal of STOP_SIGNALS) process.removeListener(signal, handler);
+    for (const signal of STOP_SIGNALS) process.removeListener(signal, onSignal);
   };
 }
 
@@ -72,23 +87,4 @@ function end(status: number, hadTerminal: boolean): void {
   if (!hadTerminal || isOnTerminal()) process.exit(status);
   process.removeAllListeners('SIGHUP');
   process.kill(process.pid, 'SIGHUP');
-}
-
-/**
- * Whether npm has started the process: through `npx merganser start`, or a script of a package.json. npm passes
- * signals only to its shell. The shell ends, and the server would continue without anything that can stop it.
- */
-function isStartedByNpm({ npm_lifecycle_script: script }: NodeJS.ProcessEnv): boolean {
-  return script !== undefined && /\bmerganser\b/.test(script);
-}
-
-/** Calls `onEnd` once the parent of this process has ended. The system then assigns another parent to this process. */
-export function watchParent(onEnd: () => void): void {
-  const parent = process.ppid;
-  const timer = setInterval(() => {
-    if (process.ppid === parent) return;
-    clearInterval(timer);
-    onEnd();
-  }, PARENT_CHECK_MS);
-  timer.unref();
 }

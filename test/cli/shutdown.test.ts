@@ -1,11 +1,12 @@
 /** What ends a server process, and what does not. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessWithoutNullStreams, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { connect as dial } from 'node:net';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { describe, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/index.js';
@@ -172,22 +173,101 @@ describe('a server', { timeout: 120_000 }, () => {
   });
 
   it.each([
-    ['npx', ['merganser']],
-    ['npm', ['run', 'db', '--']],
-  ])('ends when the %s that started it is stopped', async (tool, args) => {
-    const project = await mkdtemp(join(tmpdir(), 'merganser-'));
-    atTheEnd(() => rm(project, { recursive: true }));
-    await mkdir(join(project, 'node_modules', '.bin'), { recursive: true });
-    const program = `#!/usr/bin/env node\nimport(${JSON.stringify(pathToFileURL(COMMAND))});\n`;
-    await writeFile(join(project, 'node_modules', '.bin', 'merganser'), program, { mode: 0o755 });
-    await writeFile(join(project, 'package.json'), JSON.stringify({ scripts: { db: 'merganser' } }));
+    ['npx', 'SIGTERM', ['merganser']],
+    ['npm', 'SIGTERM', ['run', 'db', '--']],
+    ['npx', 'SIGKILL', ['merganser']],
+  ] as const)('ends when the %s that started it is stopped with %s', async (tool, signal, args) => {
     const port = await freePort(new Set());
     const flags = ['start', '--listen', `127.0.0.1:${port}`];
-    const server = await started(spawn(tool, [...args, ...flags], { cwd: project, stdio: 'ignore' }), port);
-    server.child.kill('SIGTERM');
+    const server = await started(inSession(tool, [...args, ...flags], await aProject(LOAD)), port);
+    server.child.kill(signal);
     await vi.waitFor(async () => expect(await isAlive(server.url)).toBe(false));
   });
+
+  it.each(['SIGTERM', 'SIGKILL'] as const)('ends if npx got %s before the program was loaded', async (signal) => {
+    const project = await aProject(`process.once('SIGUSR2', () => ${LOAD});
+      require('node:net').createServer().listen(0, '127.0.0.1'); // Keeps the process running.
+      console.log(process.pid);`);
+    const npx = inSession('npx', ['merganser', 'start', '--listen', '127.0.0.1:0'], project);
+    const log = outputOf(npx.stderr);
+    const pid = Number(await once(npx.stdout, 'data'));
+    npx.kill(signal);
+    await once(npx, 'exit');
+    process.kill(pid, 'SIGUSR2');
+    await vi.waitFor(() => expect(npx.stderr.readableEnded).toBe(true));
+    expect(log()).toContain('the npm process that started the server has ended');
+  });
 });
+
+describe('a command that npm has started', () => {
+  it('ends when npx is stopped', async () => {
+    const node = await aNode();
+    node.store.increment('calls');
+    const npx = inSession('npx', ['merganser', 'watch', 'calls', '--at', urlOf(node)], await aProject(LOAD));
+    await once(npx.stdout, 'data');
+    npx.kill('SIGTERM');
+    await vi.waitFor(() => expect(npx.stdout.readableEnded).toBe(true));
+  });
+
+  it.each([
+    ['merganser start', true],
+    ['merganser start 2>&1 | cat', true],
+    ['true && A=1 nohup merganser start; true', true],
+    ['merganser start & wait', false],
+    ['nohup merganser start 2>&1 &', false],
+    ['merganser start &> /dev/fd/1', false],
+    ['setsid --fork merganser start', false],
+    ['sh merganser.sh; true', false],
+    ['. ./merganser.sh', false],
+  ])('in the script `%s` watches npm: %s', async (script, isWatching) => {
+    const module = JSON.stringify(new URL('../../dist/cli/npm-process.js', import.meta.url));
+    const project = await aProject(`import(${module}).then((npm) => console.log(npm.endOfNpm(process.env)?.()));`);
+    await writeFile(join(project, 'merganser.sh'), 'merganser start &\nwait\n');
+    // Starts the script as npm does, which itself would take a second.
+    const shell = inSession('sh', ['-c', script], project, {
+      PATH: `${join(project, 'node_modules', '.bin')}:${process.env.PATH}`,
+      npm_lifecycle_script: script,
+      npm_config_user_agent: 'npm/11',
+    });
+    const output = outputOf(shell.stdout);
+    await once(shell, 'close');
+    expect(output()).toBe(isWatching ? 'false\n' : 'undefined\n');
+  });
+});
+
+/** An expression that runs the command line. */
+const LOAD = `import(${JSON.stringify(pathToFileURL(COMMAND))})`;
+
+/** Creates a project in which the command `merganser` runs this program. Returns its folder. */
+async function aProject(program: string): Promise<string> {
+  const project = await mkdtemp(join(tmpdir(), 'merganser-'));
+  atTheEnd(() => rm(project, { recursive: true }));
+  const commands = join(project, 'node_modules', '.bin');
+  await mkdir(commands, { recursive: true });
+  await writeFile(join(commands, 'merganser'), `#!/usr/bin/env node\n${program}\n`, { mode: 0o755 });
+  await writeFile(join(project, 'package.json'), JSON.stringify({ scripts: { db: 'merganser' } }));
+  return project;
+}
+
+/** Starts a program in a session of its own, as in a terminal. All its processes end with the test. */
+function inSession(program: string, args: readonly string[], cwd: string, env = {}): ChildProcessWithoutNullStreams {
+  const child = spawn(program, args, { cwd, env: { ...process.env, NO_COLOR: '1', ...env }, detached: true });
+  atTheEnd(() => {
+    try {
+      process.kill(-(child.pid as number), 'SIGKILL');
+    } catch {
+      // All of them have ended.
+    }
+  });
+  return child;
+}
+
+/** Returns a function that returns the text of a stream so far. */
+function outputOf(stream: Readable): () => string {
+  let output = '';
+  stream.setEncoding('utf8').on('data', (text: string) => (output += text));
+  return () => output;
+}
 
 async function keysAt(url: string): Promise<number> {
   return ((await (await fetch(`${url}/status`)).json()) as { keys: number }).keys;

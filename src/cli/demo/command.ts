@@ -5,7 +5,7 @@
 import { DEFAULT_PORT } from '../../base/address.js';
 import { styleText } from 'node:util';
 import { MerganserError } from '../../base/error.js';
-import { watchParent } from '../shutdown.js';
+import { watchNpm } from '../npm-process.js';
 import { Demo } from './demo.js';
 import type { HealReport, LinkState } from './demo-state.js';
 import { openPages } from './pages.js';
@@ -70,8 +70,7 @@ export async function demo(flags: DemoFlags): Promise<void> {
   });
   process.once('exit', () => running.abandon());
   onSignals(quit);
-  // npm passes signals only to a shell, not to this process. The demo therefore ends when that shell does.
-  if (process.env.npm_lifecycle_event !== undefined) watchParent(quit);
+  watchNpm(quit);
   terminal.keys(
     keyboard(running, terminal, { q: quit, p: playScene, b: burstRequested, o: () => openPages(running.urls()) }),
   );
