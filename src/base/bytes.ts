@@ -30,9 +30,9 @@ const MAX_INT32 = 2 ** 31 - 1;
 /** The longest encoding of a number. */
 const MAX_NUMBER_BYTES = 10;
 /** Memory to convert a number to its bytes and back, lowest byte first. Both views of a pair show the same memory. */
-export const DOUBLE: Float64Array<ArrayBuffer> = new Float64Array(1);
+export const DOUBLE: Float64Array = new Float64Array(1);
 export const DOUBLE_BYTES: Uint8Array = new Uint8Array(DOUBLE.buffer);
-export const FLOAT: Float32Array<ArrayBuffer> = new Float32Array(1);
+export const FLOAT: Float32Array = new Float32Array(1);
 export const FLOAT_BYTES: Uint8Array = new Uint8Array(FLOAT.buffer);
 /** Strings up to this length are usually encoded here, without a call of the native encoder. */
 const SHORT_TEXT = 63;

@@ -40,7 +40,7 @@ import type { Target } from './target.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { refuseSecondOptions } from './second-options.js';
 
-class CounterHandle extends Handle {
+export class CounterHandle extends Handle {
   /** Adds a safe integer, or with a `scale` a number with at most that many decimal places. */
   increment(n = 1, options?: KeyWriteOptions): Promise<void> {
     return this.#add(n, 1, options);
@@ -60,7 +60,7 @@ class CounterHandle extends Handle {
   }
 }
 
-class MapHandle extends Handle {
+export class MapHandle extends Handle {
   /** Field names, sorted. */
   async fields(options?: CallOptions): Promise<string[]> {
     return (await this.calls.read<string[]>(Op.map.fields, options)).sort();
@@ -89,7 +89,7 @@ export function sortByName(entries: [string, FieldValue][]): [string, FieldValue
   return entries.sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-class LogHandle<T> extends Handle {
+export class LogHandle<T> extends Handle {
   /** Adds an entry. `at`: its time; now by default. */
   append(value: T, options?: WriteAtOptions): Promise<void> {
     return this.calls.promised(() => {
@@ -122,7 +122,7 @@ class LogHandle<T> extends Handle {
   }
 }
 
-class WindowHandle extends Handle {
+export class WindowHandle extends Handle {
   /** Adds a safe integer to the bucket of `at`; now by default. */
   add(n = 1, options?: WriteAtOptions): Promise<void> {
     return this.calls.promised(() => {
@@ -134,7 +134,7 @@ class WindowHandle extends Handle {
 
 export interface MembersOptions extends CallOptions, PageOptions {}
 
-class PresenceHandle extends Handle {
+export class PresenceHandle extends Handle {
   // `Handle.for` generates `join` and `leave`. They are declared here for their types and documentation.
 
   /**
@@ -162,7 +162,7 @@ class PresenceHandle extends Handle {
 }
 
 /** Only the types differ from those of the store's handle. */
-interface DocHandle extends Handle {
+export interface DocHandle extends Handle {
   /** The doc as plain data: each root type by its name, with texts as strings. */
   json<T = Record<string, unknown>>(options?: CallOptions): Promise<T>;
   /** Delivers `json` after every change. */

@@ -18,8 +18,11 @@ export type { StandardSchema } from '../store/collections/schema.js';
 export type { Collection, CollectionWrites, TakeCallOptions } from './collection.js';
 export type { ErrorCode } from '../base/error.js';
 export type { Versions } from '../base/transaction-conditions.js';
+export type { Value } from '../base/value.js';
+export type { Summary } from '../crdt/quantiles.js';
+export type { Estimate } from '../crdt/space-saving.js';
 export type { ClientType } from '../protocol/key-target.js';
-export type { RightsOptions } from './bounded-handle.js';
+export type { BoundedHandle, RightsOptions } from './bounded-handle.js';
 export type { CallOptions, Durability, KeyWriteOptions, WriteAtOptions, WriteOptions } from './call-options.js';
 export type { ConnectOptions } from './connect-options.js';
 export type { Connected, DatabaseEvents, DatabaseStatus } from './database.js';
@@ -28,4 +31,27 @@ export type { Snapshot, SnapshotCollection } from './snapshot.js';
 export type { Unsubscribe } from './calls.js';
 export type { OpenHandle } from './handle-source.js';
 export type { ClientHandle, MembersOptions } from './handles.js';
+// The parts of a `ClientHandle`. TypeScript needs their names to declare a handle that an application exports.
+export type { CounterHandle, DocHandle, LogHandle, MapHandle, PresenceHandle, WindowHandle } from './handles.js';
+export type { Handle } from './handle.js';
+export type {
+  Bounded as StoreBounded,
+  Counter as StoreCounter,
+  Doc as StoreDoc,
+  Flag as StoreFlag,
+  Gauge as StoreGauge,
+  List as StoreList,
+  Log as StoreLog,
+  MapHandle as StoreMap,
+  Peak as StorePeak,
+  Presence as StorePresence,
+  Quantiles as StoreQuantiles,
+  Register as StoreRegister,
+  SetHandle as StoreSet,
+  Sorted as StoreSorted,
+  Stream as StoreStream,
+  Top as StoreTop,
+  Unique as StoreUnique,
+  Window as StoreWindow,
+} from '../store/handle-source.js';
 export type { Transaction, TransactionOptions } from './transaction.js';

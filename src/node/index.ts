@@ -3,20 +3,59 @@ export { createNode } from './create-node.js';
 export { MerganserNode } from './node.js';
 export type { LeaveOptions, MemberStatus } from './cluster.js';
 export type { CollectionBacking } from './collection-backing.js';
-export { DelayedLink, type DelayedLinkOptions, type DelayedLinkStatus, type LinkState } from './delayed-link.js';
+export {
+  DelayedLink,
+  type DelayedLinkOptions,
+  type DelayedLinkStatus,
+  type Heading,
+  type LinkState,
+} from './delayed-link.js';
 export type { NodeLog } from './log.js';
-export type { BackupSummary, RestoreOptions } from './storage/backup-summary.js';
+export type { BackupEnd, BackupHeader, BackupSummary, RestoreOptions } from './storage/backup-summary.js';
 export type { NodeEnd, NodeOptions } from './node-options.js';
-export type { DialFailure, DialledPeer, NodeMemory, NodeStatus } from './status.js';
+export type {
+  CachesStatus,
+  CertificateStatus,
+  ConnectionMemoryStatus,
+  CredentialsStatus,
+  DialFailure,
+  DialledPeer,
+  MemoryParts,
+  NodeMemory,
+  NodeStatus,
+  SeedStatus,
+  SnapshotsStatus,
+  StorageStatus,
+} from './status.js';
 export type { Fresh, Verification, VerifyOptions, WaitOptions } from './waits.js';
 export type * from '../objects/backing/backing-store.js';
 export { describeParts, joinParts, listKeys } from '../objects/backing/kit.js';
 export { checkCondition } from '../objects/condition.js';
+export type {
+  Bucket,
+  Buckets,
+  JoinedPart,
+  ObjectInfo,
+  ObjectPage,
+  ObjectReader,
+  ObjectStore,
+  Part,
+  Upload,
+  Uploads,
+} from '../objects/object-store.js';
+export type { ObjectsStatus, QueueStatus } from '../objects/status.js';
+export type { ReadableName } from '../store/cell-path.js';
 export type { ExactDigest } from '../store/exact-digest.js';
-export type { PeerStatus } from '../sync/peer-status.js';
+export type { NodeState } from '../sync/membership/member-table.js';
+export type { Arriving, PeerStatus } from '../sync/peer-status.js';
+export type { Agreement } from '../sync/scrub/agreement.js';
+export type { MemoryReport } from '../sync/wire/heartbeat-message.js';
 export { type ErrorCode, ERRORS, MerganserError } from '../base/error.js';
 export type { Versions } from '../base/transaction-conditions.js';
+export type { Value } from '../base/value.js';
 export type { BuiltIn, TypeName } from '../crdt/crdt.js';
+export type { Summary } from '../crdt/quantiles.js';
+export type { Estimate } from '../crdt/space-saving.js';
 export type {
   AnyDocument,
   Change,
@@ -33,5 +72,6 @@ export type { SnapshotCollection } from '../store/collections/snapshot-collectio
 export type { StandardSchema } from '../store/collections/schema.js';
 export type { Explanation } from '../store/collections/search.js';
 export type * from '../store/handle-source.js';
+export type { Snapshot } from '../store/snapshots/snapshot.js';
 export { Store, type Synchronous, type TransactionOptions } from '../store/store.js';
 export type { DocumentFunction, YjsArray, YjsDocument, YjsMap, YjsText } from '../store/yjs/yjs-document.js';

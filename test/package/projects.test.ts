@@ -19,6 +19,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { TYPE_NAMES } from '../../src/crdt/schema.js';
 import { root } from '../example-code.js';
 import { aNode } from '../node/nodes.js';
 
@@ -77,6 +78,8 @@ describe('the types of the package', () => {
     class Own extends Handle {}
     export const values: unknown[] = [checkLaws, registerType, Own];
     export type Types = [Crdt, LawRun, MerganserError];
+    export const results = ({ store, objects }: MerganserNode) =>
+      [objects, store.snapshot(), store.map('k').value(), store.top('k').largest(1), store.quantiles('k').summary()];
 
     export async function use(options: NodeOptions): Promise<number> {
       const node: MerganserNode = await createNode(options);
@@ -90,7 +93,10 @@ describe('the types of the package', () => {
     }`;
   const BROWSER = `
     import { connect } from 'merganser/client';
-    export const calls: Promise<number> = connect('ws://127.0.0.1:7400').then((db) => db.counter('calls').value());`;
+    export const calls: Promise<number> = connect('ws://127.0.0.1:7400').then((db) => db.counter('calls').value());
+    const db = await connect('ws://127.0.0.1:7400');
+    ${TYPE_NAMES.map((type) => `export const ${type} = db.${type}('k'${type === 'bounded' ? ', { min: 0 }' : ''});`).join('\n')}
+    export const results = [await map.value(), await top.largest(1), await quantiles.summary()] as const;`;
   const current = '@typescript/native/bin/tsc';
   const older = 'typescript/bin/tsc6';
   const SERVER = ['--lib', 'es2023', '--types', 'node'];
@@ -116,7 +122,17 @@ describe('the types of the package', () => {
     ],
   ])('compile strictly, declarations included, in %s', async (_kind, compiler, file, options, source) => {
     writeFileSync(join(project, file), source);
-    expect(await tool(compiler, '--strict', '--noEmit', '--target', 'es2023', ...options, file)).toBe('');
+    const flags = ['--strict', '--declaration', '--noEmit', '--target', 'es2023'];
+    expect(await tool(compiler, ...flags, ...options, file)).toBe('');
+  });
+
+  it('have no typed arrays with a type argument, which TypeScript before 5.7 refuses', () => {
+    const folder = join(project, 'node_modules/merganser/dist');
+    const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.d.ts'));
+    const refused = files.filter((file) =>
+      /(?:\dArray|Buffer|DataView)</.test(readFileSync(join(folder, file), 'utf8')),
+    );
+    expect([files.length > 0, refused]).toEqual([true, []]);
   });
 });
 
