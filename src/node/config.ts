@@ -48,6 +48,16 @@ export function checkName(name: string): string {
   return name;
 }
 
+/** Checks the beginning of keys in `ttl` or `cache`, which a pattern would never match. Errors: BAD_CONFIG. */
+export function checkPrefix(prefix: string): string {
+  if (!prefix.includes('*')) return prefix;
+  const beginning = prefix.slice(0, prefix.indexOf('*'));
+  throw new MerganserError(
+    'BAD_CONFIG',
+    `"${prefix}" has a *; name the beginning of keys, not a pattern: "${beginning}" matches all keys that begin so`,
+  );
+}
+
 /** Listen addresses that exist on many hosts. */
 const COMMON_HOSTS: ReadonlySet<string> = new Set(['127.0.0.1', '::1', 'localhost', '0.0.0.0', '::', '']);
 

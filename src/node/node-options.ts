@@ -10,6 +10,7 @@ import {
   checkBandwidth,
   checkMemory,
   checkName,
+  checkPrefix,
   DEFAULT_CLUSTER,
   DEFAULT_DROP_AFTER_MS,
   DEFAULT_FLUSH_MS,
@@ -21,6 +22,8 @@ import {
   type ListenAddress,
   peerAddress,
 } from './config.js';
+import { allowedHost } from './http/hosts.js';
+import { allowedOrigin } from './http/origins.js';
 import { type NodeLog, silentLog } from './log.js';
 import { defaultMaxMemory } from './memory/budgets.js';
 import { FSYNC_POLICIES, type FsyncPolicy } from './storage/fsync-policy.js';
@@ -310,15 +313,18 @@ export type ResolvedOptions = NodeOptions & Required<Pick<NodeOptions, Defaulted
 export function resolveOptions(options: NodeOptions): ResolvedOptions {
   checkKinds(options);
   const defined = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as NodeOptions;
-  const { join, maxBandwidth, maxMemory } = defined;
+  const { join, allowOrigins, allowHosts, ttl = {}, cache = [], maxBandwidth, maxMemory } = defined;
   const resolved = {
     ...DEFAULTS,
     ...defined,
     ...(join !== undefined && { join: join.map(peerAddress) }),
+    ...(allowOrigins !== undefined && { allowOrigins: allowOrigins.map(allowedOrigin) }),
+    ...(allowHosts !== undefined && { allowHosts: allowHosts.map(allowedHost) }),
     maxMemory: maxMemory === undefined ? defaultMaxMemory() : checkMemory(maxMemory),
   };
   checkName(resolved.region);
   checkName(resolved.cluster);
+  for (const prefix of [...Object.keys(ttl), ...cache]) checkPrefix(prefix);
   if (maxBandwidth !== undefined) checkBandwidth(maxBandwidth);
   for (const port of ['redisPort', 's3Port'] as const)
     if (defined[port] !== undefined && defined.listen === undefined)

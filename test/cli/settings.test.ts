@@ -98,6 +98,17 @@ describe('a setting', () => {
       expect(refusal({ ttl: [wrong] })).toMatch(`BAD_CONFIG --ttl: "${wrong}" is not the beginning of keys`);
   });
 
+  it.each([
+    ['ttl', 'session:*=30m', 'not a pattern'],
+    ['ttl', 'a:=1m,b:=2m', 'repeat the option'],
+    ['cache', 'user:*:page', 'not a pattern'],
+    ['cache', 'cache:,answer/', 'repeat the option'],
+    ['allowOrigin', 'a.example', 'is not an origin'],
+    ['allowHost', 'https://db.example', 'is not a host name'],
+  ])('%s that would never match is refused: %s', (name, value, advice) => {
+    expect(refusal({ [name]: [value] })).toMatch(new RegExp(`^BAD_CONFIG --[a-z-]+: .*${advice}`));
+  });
+
   it('of a misspelt variable is refused with the nearest name, but other variables with the prefix are ignored', () => {
     expect(refusal({}, { MERGANSER_REGOIN: 'eu' })).toContain('did you mean MERGANSER_REGION?');
     // Kubernetes sets these for a service named merganser.

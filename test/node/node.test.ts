@@ -48,6 +48,17 @@ describe('an option', () => {
     await expect(createNode({ [name]: 7400 })).rejects.toThrow(`there is no option "${name}"; use listen`);
   });
 
+  it.each([
+    ...['a.example', 'h.example:3000', '*.b.example', 'https://*.e.example', 'https://c.example/app', 'https://']
+      .concat('https://f.example,https://g.example', 'https://f.example,g.example', 'https://ann@c.example')
+      .map((origin) => ({ allowOrigins: [origin] })),
+    ...['https://db.example', '*.x.example', 'a.example,b.example'].map((host) => ({ allowHosts: [host] })),
+    { ttl: { 'session:*': 1000 } },
+    { cache: ['cache:*'] },
+  ])('that would never match is refused: %j', async (options) => {
+    await expect(aNode(options)).rejects.toMatchObject({ code: 'BAD_CONFIG' });
+  });
+
   it('for the log is refused if it lacks a method', async () => {
     const log = { info: () => undefined } as never;
     await expect(createNode({ log })).rejects.toThrow('log is an object with the methods of pino');

@@ -116,6 +116,15 @@ describe('the HTTP interface of a node', () => {
       expect(await greeting(url, '/client', origin)).toBeUndefined();
   });
 
+  it('accepts allowed origins and hosts in the spelling of browsers', async () => {
+    const others = ['capacitor://app', 'chrome-extension://abc', 'file://', 'null', 'http://[fd00::5]:3000'];
+    const allowOrigins = ['https://D.example:443/', 'app://shop/', '', ...others];
+    const url = urlOf(await aNode({ allowOrigins, allowHosts: ['fd00::5', 'DB.example:443', 'db.123', ''] }));
+    for (const origin of ['https://d.example', 'app://shop', ...others])
+      expect(await greeting(url, '/client', origin)).toBeUndefined();
+    for (const host of ['[fd00::5]:7400', 'db.example']) expect(await statusFor(url, '/status', host)).toBe(200);
+  });
+
   it('refuses every request to a host name that is not its own, because a web page can lead its name here', async () => {
     const url = urlOf(await aNode({ allowHosts: ['db.example'] }));
     const { port } = new URL(url);

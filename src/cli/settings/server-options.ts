@@ -13,6 +13,7 @@ import {
   checkBandwidth,
   checkMemory,
   checkName,
+  checkPrefix,
   DEFAULT_CLUSTER,
   DEFAULT_COPIES,
   DEFAULT_DROP_AFTER_MS,
@@ -29,6 +30,8 @@ import {
   parseTime,
   peerAddress,
 } from '../../node/config.js';
+import { allowedHost } from '../../node/http/hosts.js';
+import { allowedOrigin } from '../../node/http/origins.js';
 import type { NodeOptions } from '../../node/node-options.js';
 import { FSYNC_POLICIES } from '../../node/storage/fsync-policy.js';
 
@@ -260,7 +263,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'keys that begin like this are a cache: the node may evict their values when its memory is short',
     details: 'See [caches.md](caches.md)',
     withoutValue: 'no values are evicted',
-    read: (cache) => ({ cache }),
+    read: (prefixes) => ({ cache: prefixes.map((prefix) => checkPrefix(oneValue(prefix, /.,./))) }),
   },
   {
     name: 'allow-origin',
@@ -268,7 +271,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     isRepeatable: true,
     help: 'origin of other web pages that may connect, or * for all',
     withoutValue: 'pages of this node and this machine',
-    read: (allowOrigins) => ({ allowOrigins }),
+    read: (origins) => ({ allowOrigins: origins.map(allowedOrigin) }),
   },
   {
     name: 'allow-host',
@@ -276,7 +279,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     isRepeatable: true,
     help: 'another host name of this node, such as that of a proxy, or * for all',
     withoutValue: 'only its own names',
-    read: (allowHosts) => ({ allowHosts }),
+    read: (hosts) => ({ allowHosts: hosts.map(allowedHost) }),
   },
   {
     name: 'secret-file',
@@ -406,10 +409,16 @@ function bytes(text: string, expected: string): number {
   return Number(match.groups?.amount) * factor;
 }
 
+/** Refuses a list with commas, which only a variable can contain. @param separator matches where a value ends */
+function oneValue(text: string, separator: RegExp): string {
+  if (!separator.test(text)) return text;
+  throw wrong(text, 'one value; repeat the option for each, or write an array in merganser.toml');
+}
+
 /** Reads a rule like `session:=30m`: the beginning of keys, and their default expiry. */
 function expiryRule(text: string): readonly [prefix: string, ttl: number] {
-  const equals = text.lastIndexOf('=');
+  const equals = oneValue(text, /=[\d.]+(?:ms|[smhd]),/).lastIndexOf('=');
   const ttl = parseTime(text.slice(equals + 1));
-  if (equals >= 0 && ttl !== undefined) return [text.slice(0, equals), ttl];
+  if (equals >= 0 && ttl !== undefined) return [checkPrefix(text.slice(0, equals)), ttl];
   throw wrong(text, 'the beginning of keys with a time; it looks like session:=30m, in ms, s, m, h or d');
 }

@@ -24,6 +24,20 @@ export interface HostRules {
 
 /** A refused name is cut to this length in the error. */
 const SHOWN_CHARACTERS = 200;
+/** An IPv6 address in brackets, or a name without the characters that divide a URL; then an optional port. */
+const HOST = /^(?:\[[\da-f:.]+\]|[^\s:/?#@\\[\]]+)(?::\d+)?$/i;
+
+/** Returns a value of `allowHosts` in the spelling of browsers. Errors: BAD_CONFIG if it is no name or IP address. */
+export function allowedHost(text: string): string {
+  // An empty text comes from a variable without a value.
+  if (text === '*' || text === '') return text;
+  if (isIP(text) === 6) return hostName(`[${text}]`) ?? text;
+  if (HOST.test(text) && !/[*,]/.test(text)) return hostName(text) ?? text;
+  throw new MerganserError(
+    'BAD_CONFIG',
+    `"${text}" is not a host name; name each one like db.example.com, without a scheme or a pattern`,
+  );
+}
 
 export class Hosts {
   /** Whether the node listens on a loopback address only, so that other machines cannot reach it. */
@@ -94,9 +108,7 @@ export class Hosts {
 
 /** The name in a host with or without a port, in the spelling of browsers; undefined if there is none. */
 function hostName(host: string): string | undefined {
-  // An IPv6 address in brackets, or a name without the characters that divide a URL; then an optional port.
-  const isHost = /^(?:\[[\da-f:.]+\]|[^\s:/?#@\\[\]]+)(?::\d+)?$/i.test(host);
-  return isHost && URL.canParse(`http://${host}`) ? new URL(`http://${host}`).hostname : undefined;
+  return HOST.test(host) && URL.canParse(`http://${host}`) ? new URL(`http://${host}`).hostname : undefined;
 }
 
 function unbracketed(host: string): string {

@@ -13,6 +13,22 @@ const LOCAL_HOSTS: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '[::
 /** A refused origin is cut to this length in the error. */
 const SHOWN_CHARACTERS = 200;
 
+/**
+ * Returns a value of `allowOrigins` in the spelling of browsers. Errors: BAD_CONFIG if no page can have that origin.
+ */
+export function allowedOrigin(text: string): string {
+  // `null` is the origin of sandboxed pages and of files. An empty text comes from a variable without a value.
+  if (['*', 'null', ''].includes(text)) return text;
+  const [, origin] = /^([a-z][a-z\d+.-]*:\/\/[^\s/\\?#@*,]*)\/?$/i.exec(text) ?? [];
+  // Apps and browser extensions have schemes of their own, such as `capacitor:`.
+  if (origin !== undefined && !/^https?:/i.test(origin)) return origin;
+  if (origin !== undefined && URL.canParse(origin)) return new URL(origin).origin;
+  throw new MerganserError(
+    'BAD_CONFIG',
+    `"${text}" is not an origin; name each one like https://app.example.com, without a path or a pattern`,
+  );
+}
+
 export class Origins {
   readonly #allowed: ReadonlySet<string>;
 
