@@ -26,7 +26,12 @@ const EDITS: Readonly<Record<string, readonly Edit[]>> = {
     },
   ],
   register: [
-    { label: 'Replace', input: 'the new value', apply: (db, key, text) => db.register(key).set(valueIn(text)) },
+    {
+      label: 'Replace',
+      input: 'the new value',
+      // Without a `ttl`, the write would remove the expiry of the key.
+      apply: async (db, key, text) => db.register(key).set(valueIn(text), { ttl: await db.ttl(key) }),
+    },
   ],
   flag: [
     { label: 'Turn on', apply: (db, key) => db.flag(key).enable() },
@@ -51,20 +56,21 @@ export function editsOf(type: string): readonly Edit[] {
   return EDITS[type] ?? [];
 }
 
-/** Errors: BAD_VALUE for an integer that would be rounded. */
+/** Errors: BAD_VALUE for an integer that would be rounded; a TypeError for input that is probably a mistake. */
 function valueIn(text: string): unknown {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch {
-    return text;
+    if (!/^\s*(?:[{[]|$)/.test(text)) return text;
+    throw new TypeError('enter valid JSON, or put a text in double quotes');
   }
   checkIntegers(text);
   return value;
 }
 
 function fieldsIn(text: string): object {
-  const value = valueIn(text);
+  const value = text.trim() === '' ? undefined : valueIn(text);
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value;
   throw new TypeError('enter an object such as {"name": "Ann"}');
 }

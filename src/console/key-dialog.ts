@@ -38,7 +38,8 @@ class KeyDialog {
       this.#value,
       ...editsOf(type).map((edit) => this.#formOf(edit)),
       this.#result,
-      h('div', { class: 'buttons' }, remove, close),
+      // A node refuses to delete these types, whose content belongs to the sessions of clients.
+      h('div', { class: 'buttons' }, type === 'gauge' || type === 'presence' ? undefined : remove, close),
     );
     this.#dialog.addEventListener('close', () => this.#dialog.remove());
   }

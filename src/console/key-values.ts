@@ -53,7 +53,7 @@ const LINE_READERS: Readonly<Record<string, Read<string>>> = {
   unique: async (db, key) => `about ${count(await db.unique(key).count())} distinct elements`,
   quantiles: async (db, key) => quantilesText(await db.quantiles(key).quantiles([0.5, 0.99])),
   top: async (db, key) => joinOnOneLine((await db.top(key).largest(3)).map(({ item, count: n }) => `${item}: ${n}`)),
-  window: async (db, key) => `${count(await sumOfLastHour(db, key))} in the last hour`,
+  window: async (db, key) => `${count(await db.window(key).sum(0, Number.MAX_SAFE_INTEGER))} in all buckets`,
   doc: async (db, key) => brief(await db.doc(key).json()),
 };
 
@@ -161,9 +161,4 @@ async function readAvailable(db: Database, key: string): Promise<readonly [numbe
 
 function quantilesText([median, p99]: readonly number[] = []): string {
   return median === undefined || p99 === undefined ? '(empty)' : `median ${brief(median)}, 99 % below ${brief(p99)}`;
-}
-
-function sumOfLastHour(db: Database, key: string): Promise<number> {
-  const now = Date.now();
-  return db.window(key).sum(now - 3_600_000, now);
 }

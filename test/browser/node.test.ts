@@ -38,7 +38,7 @@ describe('the page of a node with data of its own', () => {
       register: [db.register('register').set({ dark: true }), '{"dark":true}'],
       set: [db.set('set').add('alpha'), 'alpha'],
       log: [db.log('log').append('<b>started</b>'), '<b>started</b>'],
-      window: [db.window('window').add(17), '17 in the last hour'],
+      window: [db.window('window').add(17, { at: Date.now() - 5 * 3_600_000 }), '17 in all buckets'],
       flag: [db.flag('flag').enable(), 'on'],
       map: [db.map('map').set('a', 1), '{"a":1}'],
       sorted: [db.sorted('sorted').increment('ann', 3), 'ann 3'],
@@ -57,6 +57,14 @@ describe('the page of a node with data of its own', () => {
       await expect.poll(() => value(type), { message: type }).toMatch(expected);
       expect(await page.locator(`[data-key=${type}] td`).nth(1).textContent()).toBe(type);
     }
+    for (const type of ['gauge', 'presence', 'flag']) {
+      await page.locator(`[data-key=${type}] button`).click();
+      const dialog = page.getByRole('dialog', { name: type });
+      await dialog.waitFor();
+      expect(await dialog.getByText('Delete key').count()).toBe(type === 'flag' ? 1 : 0);
+      await dialog.getByText('Close').click();
+    }
+    await expect.poll(() => page.locator('dialog').count()).toBe(0);
     await db.counter('counter').increment();
     await expect.poll(() => value('counter')).toBe('1,235');
     await page.locator('input').fill('t');
