@@ -243,7 +243,7 @@ function describePeers(node: NodeStatus): string {
     describeAgreement(peer),
     describeProgress(peer.sentThrough, peer.sentAgeMs),
     describeProgress(peer.receivedThrough, peer.receivedAgeMs),
-    `${Math.round(peer.rttMs)} ms`,
+    peer.state === 'live' || peer.state === 'syncing' ? `${Math.round(peer.rttMs)} ms` : 'unknown',
     describeTraffic(peer.sentBytes, peer.sentPlainBytes),
     describeTraffic(peer.receivedBytes, peer.receivedPlainBytes),
   ]);
@@ -273,6 +273,9 @@ function compare(statuses: readonly DetailedStatus[]): { readonly isDifferent: b
       isDifferent: true,
       text: styleText('red', 'DIFFERENT: the nodes have received the same writes but hold different data'),
     };
+  const newcomer = statuses.find(({ joining }) => joining !== undefined);
+  if (newcomer !== undefined)
+    return { isDifferent: false, text: styleText('yellow', `catching up: ${newcomer.node} is still joining`) };
   const isExact = statuses.every(({ digest }) => digest !== undefined);
   const how = isExact
     ? 'all nodes hold the same data'

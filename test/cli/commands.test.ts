@@ -186,6 +186,21 @@ describe('merganser status', () => {
     expect(both).toMatchObject({ code: 1, out: expect.stringContaining('SEPARATE: us and eu do not know each other') });
   });
 
+  it('does not call nodes equal while one is joining', async () => {
+    const us = await aNode({ node: 'us' });
+    const eu = await aNode({ node: 'eu', returnMs: 60_000, eager: true });
+    const both = await run(['status', '--at', urlOf(us), '--at', urlOf(eu)]);
+    expect(both).toMatchObject({ code: 1, out: expect.stringMatching(/\ncatching up: eu is still joining\n$/) });
+  });
+
+  it('shows no round trip for a peer without a link', async () => {
+    const us = await aNode({ node: 'us' });
+    await (await aNode({ node: 'eu', join: [urlOf(us)] })).close();
+    await vi.waitFor(() => expect(us.status().peers[0]?.state).toMatch(/connecting|down/));
+    const { out } = await run(['status', '--at', urlOf(us)]);
+    expect(/^ *eu .*/m.exec(out)?.[0]).not.toContain(' 0 ms');
+  });
+
   it('shows the other nodes if one does not answer', async () => {
     const us = await aNode({ region: 'us' });
     const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
