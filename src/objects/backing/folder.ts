@@ -10,7 +10,7 @@
  * Cost: a listing reads the names of all files, and the descriptions of those that it returns.
  */
 import { createHash, randomUUID } from 'node:crypto';
-import { type FileHandle, link, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { type FileHandle, link, mkdir, open, opendir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isPlainObject } from '../../base/argument.js';
 import { checkCondition } from '../condition.js';
@@ -27,6 +27,8 @@ const LENGTH_BYTES = 4;
 const UNFINISHED = '~new-';
 /** The longest name of a file. A longer name is cut, and all pieces but the last become folders: `-AAA/-BBB/CC`. */
 const NAME_CHARACTERS = 200;
+/** The number of names that a listing reads from a folder at once. */
+const NAMES_AT_ONCE = 1000;
 
 export class FolderBacking implements BackingStore {
   readonly #folder: string;
@@ -143,16 +145,17 @@ export class FolderBacking implements BackingStore {
   }
 
   async list(options: ListOptions): Promise<ObjectPage> {
-    return listKeys(await this.#keys(), options, (key) => this.info(key));
+    await mkdir(this.#folder, { recursive: true, mode: PRIVATE_FOLDER });
+    return listKeys(this.#keysIn(this.#folder), options, (key) => this.info(key));
   }
 
-  /** The keys of all objects. */
-  async #keys(): Promise<string[]> {
-    await mkdir(this.#folder, { recursive: true, mode: PRIVATE_FOLDER });
-    const entries = await readdir(this.#folder, { recursive: true, withFileTypes: true });
-    return entries
-      .filter((entry) => entry.isFile() && !entry.name.startsWith(UNFINISHED))
-      .map((entry) => this.#keyAt(join(entry.parentPath, entry.name)));
+  /** The keys of all objects in a folder and its subfolders. */
+  async *#keysIn(folder: string): AsyncGenerator<string, void, undefined> {
+    for await (const entry of await opendir(folder, { bufferSize: NAMES_AT_ONCE })) {
+      const path = join(folder, entry.name);
+      if (entry.isDirectory()) yield* this.#keysIn(path);
+      else if (entry.isFile() && !entry.name.startsWith(UNFINISHED)) yield this.#keyAt(path);
+    }
   }
 
   /** The inverse of `#pathOf`. Removes the separators, and the hyphens that mark folders. */

@@ -2,8 +2,9 @@
 import { createHash } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { etagOfParts } from '../etag.js';
-import { compareNames, listNames } from '../listing.js';
+import { compareNames, isCommonPrefix, listedName, listNames } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
+import { Turn } from '../turn.js';
 import type { BackedInfo, BackedPart } from './backing-store.js';
 
 /** The bytes of all parts. Errors: BAD_CHECKSUM at the end of a part that does not have its MD5. */
@@ -27,15 +28,15 @@ export function describeParts(key: string, parts: readonly BackedPart[], headers
 }
 
 /**
- * A page of a listing. Cost: sorts all keys with the prefix.
+ * A page of a listing. Cost: reads all keys, while the node serves other clients.
  * @param keys all keys of the store, in any order
  */
 export async function listKeys(
-  keys: Iterable<string>,
+  keys: Iterable<string> | AsyncIterable<string>,
   options: ListOptions,
   infoOf: (key: string) => Promise<ObjectInfo | undefined>,
 ): Promise<ObjectPage> {
-  const sorted = [...keys].filter((key) => key.startsWith(options.prefix)).sort(compareNames);
+  const sorted = await keysOfPage(keys, options);
   const { names, hasMore } = await listNames(options, (after, limit) => {
     const follows = sorted.filter((key) => after === '' || compareNames(key, after) > 0);
     return Promise.resolve(follows.slice(0, limit));
@@ -48,4 +49,30 @@ export async function listKeys(
   const prefixes = names.filter(({ isPrefix }) => isPrefix).map(({ name }) => name);
   const next = hasMore ? names.at(-1)?.name : undefined;
   return { objects, prefixes, ...(next !== undefined && { next }) };
+}
+
+/** One key for each name of a page, and for the next name, in their order. Needs memory for two pages only. */
+async function keysOfPage(
+  keys: Iterable<string> | AsyncIterable<string>,
+  { prefix, delimiter, after, limit }: ListOptions,
+): Promise<string[]> {
+  let keysByName = new Map<string, string>();
+  const firstEntries = (): [string, string][] =>
+    [...keysByName].sort(([a], [b]) => compareNames(a, b)).slice(0, limit + 1);
+  const skipped = isCommonPrefix(after, prefix, delimiter) ? after : undefined;
+  /** No later name can be among the first ones. */
+  let last: string | undefined;
+  const turn = new Turn();
+  for await (const key of keys) {
+    if (turn.isOver) await turn.next();
+    if (!key.startsWith(prefix) || compareNames(key, after) <= 0) continue;
+    const name = listedName(key, prefix, delimiter);
+    if ((skipped !== undefined && key.startsWith(skipped)) || (last !== undefined && compareNames(name, last) > 0))
+      continue;
+    if (keysByName.set(name, key).size <= 2 * (limit + 1)) continue;
+    const entries = firstEntries();
+    keysByName = new Map(entries);
+    last = entries.at(-1)?.[0];
+  }
+  return firstEntries().map(([, key]) => key);
 }
