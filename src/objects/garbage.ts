@@ -11,6 +11,7 @@
  */
 import { type Blob, blobIdOf, sliceNamesOf } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
+import { SplitMap } from './slices/split-map.js';
 import { Turn } from './turn.js';
 
 const EVICT_AFTER_MS = 600_000;
@@ -24,15 +25,15 @@ export class Garbage {
   /** Blobs that this node receives from clients. */
   readonly #arriving = new Set<string>();
   /** Blobs for which the present search has found no record yet. */
-  #unreferenced = new Set<string>();
+  readonly #unreferenced = new SplitMap<true>();
   /** Blobs without a record, with the time when a search first found that. */
-  readonly #unreferencedSince = new Map<string, number>();
+  readonly #unreferencedSince = new SplitMap<number>();
   /** Blobs that an earlier process has left on the disk, and of which this one has seen no record or further slice. */
-  readonly #inherited = new Set<string>();
+  readonly #inherited = new SplitMap<true>();
 
   constructor(slices: Slices) {
     this.#slices = slices;
-    for (const name of slices.names()) this.#inherited.add(blobIdOf(name));
+    for (const name of slices.names()) this.#inherited.set(blobIdOf(name), true);
   }
 
   /** Protects a new blob until the returned function is called. The blob must have its record by then. */
@@ -56,7 +57,7 @@ export class Garbage {
 
   /** Allows the eviction of the blobs from before the start that have no record. The node must have all records. */
   async releaseInherited(search: Search): Promise<void> {
-    if (this.#inherited.size === 0) return;
+    if (this.#inherited.isEmpty) return;
     await search(({ id }) => this.#inherited.delete(id));
     const turn = new Turn();
     for (const name of this.#slices.names()) {
@@ -78,14 +79,16 @@ export class Garbage {
   async collect(search: Search, now: number): Promise<void> {
     const turn = new Turn();
     // Mark: begins with all blobs of this node, and removes those that have a record.
-    this.#unreferenced = new Set();
+    this.#unreferenced.clear();
     for (const name of this.#slices.names()) {
-      this.#unreferenced.add(blobIdOf(name));
+      this.#unreferenced.set(blobIdOf(name), true);
       if (turn.isOver) await turn.next();
     }
     await search(({ id }) => this.noteUse(id));
-    for (const id of this.#unreferencedSince.keys())
+    for (const id of this.#unreferencedSince.names()) {
       if (!this.#unreferenced.has(id)) this.#unreferencedSince.delete(id);
+      if (turn.isOver) await turn.next();
+    }
     // Sweep: deletes the slices of the remaining blobs, or allows their eviction.
     for (const name of this.#slices.names()) {
       if (turn.isOver) await turn.next();

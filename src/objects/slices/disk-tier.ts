@@ -7,14 +7,15 @@
  *
  * Cost: three system calls more than a plain file. A durable write also waits for the disk.
  */
-import { existsSync } from 'node:fs';
-import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
+import { existsSync, statSync } from 'node:fs';
+import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { InOrder } from '../in-order.js';
 import { CHECKSUM_BYTES, checksumOf, isSliceName, type Retention, unseal } from './slice.js';
 import { SliceTable } from './slice-table.js';
 import { syncFolder } from '../sync-folder.js';
+import { Turn } from '../turn.js';
 
 /** The end of the names of files that are being written. */
 const UNFINISHED = '.new';
@@ -61,11 +62,15 @@ export class DiskTier {
 
   /** Adds the slices in a subfolder to the table, and deletes the files that a crash has left unfinished. */
   async #scan(subfolder: string): Promise<void> {
-    for (const name of await readdir(join(this.#folder, subfolder))) {
+    const names = await readdir(join(this.#folder, subfolder));
+    const turn = new Turn();
+    for (const name of names) {
+      if (turn.isOver) await turn.next();
       const path = join(this.#folder, subfolder, name);
       if (name.endsWith(UNFINISHED)) await rm(path);
       else if (isSliceName(name)) {
-        const bytes = (await stat(path)).size - CHECKSUM_BYTES;
+        // A call through the thread pool takes ten times as long, and a node can have millions of files.
+        const bytes = statSync(path).size - CHECKSUM_BYTES;
         this.#slices.add(name, { content: undefined, bytes, isKept: true });
       }
     }
@@ -138,11 +143,11 @@ export class DiskTier {
       // A kept slice may use the reserve.
       if (!(await this.#freeReserve()) && !isKept) return false;
       await onDisk('write', path, async () => {
-        await mkdir(dirname(path), { recursive: true, mode: PRIVATE_FOLDER });
-        const file = await open(path + UNFINISHED, 'w', PRIVATE_FILE);
+        const file = await createFile(path + UNFINISHED);
         try {
-          await file.writeFile(bytes);
-          await file.writeFile(checksumOf(name, bytes));
+          const { bytesWritten } = await file.writev([bytes, checksumOf(name, bytes)]);
+          if (bytesWritten < bytes.length + CHECKSUM_BYTES)
+            throw new Error('the disk has taken only a part; is it full?');
         } catch (error) {
           await rm(path + UNFINISHED, { force: true });
           throw error;
@@ -215,6 +220,14 @@ export class DiskTier {
   #pathOf(name: string): string {
     return join(this.#folder, name.slice(0, 2), name);
   }
+}
+
+/** Creates a file, and its folders if they are missing. */
+async function createFile(path: string): Promise<FileHandle> {
+  const file = await open(path, 'w', PRIVATE_FILE).catch(ignoreMissing);
+  if (file !== undefined) return file;
+  await mkdir(dirname(path), { recursive: true, mode: PRIVATE_FOLDER });
+  return open(path, 'w', PRIVATE_FILE);
 }
 
 export function ignoreMissing(error: NodeJS.ErrnoException): undefined {

@@ -7,6 +7,7 @@
  */
 import { hashText } from '../../base/hash.js';
 import { EvictionOrder } from '../../store/eviction-order.js';
+import { SplitMap } from './split-map.js';
 
 /** The number of no slice. `EvictionOrder.take` returns it if nothing can be evicted. */
 const NONE = 0;
@@ -27,7 +28,7 @@ export class SliceTable<Content> {
   bytes = 0;
   readonly #maxEvictable: number;
   /** `EvictionOrder` works with small numbers, so each name has one. */
-  readonly #numbers = new Map<string, number>();
+  readonly #numbers = new SplitMap<number>();
   /** By number. The entry at NONE is always undefined. */
   readonly #entries: (Entry<Content> | undefined)[] = [undefined];
   readonly #freeNumbers: number[] = [];
@@ -44,7 +45,7 @@ export class SliceTable<Content> {
   }
 
   names(): Iterable<string> {
-    return this.#numbers.keys();
+    return this.#numbers.names();
   }
 
   has(name: string): boolean {
