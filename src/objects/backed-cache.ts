@@ -22,7 +22,9 @@ import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
 import type { BackedContent, BackedInfo, BackingStore } from './backing/backing-store.js';
 import { describeFailure } from './backing/failure.js';
+import { readPartSizes } from './backing/part-sizes.js';
 import { readWhole, type StoredObject } from './backing/whole-object.js';
+import { expectChecksum } from './expected-checksum.js';
 import type { BlobSource } from './fetches.js';
 import { KnownObjects } from './known-objects.js';
 import type { ListOptions, ObjectPage, Purpose, StoredHeaders } from './object-store.js';
@@ -33,7 +35,6 @@ import { timestampIn, withoutTimestamp } from './write-order.js';
 
 /** How long a reader waits for the validation of a record, before it receives the old one. */
 const VALIDATION_MS = 1_000;
-const MD5_OF_NOTHING = hash('md5', '');
 /** The beginning of the headers with checksums, which the store does not receive. */
 const CHECKSUM_HEADER_PREFIX = 'x-amz-checksum-';
 
@@ -228,9 +229,9 @@ export class BackedCache {
       else info = await backing.info(key, request.signal);
       info ??= content?.info;
       if (info !== undefined) checkBlobSize(info.size);
-      // An empty object has no bytes that blob-checks.ts could compare with its MD5.
-      if (info?.size === 0 && (info.md5 ?? MD5_OF_NOTHING) !== MD5_OF_NOTHING)
-        throw new Error(`it sent no bytes for ${key}, which has the MD5 ${info.md5}`);
+      // An empty object has no slice that blob-checks.ts could verify.
+      if (info?.size === 0 && !(await isChecksumOfNothing(info)))
+        throw new Error(`it sent no bytes for ${key}, whose checksum needs some`);
     } catch (error) {
       request.abort();
       throw describeFailure(error);
@@ -304,6 +305,11 @@ export class BackedCache {
     return record && this.sourceOf(key, record, blob);
   }
 
+  /** The sizes of the parts in which the store has received an object. See `readPartSizes`. */
+  partSizes(key: string, { backedEtag }: BackedRecord, count: number): Promise<number[] | undefined> {
+    return readPartSizes(this.#options.backing, key, backedEtag, count, this.#closed);
+  }
+
   /**
    * Reads a small object from the store itself, and caches nothing of it. Returns 'changed' if the cluster has changed
    * the object meanwhile. Errors: BACKING_STORE_FAILED, BAD_CHECKSUM, VALUE_TOO_LARGE.
@@ -336,7 +342,7 @@ export class BackedCache {
 
 /** The backed record for the store's description of an object. Returns `cached` itself if nothing has changed. */
 function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord | undefined): BackedRecord {
-  const { key, size, etag, modified, md5 } = info;
+  const { key, size, etag, modified, md5, checksum } = info;
   const headers = withoutTimestamp(info.headers);
   const timestamp = timestampIn(info.headers);
   const validated = { checked: Date.now(), ...(timestamp !== undefined && { timestamp }) };
@@ -349,8 +355,15 @@ function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord |
   }
   // All nodes give the blob the same name, so they can read it from each other.
   const id = hash('sha256', JSON.stringify([bucket, key, etag, size])).slice(0, 32);
-  const blobs = [{ id, size, ...(md5 !== undefined && { md5 }) }];
+  const blobs = [{ id, size, ...(md5 !== undefined && { md5 }), ...(checksum !== undefined && { checksum }) }];
   return { size, etag, modified, headers, backedEtag: etag, blobs, ...validated };
+}
+
+/** Whether an object can be empty. All parts of an empty object are empty. */
+async function isChecksumOfNothing(info: BackedInfo): Promise<boolean> {
+  const expected = await expectChecksum(info, async (count) => Array.from({ length: count }, () => 0));
+  expected?.update(Buffer.alloc(0));
+  return (await expected?.matches()) !== false;
 }
 
 function checksumsIn(headers: StoredHeaders): StoredHeaders {

@@ -1,159 +1,151 @@
 /**
- * Compares blobs from a backing store with their MD5 while clients read them. A reader receives the last bytes of a
- * blob only if all match, so an object with a wrong byte never arrives as a whole.
+ * Verifies blobs that may come from a backing store while clients read them. A reader passes on the last bytes of a
+ * slice only after its check (body.ts), so an answer with a wrong byte never arrives as a whole.
  *
- * The slices of a blob can arrive at different times, from the store and from other nodes, and may be wrong until then.
- * So the bytes are hashed on their way to the readers. Concurrent readers share one hash, which the fastest reader
- * continues. A blob that has passed is remembered as correct, and later readers skip the check. That requires that the
- * hashed bytes are the stored ones: a reader can hold a slice that was evicted, and has arrived again with other bytes.
+ * Each reader compares each of its slices with a CRC, because a slice can be evicted at any time and arrive again with
+ * other bytes. The CRCs have two origins:
  *
- * Limit: if a slice is evicted and arrives again, two kinds of readers receive it unchecked: those that are behind the
- * shared hash, and those that began while the blob was known to be correct.
+ *   the cluster has written the blob      its record has them, so every range is verified
+ *   the store has described the blob      its checksum covers all bytes, so only readers of the whole blob can verify
+ *                                         it. They share one hash, which the fastest reader continues, and note the CRC
+ *                                         of each hashed slice. If the checksum matches, these CRCs serve all readers
  *
- * Cost: each byte is hashed once, until a slice of the blob arrives again.
+ * Cost: each byte is hashed once. A slice needs its CRC for the disk and for other nodes anyway (slices/slice.ts).
  */
-import { createHash, type Hash } from 'node:crypto';
 import { MerganserError } from '../base/error.js';
-import { type Blob, blobIdOf, SLICE_BYTES, sliceIndexOf } from './slices/slice.js';
+import { expectChecksum, type ExpectedChecksum, hashInTurns, type PartSizes } from './expected-checksum.js';
+import { type Blob, crcOf, sliceCount, sliceName } from './slices/slice.js';
 
-/** The most blobs that are known to be correct. */
-const MAX_CORRECT = 100_000;
+/** The node forgets all results when they cover more slices than this, and then hashes the blobs again. */
+const MAX_SLICES = 100_000;
 
-/** The hash of one blob, which its concurrent readers share. */
-interface Check {
-  /** Created after the first bytes were passed on, so that they do not wait for that. */
-  hash?: Hash;
-  /** The number of bytes that were hashed. */
-  position: number;
-  readers: number;
-  /** The memory of each slice that was hashed or has arrived, by index. Weak, so that evicted slices are freed. */
-  readonly copies: Map<number, { readonly buffer: WeakRef<ArrayBufferLike>; readonly start: number }>;
-  /** Whether a slice had several copies. The result then says nothing about the stored bytes. */
-  isOutdated: boolean;
-  /** Undefined until all bytes were hashed. */
-  isCorrect: boolean | undefined;
+/** Verifies a complete slice. A reader must call it for its slices in their order. Errors: BAD_CHECKSUM. */
+export type SliceCheck = (index: number, bytes: Buffer) => Promise<void>;
+
+/** What a check needs from the backing store and the cache. */
+export interface BlobOrigin {
+  readonly partSizes: PartSizes;
+  /** Removes a damaged blob from this node. @param mayRecordBeWrong whether the store may have named a wrong checksum */
+  discard(mayRecordBeWrong: boolean): Promise<void>;
+}
+
+/** The comparison of one blob with the checksum from the store, which its readers share. */
+interface Comparison {
+  /** Those of the slices that readers have passed to the hash. */
+  readonly crcs: number[];
+  /** Resolves when these slices are hashed. Undefined before the first slice and after the last one. */
+  hashed: Promise<ExpectedChecksum | undefined> | undefined;
+  state: 'running' | 'correct' | 'damaged' | 'impossible';
 }
 
 export class BlobChecks {
-  readonly #correct = new Set<string>();
-  readonly #running = new Map<string, Check>();
+  /** By the id of the blob. */
+  readonly #comparisons = new Map<string, Comparison>();
+  /** The ids of the blobs that have failed a check. */
+  readonly #damaged = new Set<string>();
+  /** The number of slices in both collections. */
+  #sliceCount = 0;
+  /** The copies of first slices that have passed a check. */
+  readonly #correct = new WeakSet<Buffer>();
 
-  /** Whether the bytes of a blob need no check. */
-  isCorrect({ id, md5 }: Blob): boolean {
-    return md5 === undefined || this.#correct.has(id);
+  /** Whether this copy of the first slice of a blob needs no check. */
+  isCorrect(blob: Blob, bytes: Buffer): boolean {
+    return this.#correct.has(bytes) || this.#isImpossible(blob);
   }
 
-  noteCorrect(id: string): void {
-    if (this.#correct.size >= MAX_CORRECT) this.#correct.clear();
-    this.#correct.add(id);
-  }
-
-  /** Must be called before a reader begins with a blob whose slices must arrive again. */
-  noteMissing({ id }: Blob): void {
-    this.#correct.delete(id);
-  }
-
-  /** Must be called when a slice has arrived from the store or another node, before readers receive its last bytes. */
-  noteArrival(name: string, bytes: Uint8Array): void {
-    const id = blobIdOf(name);
-    this.#correct.delete(id);
-    const check = this.#running.get(id);
-    if (check !== undefined) noteCopy(check, SLICE_BYTES * sliceIndexOf(name), bytes);
-  }
-
-  /** Must be called in place of `noteArrival` if the slice is not stored, because the node has another copy. */
-  noteSecondCopy(name: string): void {
-    const check = this.#running.get(blobIdOf(name));
-    if (check !== undefined) check.isOutdated = true;
+  /** Whether a blob has failed a check. Other nodes may then have cached the same wrong bytes. */
+  wasDamaged({ id }: Blob): boolean {
+    return this.#damaged.has(id);
   }
 
   /**
-   * Passes on the bytes of whole blobs, and checks each blob before its last chunk. Errors: BAD_CHECKSUM.
-   * @param bytes those of all blobs, in order. No chunk crosses the border between two slices
-   * @param discard called with a blob that is damaged
+   * The check for one reader of a blob; undefined if its bytes cannot be verified.
+   * @param readsAllSlices whether the reader needs bytes of each slice
    */
-  async *check(
-    blobs: readonly Blob[],
-    bytes: AsyncIterable<Uint8Array>,
-    discard: (blob: Blob) => Promise<void>,
-  ): AsyncGenerator<Uint8Array, void, undefined> {
-    const rest = blobs.filter(({ size }) => size > 0)[Symbol.iterator]();
-    let blob = rest.next().value;
-    let check = this.#join(blob);
-    // The check of the next blob begins early, because its first slice is read ahead.
-    let nextBlob = rest.next().value;
-    let nextCheck = this.#join(nextBlob);
-    /** This reader's position within `blob`. */
-    let position = 0;
-    try {
-      for await (const chunk of bytes) {
-        // Only the last chunk must wait for the hash.
-        const isLast = position + chunk.length === blob?.size;
-        if (!isLast) yield chunk;
-        // Hashes only the bytes that no faster reader has hashed.
-        if (check !== undefined && check.position < position + chunk.length) {
-          noteCopy(check, position, chunk);
-          (check.hash ??= createHash('md5')).update(chunk.subarray(check.position - position));
-          check.position = position + chunk.length;
-        }
-        position += chunk.length;
-        if (blob !== undefined && isLast) {
-          if (check !== undefined && !this.#finish(blob, check)) {
-            await discard(blob);
-            const message = `the backing store sent other bytes than those with the MD5 ${blob.md5}`;
-            throw new MerganserError('BAD_CHECKSUM', message);
-          }
-          this.#leave(blob, check);
-          [blob, check] = [nextBlob, nextCheck];
-          nextBlob = rest.next().value;
-          nextCheck = this.#join(nextBlob);
-          position = 0;
-          yield chunk;
-        }
-      }
-    } finally {
-      this.#leave(blob, check);
-      this.#leave(nextBlob, nextCheck);
+  checkFor(blob: Blob, readsAllSlices: boolean, origin: BlobOrigin): SliceCheck | undefined {
+    const known = this.#comparisons.get(blob.id);
+    const crcs = blob.crcs ?? (known?.state === 'correct' ? known.crcs : undefined);
+    if (crcs !== undefined)
+      return async (index, bytes) => {
+        if (crcOf(sliceName(blob.id, index), bytes) !== crcs[index]) await this.#reject(blob, origin, false);
+        if (index === 0) this.#correct.add(bytes);
+      };
+    if (!readsAllSlices || this.#isImpossible(blob)) return undefined;
+    const comparison = known ?? { crcs: [], hashed: undefined, state: 'running' };
+    if (known === undefined) {
+      this.#makeRoom(sliceCount(blob));
+      this.#comparisons.set(blob.id, comparison);
     }
+    return (index, bytes) => this.#compare(blob, comparison, origin, index, bytes);
   }
 
-  /** Adds a reader to the check of a blob. Returns undefined if there is nothing to check. */
-  #join(blob: Blob | undefined): Check | undefined {
-    if (blob === undefined || this.isCorrect(blob)) return undefined;
-    let check = this.#running.get(blob.id);
-    if (check === undefined) {
-      check = { position: 0, readers: 0, copies: new Map(), isOutdated: false, isCorrect: undefined };
-      this.#running.set(blob.id, check);
+  #isImpossible({ id, md5, checksum }: Blob): boolean {
+    return (md5 ?? checksum) === undefined || this.#comparisons.get(id)?.state === 'impossible';
+  }
+
+  async #compare(blob: Blob, comparison: Comparison, origin: BlobOrigin, index: number, bytes: Buffer): Promise<void> {
+    const { crcs } = comparison;
+    const crc = crcOf(sliceName(blob.id, index), bytes);
+    if (index === crcs.length && comparison.state === 'running') {
+      crcs.push(crc);
+      comparison.hashed = this.#hash(blob, comparison, origin, bytes);
     }
-    check.readers++;
-    return check;
+    await comparison.hashed;
+    if (comparison.state === 'impossible') return;
+    // With two different copies of a slice, either can be the wrong one.
+    if (crc !== crcs[index] && comparison.state === 'running') comparison.state = 'damaged';
+    if (comparison.state === 'damaged') this.#forget(blob, comparison);
+    if (comparison.state === 'damaged' || crc !== crcs[index])
+      await this.#reject(blob, origin, comparison.state === 'damaged');
+    if (index === 0 && comparison.state === 'correct') this.#correct.add(bytes);
   }
 
-  #leave(blob: Blob | undefined, check: Check | undefined): void {
-    if (blob !== undefined && check !== undefined && --check.readers === 0) this.#end(blob.id, check);
-  }
-
-  /** Later readers begin another check. */
-  #end(id: string, check: Check): void {
-    if (this.#running.get(id) === check) this.#running.delete(id);
-  }
-
-  /** Called when a reader has reached the end of a blob. Returns whether the MD5 matches. */
-  #finish({ id, md5 }: Blob, check: Check): boolean {
-    if (check.isCorrect === undefined) {
-      check.isCorrect = check.hash?.digest('hex') === md5;
-      if (check.isCorrect && !check.isOutdated) this.noteCorrect(id);
-      this.#end(id, check);
+  /** Hashes the slice with the last CRC after the earlier ones. Ends the comparison if it is the last of the blob. */
+  async #hash(
+    blob: Blob,
+    comparison: Comparison,
+    { partSizes }: BlobOrigin,
+    bytes: Buffer,
+  ): Promise<ExpectedChecksum | undefined> {
+    const isLast = comparison.crcs.length === sliceCount(blob);
+    const expected = await (comparison.hashed ??
+      expectChecksum(blob, partSizes).catch(() => {
+        // A store that fails must not keep clients from cached bytes. The next reader asks it again.
+        this.#forget(blob, comparison);
+        return undefined;
+      }));
+    if (expected === undefined) {
+      comparison.state = 'impossible';
+      return undefined;
     }
-    return check.isCorrect;
+    await hashInTurns(expected, bytes);
+    if (!isLast) return expected;
+    const isMatch = await expected.matches();
+    if (comparison.state === 'running') comparison.state = isMatch ? 'correct' : 'damaged';
+    comparison.hashed = undefined;
+    return undefined;
   }
-}
 
-/** Outdates a check that has met another copy of the slice with these bytes. @param position theirs in the blob */
-function noteCopy(check: Check, position: number, { buffer, byteOffset }: Uint8Array): void {
-  const index = Math.floor(position / SLICE_BYTES);
-  const start = byteOffset - (position % SLICE_BYTES);
-  const known = check.copies.get(index);
-  if (known === undefined) check.copies.set(index, { buffer: new WeakRef(buffer), start });
-  else if (known.buffer.deref() !== buffer || known.start !== start) check.isOutdated = true;
+  /** Later readers begin another comparison. */
+  #forget({ id }: Blob, comparison: Comparison): void {
+    if (this.#comparisons.get(id) === comparison) this.#comparisons.delete(id);
+  }
+
+  async #reject({ id }: Blob, origin: BlobOrigin, mayRecordBeWrong: boolean): Promise<never> {
+    this.#makeRoom(1);
+    this.#damaged.add(id);
+    await origin.discard(mayRecordBeWrong);
+    throw new MerganserError(
+      'BAD_CHECKSUM',
+      'the backing store sent bytes that do not match the checksum of the object',
+    );
+  }
+
+  #makeRoom(slices: number): void {
+    this.#sliceCount += slices;
+    if (this.#sliceCount <= MAX_SLICES) return;
+    this.#comparisons.clear();
+    this.#damaged.clear();
+    this.#sliceCount = slices;
+  }
 }

@@ -2,9 +2,10 @@
  * Divides the body of a request into slices, and joins slices to a body. Both need memory for two or three slices,
  * whatever the length of the body.
  */
-import { createHash, type Hash } from 'node:crypto';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { createHash } from 'node:crypto';
 import type { MerganserError } from '../base/error.js';
+import type { SliceCheck } from './blob-checks.js';
+import { hashInTurns } from './expected-checksum.js';
 import { HeldSlices, countMemory } from './held-memory.js';
 import type { BodyOptions } from './object-store.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
@@ -15,9 +16,6 @@ import type { Upload } from './slow-uploads.js';
 export const CHUNK_BYTES: number = 64 << 10;
 /** The first buffer for a body of unknown length. */
 const FIRST_BYTES = 64 << 10;
-
-/** The most bytes that are hashed in one turn of the event loop. They take half a millisecond. */
-const HASHED_AT_ONCE = 256 << 10;
 
 /** Collects the bytes of one slice, in a buffer that grows, because chunks can be as short as a byte. */
 class SliceBuffer {
@@ -172,18 +170,11 @@ export async function storeBody(
   }
 }
 
-/** Hashes a slice in several turns of the event loop, so that the slice can be sent and written meanwhile. */
-async function hashInTurns(hash: Hash, bytes: Buffer): Promise<void> {
-  for (let at = 0; at < bytes.length; at += HASHED_AT_ONCE) {
-    if (bytes.length > HASHED_AT_ONCE) await nextTurn();
-    hash.update(bytes.subarray(at, at + HASHED_AT_ONCE));
-  }
-}
-
 /**
  * Joins the bytes from `start` to `end` of several blobs. The next slice is read while the reader uses the present one.
- * Errors: those of `read`, and the reason of the signal.
+ * Errors: those of `read` and of the checks, and the reason of the signal.
  * @param isInMemory whether the node keeps these very bytes in memory, also without a reader
+ * @param checkFor returns the check for the slices of a blob, if it has one
  */
 export async function* joinSlices(
   blobs: readonly Blob[],
@@ -192,6 +183,7 @@ export async function* joinSlices(
   signal: AbortSignal,
   read: (blob: Blob, index: number) => Promise<Buffer | ArrivingSlice>,
   isInMemory: (name: string, bytes: Buffer) => boolean,
+  checkFor?: (blob: Blob, readsAllSlices: boolean) => SliceCheck | undefined,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const parts = partsOf(blobs, start, end);
   const held = new HeldSlices(isInMemory);
@@ -203,24 +195,49 @@ export async function* joinSlices(
   const stopCounting = countMemory(signal, () => held.usedBytes);
   let next = parts.next().value;
   let reading = next && readPart(next);
+  let checked: { readonly blob: Blob; readonly check: SliceCheck | undefined } | undefined;
   try {
     while (next !== undefined && reading !== undefined) {
-      const { blob, index, from, to } = next;
+      const part = next;
+      const { blob, index } = part;
+      if (checked?.blob !== blob) checked = { blob, check: checkFor?.(blob, part.readsAllSlices) };
       const slice = await reading;
       signal.throwIfAborted();
       next = parts.next().value;
       reading = next && readPart(next);
       // Prevents an unhandled rejection. The next `await reading` reports the error, unless the reader ends before.
       reading?.catch(() => undefined);
-      if (slice instanceof ArrivingSlice)
-        for await (const bytes of slice.read(from, to, signal)) yield* inChunks(bytes);
-      else yield* inChunks(slice.subarray(from, to));
+      yield* chunksOf(slice, part, checked.check, signal);
       held.remove(sliceName(blob.id, index));
     }
   } finally {
     stopCounting();
     held.close();
   }
+}
+
+/**
+ * The bytes of a part, once their slice has passed its check. Only the reader of a whole slice that still arrives does
+ * not wait for that: it receives the bytes as they come, and the last ones after the check.
+ */
+async function* chunksOf(
+  slice: Buffer | ArrivingSlice,
+  { index, from, to }: SlicePart,
+  check: SliceCheck | undefined,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const isArriving = slice instanceof ArrivingSlice;
+  const bytes = isArriving ? slice.bytes : slice;
+  let at = from;
+  if (isArriving && (check === undefined || to - from === bytes.length))
+    for await (const arrived of slice.read(from, to, signal)) {
+      if (at + arrived.length === to) break;
+      at += arrived.length;
+      yield* inChunks(arrived);
+    }
+  else if (isArriving) await slice.waitUntilComplete(signal);
+  if (check !== undefined) await check(index, bytes);
+  yield* inChunks(bytes.subarray(at, to));
 }
 
 /** Many connections can send the same slice at a time. Each must hold only a small part of it. */
@@ -234,6 +251,8 @@ interface SlicePart {
   readonly index: number;
   readonly from: number;
   readonly to: number;
+  /** Whether the range has a part in each slice of the blob. */
+  readonly readsAllSlices: boolean;
 }
 
 /**
@@ -247,11 +266,12 @@ function* partsOf(blobs: readonly Blob[], start: number, end: number): Generator
     const endInBlob = Math.min(blob.size, end - blobStart);
     blobStart += blob.size;
     if (startInBlob >= endInBlob) continue;
+    const readsAllSlices = startInBlob < SLICE_BYTES && endInBlob > (sliceCount(blob) - 1) * SLICE_BYTES;
     for (let index = Math.floor(startInBlob / SLICE_BYTES); index < sliceCount(blob); index++) {
       const sliceStart = index * SLICE_BYTES;
       if (sliceStart >= endInBlob) break;
       const from = Math.max(0, startInBlob - sliceStart);
-      yield { blob, index, from, to: Math.min(SLICE_BYTES, endInBlob - sliceStart) };
+      yield { blob, index, from, to: Math.min(SLICE_BYTES, endInBlob - sliceStart), readsAllSlices };
     }
   }
   return undefined;

@@ -18,9 +18,10 @@ import type { Engine } from '../store/engine.js';
 import { BackedBucket, type BackedBucketOptions } from './backed-bucket.js';
 import { BackedCollections } from './backed-collections.js';
 import type { StoredObject } from './backing/whole-object.js';
-import { BlobChecks } from './blob-checks.js';
+import { BlobChecks, type BlobOrigin } from './blob-checks.js';
 import { CHUNK_BYTES, joinSlices, storeBody } from './body.js';
 import { ALONE, type Cluster, Copies } from './copies.js';
+import { CopyQueue } from './copy-queue.js';
 import { checkCondition } from './condition.js';
 import { type BlobSource, Fetches } from './fetches.js';
 import { Garbage } from './garbage.js';
@@ -51,7 +52,9 @@ import type { ArrivingSlice } from './slices/arriving-slice.js';
 import {
   type Blob,
   blobIdOf,
+  crcOf,
   isSliceName,
+  MAX_RECORDED_CRCS,
   newBlobId,
   seal,
   type Sealed,
@@ -125,8 +128,7 @@ export class Objects implements ObjectStore {
   readonly #checks = new BlobChecks();
   readonly #copies: Copies;
   readonly #backed: ReadonlyMap<string, BackedBucket>;
-  /** Resolves once this node has copied the blobs that it owns and lacks. */
-  #copying: Promise<void> = Promise.resolve();
+  readonly #copyQueue = new CopyQueue((blob) => this.#copy(blob));
   readonly #stopped = new AbortController();
   /** The other nodes that were up at the last call of `follow`. */
   #otherNames: readonly string[] = [];
@@ -135,8 +137,6 @@ export class Objects implements ObjectStore {
   #isHandingOver = false;
   /** The unfinished writes of `keepSlice`. */
   readonly #keeping = new Set<Promise<void>>();
-  /** The unfinished writes of `#receive`, by the name of the slice. */
-  readonly #receiving = new Map<string, Promise<void>>();
   /** The bodies that clients send now. */
   readonly #arriving = new Set<Upload>();
   /** By `BUCKET/KEY`: the blobs of the objects that have changed since the start, which a later record cannot tell. */
@@ -330,6 +330,7 @@ export class Objects implements ObjectStore {
     this.#stopped.abort();
     this.collections.stop();
     this.#fetches.close();
+    this.#copyQueue.clear();
     this.#copies.close();
   }
 
@@ -380,7 +381,7 @@ export class Objects implements ObjectStore {
     await this.#takeOver();
     for (const { name } of await this.#listBuckets()) await this.uploads.abortAbandoned(name);
     await this.uploads.deleteStrayParts();
-    await this.#copying;
+    await this.#copyQueue.attempted();
   }
 
   // Other nodes.
@@ -412,15 +413,15 @@ export class Objects implements ObjectStore {
     if (!this.#slices.hadRecord(name)) this.#slices.release(name);
   }
 
-  /** If this node is an owner of a blob, keeps its slices and copies the missing ones, one blob at a time. */
+  /** If this node is an owner of a blob, keeps its slices and copies the missing ones. */
   #keepIfOwner(blob: Blob): void {
     if (!this.#copies.isOwner(blob)) return;
     const lacking = sliceNamesOf(blob).filter((name) => !this.#slices.keep(name));
-    if (lacking.length > 0) this.#copying = this.#copying.then(() => this.#copy(blob, lacking)).catch(() => undefined);
+    if (lacking.length > 0) this.#copyQueue.add(blob);
   }
 
-  async #copy(blob: Blob, names: readonly string[]): Promise<void> {
-    for (const name of names) {
+  async #copy(blob: Blob): Promise<void> {
+    for (const name of sliceNamesOf(blob)) {
       // The slice may have arrived while earlier ones were copied.
       const isHere = this.#slices.keep(name);
       if (isHere) continue;
@@ -532,11 +533,17 @@ export class Objects implements ObjectStore {
     backed: BackedBucket | undefined,
     isCurrent: () => boolean,
   ): ObjectReader {
-    const { blobs, size } = record;
+    const { blobs } = record;
     // `readNow` serves only objects with a single blob.
-    const [firstSlice] = blobs.length === 1 ? blobs.map(({ id }) => sliceName(id, 0)) : [];
+    const only = blobs.length === 1 ? blobs[0] : undefined;
+    const firstSlice = only && sliceName(only.id, 0);
     const isBackedRecord = 'backedEtag' in record;
-    const isChecked = (): boolean => backed === undefined || blobs.every((blob) => this.#checks.isCorrect(blob));
+    const isCorrect = (bytes: Buffer): boolean => backed === undefined || this.#checks.isCorrect(only as Blob, bytes);
+    // Only bytes that may come from a backing store are verified here. The others have had their seal all the way.
+    const checkFor =
+      backed &&
+      ((blob: Blob, readsAllSlices: boolean) =>
+        this.#checks.checkFor(blob, readsAllSlices, this.#originOf(backed, key, record, blob)));
     const readSlice = (blob: Blob, index: number): Promise<Buffer | ArrivingSlice> =>
       // The source is looked up for each slice: the backing store can receive a change while a client reads it, and
       // the nodes may then evict its bytes.
@@ -550,30 +557,34 @@ export class Objects implements ObjectStore {
         backed === undefined && record.etag.includes('-')
           ? blobs.map((blob, i) => ({ size: blob.size, checksum: record.partChecksums?.[i] }))
           : undefined,
-      read: (start, end, signal) => {
-        const bytes = joinSlices(blobs, start, end, signal, readSlice, this.#isInMemory);
-        // Only bytes that may come from a backing store are compared with their MD5, which needs the whole object.
-        const isWhole = start === 0 && end >= size;
-        if (!isWhole || backed === undefined) return bytes;
-        for (const blob of blobs)
-          if (!sliceNamesOf(blob).every((name) => this.#slices.has(name))) this.#checks.noteMissing(blob);
-        if (isChecked()) return bytes;
-        return this.#checks.check(blobs, bytes, async (blob) => {
-          // A damaged blob is deleted only if the backing store has it. The backed record may be wrong too.
-          if (!isBackedRecord && backed.cache.sourceOfWritten(key, blob) === undefined) return;
-          backed.cache.forget(key, blob);
-          await this.#garbage.delete([blob]);
-        });
-      },
+      read: (start, end, signal) => joinSlices(blobs, start, end, signal, readSlice, this.#isInMemory, checkFor),
       readNow: (start, end) =>
-        firstSlice !== undefined && isChecked() ? this.#readMemory(firstSlice, start, end) : undefined,
+        firstSlice === undefined ? undefined : this.#readMemory(firstSlice, start, end, isCorrect),
     };
   }
 
-  /** The bytes of a small object, or of a small part of the first slice, if this node has them in memory. */
-  #readMemory(firstSlice: string, start: number, end: number): Buffer | undefined {
+  #originOf({ cache }: BackedBucket, key: string, record: ObjectRecord | BackedRecord, blob: Blob): BlobOrigin {
+    const isBackedRecord = 'backedEtag' in record;
+    return {
+      partSizes: async (count) => (isBackedRecord ? cache.partSizes(key, record, count) : undefined),
+      discard: async (mayRecordBeWrong) => {
+        // A damaged blob is deleted only if the backing store has it.
+        if (!isBackedRecord && cache.sourceOfWritten(key, blob) === undefined) return;
+        if (mayRecordBeWrong) cache.forget(key, blob);
+        await this.#garbage.delete([blob]);
+      },
+    };
+  }
+
+  /** The bytes of a small object, or of a small part of the first slice, if this node has a correct copy in memory. */
+  #readMemory(
+    firstSlice: string,
+    start: number,
+    end: number,
+    isCorrect: (bytes: Buffer) => boolean,
+  ): Buffer | undefined {
     const bytes = end - start > CHUNK_BYTES || end > SLICE_BYTES ? undefined : this.#slices.inMemory(firstSlice);
-    if (bytes === undefined) return undefined;
+    if (bytes === undefined || !isCorrect(bytes)) return undefined;
     this.#hits++;
     return end - start === bytes.length ? bytes : bytes.subarray(start, end);
   }
@@ -609,6 +620,7 @@ export class Objects implements ObjectStore {
     let source = findSource?.();
     const arriving = source && this.#fetches.join(blob, index);
     if (arriving !== undefined) return arriving;
+    if (source !== undefined && this.#checks.wasDamaged(blob)) return this.#fetches.slice(blob, index, source);
     const bytes = await this.#copies.read(blob, name, source === undefined ? 'all nodes' : 'owners in this region');
     if (bytes !== undefined) return bytes;
     // The backing store may have received the object meanwhile.
@@ -619,18 +631,9 @@ export class Objects implements ObjectStore {
     throw new MerganserError('OBJECT_UNAVAILABLE', `no reachable node has all bytes of the object with ${size}`);
   }
 
-  /**
-   * Caches a slice that has arrived for readers. A copy that this node has already stays: otherwise the memory and the
-   * disk could have different bytes, of which a check would see only one.
-   */
+  /** Caches a slice that has arrived for readers. A copy that this node has already stays. */
   async #receive(name: string, bytes: Buffer): Promise<void> {
-    const earlier = this.#receiving.get(name);
-    if (earlier !== undefined || this.#slices.has(name))
-      return Promise.resolve(earlier).finally(() => this.#checks.noteSecondCopy(name));
-    this.#checks.noteArrival(name, bytes);
-    const written = this.#slices.write(name, bytes, 'cached').finally(() => this.#receiving.delete(name));
-    this.#receiving.set(name, written);
-    return written;
+    if (!this.#slices.has(name)) await this.#slices.write(name, bytes, 'cached');
   }
 
   async list(bucket: string, options: ListOptions): Promise<ObjectPage> {
@@ -721,8 +724,10 @@ export class Objects implements ObjectStore {
     const blob = { id: newBlobId(), size: 0, node: this.#cluster.self };
     const endWrite = this.#garbage.beginWrite(blob.id);
     let areBytesUnsaved = false;
+    const crcs: number[] = [];
     const sink = {
       store: async (name: string, bytes: Buffer) => {
+        if (this.#backed.has(bucket)) crcs.push(crcOf(name, bytes));
         if (await this.#storeSlice(blob, name, bytes)) return;
         if (this.#backed.has(bucket)) areBytesUnsaved = this.#options.hasMembers();
         else await this.#copies.sendFurther(blob, name, bytes);
@@ -736,8 +741,8 @@ export class Objects implements ObjectStore {
     };
     try {
       const stored = await storeBody(blob, body, options, sink);
-      this.#checks.noteCorrect(stored.id);
-      return await writeRecord(stored, areBytesUnsaved);
+      const hasCrcs = crcs.length > 0 && crcs.length <= MAX_RECORDED_CRCS;
+      return await writeRecord(hasCrcs ? { ...stored, crcs } : stored, areBytesUnsaved);
     } finally {
       endWrite();
     }

@@ -20,14 +20,14 @@ import type {
   Uploads,
 } from './object-store.js';
 import type { ObjectRecord, PartRecord, Records, UploadRecord } from './records.js';
-import type { Blob, SentBlob } from './slices/slice.js';
+import { type Blob, MAX_RECORDED_CRCS, type SentBlob } from './slices/slice.js';
 import { etagOfParts } from './etag.js';
 import { Turn } from './turn.js';
 
 /** An upload that is not complete after this time is aborted, because its parts take room on the nodes. */
 const ABANDONED_MS = 7 * 86_400_000;
 /**
- * If an object has more parts than this, its record omits the checksum of each part, and which node received it.
+ * If an object has more parts than this, its record omits the checksums of each part, and which node received it.
  * Otherwise the record could exceed the size limit of a value. The hash of a blob then chooses all nodes that keep it
  * (copies.ts).
  */
@@ -159,12 +159,13 @@ export class PartUploads implements Uploads {
       return record;
     });
     const isDetailed = parts.length <= MAX_DETAILED_PARTS;
+    const hasRoomForCrcs = parts.reduce((sum, { blob }) => sum + (blob.crcs?.length ?? 0), 0) <= MAX_RECORDED_CRCS;
     const object = {
       size: parts.reduce((sum, { size }) => sum + size, 0),
       etag: etagOfParts(parts.map(({ etag }) => etag)),
       modified: this.#storage.now(),
       headers,
-      blobs: parts.map(({ blob }) => (isDetailed ? blob : withoutNode(blob))),
+      blobs: parts.map(({ blob }) => (isDetailed ? (hasRoomForCrcs ? blob : withoutCrcs(blob)) : withoutDetails(blob))),
       ...(isDetailed && partChecksums !== undefined && { partChecksums }),
     };
     const info = await this.#storage.writeObject(bucket, key, object, {
@@ -271,7 +272,11 @@ export class PartUploads implements Uploads {
   }
 }
 
-function withoutNode({ id, size, md5 }: Blob): Blob {
+function withoutCrcs({ id, size, md5, node }: Blob): Blob {
+  return { id, size, md5, ...(node !== undefined && { node }) };
+}
+
+function withoutDetails({ id, size, md5 }: Blob): Blob {
   return { id, size, md5 };
 }
 

@@ -1,19 +1,25 @@
 import { randomUUID } from 'node:crypto';
 import {
+  CompleteMultipartUploadCommand,
   CreateBucketCommand,
+  CreateMultipartUploadCommand,
   DeleteBucketCommand,
   DeleteObjectCommand,
   GetObjectCommand,
   PutObjectCommand,
+  UploadPartCommand,
 } from '@aws-sdk/client-s3';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
+import { readWhole } from '../../src/objects/backing/whole-object.js';
+import { ALONE } from '../../src/objects/copies.js';
 import { Fetches } from '../../src/objects/fetches.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
 import type { ArrivingSlice } from '../../src/objects/slices/arriving-slice.js';
-import { SLICE_BYTES } from '../../src/objects/slices/slice.js';
+import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
+import { Slices } from '../../src/objects/slices/slices.js';
 import { Engine } from '../../src/store/engine.js';
 import {
   bytesOf,
@@ -73,6 +79,36 @@ async function stored(key: string): Promise<Buffer | undefined> {
 
 async function storeElsewhere(key: string, bytes: Buffer): Promise<void> {
   await server.client.send(new PutObjectCommand({ Bucket: bucket, Key: key, Body: bytes, ContentType: 'text/plain' }));
+}
+
+async function storeInParts(key: string, parts: readonly Buffer[], ChecksumAlgorithm?: 'SHA256'): Promise<void> {
+  const target = { Bucket: bucket, Key: key, ...(ChecksumAlgorithm && { ChecksumAlgorithm }) };
+  const { UploadId } = await server.client.send(new CreateMultipartUploadCommand(target));
+  const Parts = [];
+  for (const [i, Body] of parts.entries()) {
+    const part = new UploadPartCommand({ ...target, UploadId, PartNumber: i + 1, Body });
+    const { ETag, ChecksumSHA256 } = await server.client.send(part);
+    Parts.push({ ETag, ChecksumSHA256, PartNumber: i + 1 });
+  }
+  await server.client.send(new CompleteMultipartUploadCommand({ ...target, UploadId, MultipartUpload: { Parts } }));
+}
+
+/** Makes the proxy change one byte at the beginning of each answer with bytes, or end that. */
+function damageAnswers(isOn = true): void {
+  proxy.change = (chunk, position) => {
+    if (isOn && position === 0) chunk[7] = chunk[7]! ^ 1;
+    return chunk;
+  };
+}
+
+/** Resolves once the node has cached an object that no reader has verified. */
+async function cacheUnread(objects: Objects, key: string): Promise<void> {
+  const received = vi.spyOn(Slices.prototype, 'write');
+  const reader = (await objects.open(bucket, key))!;
+  await vi.waitUntil(() => received.mock.results[0], { interval: 1, timeout: 60_000 });
+  await received.mock.results[0]!.value;
+  received.mockRestore();
+  expect(reader.readNow?.(0, reader.info.size)).toBeUndefined();
 }
 
 /** Resolves once S3 has all changes. */
@@ -138,7 +174,9 @@ describe('a bucket in front of S3', () => {
         return chunk;
       };
       const reader = (await objects.open(bucket, 'a'))!;
-      await readAll(reader.read(0, 100, never));
+      // A range of a single slice would be refused already.
+      if (size > SLICE_BYTES) await readAll(reader.read(0, 100, never));
+      else await vi.waitUntil(() => objects.status.bytesInMemory > 0, { interval: 1, timeout: 60_000 });
       proxy.change = (chunk) => chunk;
       expect(reader.readNow?.(0, size)).toBeUndefined();
       const readers = Array.from({ length: 5 }, () => read(objects, 'a'));
@@ -393,7 +431,7 @@ describe('a bucket in front of an S3 that misbehaves', () => {
     await readAll(reader.read(1, bytes.length, never));
     await read(objects, 'b');
     proxy.change = (chunk) => Buffer.alloc(chunk.length);
-    await readAll(reader.read(1, bytes.length, never));
+    await expect(readAll(reader.read(1, bytes.length, never))).rejects.toMatchObject({ code: 'BAD_CHECKSUM' });
     await readAll({ [Symbol.asyncIterator]: () => checking });
     await expect(read(objects, 'a').then(() => 'served')).rejects.toMatchObject({ code: 'BAD_CHECKSUM' });
   });
@@ -402,7 +440,7 @@ describe('a bucket in front of an S3 that misbehaves', () => {
     const storage = { folder: await testFolder(), memoryBytes: 1000 };
     await storeElsewhere('a', bytesOf(1000));
     proxy.change = (chunk) => Buffer.alloc(chunk.length);
-    await readAll((await (await backed(storage)).open(bucket, 'a'))!.read(1, 1000, never));
+    await cacheUnread(await backed(storage), 'a');
     proxy.change = (chunk) => chunk;
     // After a restart without its records, the node requests the object again.
     const objects = await backed(storage);
@@ -489,6 +527,93 @@ describe('a bucket in front of an S3 that misbehaves', () => {
       Metadata: { name: '=?UTF-8?B?Z3Jvw58=?=' },
       ContentDisposition: 'inline; filename=gro%C3%9F',
     });
+  });
+});
+
+describe('a wrong byte from S3', () => {
+  const refused = { code: 'BAD_CHECKSUM' };
+  const found = ['BAD_CHECKSUM', 'BAD_CHECKSUM', 'right'];
+  const parts = [bytesOf(5 << 20, 1), bytesOf((5 << 20) + 3, 2), bytesOf(99, 3)];
+
+  /** Reads a range twice up to its first byte while S3 damages it, and then again. Returns the three outcomes. */
+  async function readDamagedRange(objects: Objects, bytes: Buffer, start: number): Promise<unknown[]> {
+    const range = async () => (await objects.open(bucket, 'a', 'describe'))!.read(start, start + 50, never);
+    const firstByte = async (): Promise<string> => {
+      const chunks = (await range())[Symbol.asyncIterator]();
+      return chunks.next().then(
+        () => 'served',
+        ({ code }: MerganserError) => code,
+      );
+    };
+    damageAnswers();
+    const outcomes = [await firstByte(), await firstByte()];
+    damageAnswers(false);
+    return [...outcomes, (await readAll(await range())).equals(bytes.subarray(start, start + 50)) ? 'right' : 'wrong'];
+  }
+
+  it('is found in a range of an object with a single slice', async () => {
+    await storeElsewhere('a', bytesOf(1000));
+    expect(await readDamagedRange(await backed(), bytesOf(1000), 1)).toEqual(found);
+  });
+
+  it('is found in a range of an object that the node has verified and evicted', async () => {
+    const bytes = bytesOf(SLICE_BYTES + 100);
+    await storeElsewhere('a', bytes);
+    const objects = await backed({ memoryBytes: 1 });
+    await read(objects, 'a');
+    expect(await readDamagedRange(objects, bytes, SLICE_BYTES)).toEqual(found);
+  });
+
+  it('is found in a range of an object that another node has written in parts', async () => {
+    const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
+    const writer = await backed({ store, isWriteThrough: true });
+    const { id } = await writer.uploads.create(bucket, 'a', {});
+    for (const n of [1, 2]) await writer.uploads.putPart(bucket, id, n, inChunks(parts[n]!), plain);
+    await writer.uploads.complete(bucket, id, await writer.uploads.parts(bucket, id), {});
+    expect(await readDamagedRange(await backed({ store }), Buffer.concat(parts.slice(1)), SLICE_BYTES)).toEqual(found);
+  });
+
+  it.each([undefined, 'SHA256' as const])('is found in unequal parts with the checksum %s', async (algorithm) => {
+    await storeInParts('a', parts, algorithm);
+    const objects = await backed();
+    // Only the checksum remains for an object that S3 encrypts like this.
+    if (algorithm !== undefined) proxy.head = (headers) => (headers['x-amz-server-side-encryption'] = 'aws:kms');
+    damageAnswers();
+    await expect(read(objects, 'a').then(() => 'served')).rejects.toMatchObject(refused);
+    damageAnswers(false);
+    expect((await read(objects, 'a'))?.equals(Buffer.concat(parts))).toBe(true);
+  });
+
+  it('is found in an encrypted object by its checksum, also if the object is a document', async () => {
+    await storeElsewhere('a', bytesOf(1000));
+    proxy.head = (headers) => (headers['x-amz-server-side-encryption'] = 'aws:kms');
+    expect(await readDamagedRange(await backed(), bytesOf(1000), 1)).toEqual(found);
+    const backing = new S3Backing({ bucket, endpoint: proxy.endpoint, region: undefined });
+    expect((await readWhole(backing, 'a', 1000, never))?.bytes).toEqual(bytesOf(1000));
+    damageAnswers();
+    await expect(readWhole(backing, 'a', 1000, never)).rejects.toMatchObject(refused);
+  });
+
+  it('is not suspected if S3 does not tell the sizes of the parts, or fails to', async () => {
+    await storeInParts('a', parts.slice(1));
+    const faults: Proxy['head'][] = [
+      (headers) => delete headers['x-amz-mp-parts-count'],
+      (headers, { method }) => method === 'HEAD' && (headers['content-length'] = `${(5 << 20) + 102}`),
+      (headers, { method }) => method === 'HEAD' && delete headers.etag,
+    ];
+    for (proxy.head of faults) expect((await read(await backed(), 'a'))?.length).toBe((5 << 20) + 102);
+  });
+
+  it('is not read again from another node that has cached it', async () => {
+    await storeElsewhere('a', bytesOf(10));
+    const cluster = {
+      ...ALONE,
+      others: () => [{ name: 'b', isNear: true }],
+      read: async (_: string, name: string) => Buffer.concat(seal(name, bytesOf(10, 2))),
+    };
+    const reader = (await (await backed({ cluster })).open(bucket, 'a', 'describe'))!;
+    await expect(readAll(reader.read(0, 10, never))).rejects.toMatchObject(refused);
+    expect(await readAll(reader.read(0, 10, never))).toEqual(bytesOf(10));
   });
 });
 

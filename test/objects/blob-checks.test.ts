@@ -1,19 +1,25 @@
 import { expect, it } from 'vitest';
-import { BlobChecks } from '../../src/objects/blob-checks.js';
-import { sliceName } from '../../src/objects/slices/slice.js';
-import { bytesOf, md5, readAll } from './an-object-store.js';
+import { BlobChecks, type SliceCheck } from '../../src/objects/blob-checks.js';
+import { SLICE_BYTES } from '../../src/objects/slices/slice.js';
+import { bytesOf, md5 } from './an-object-store.js';
 
-it.each([
-  ['counts a blob as correct if its stored slice is', true],
-  ['checks a blob again if its stored slice is not', false],
-])('%s the copy that was read ahead', async (_, isSame) => {
+const origin = { partSizes: () => Promise.resolve(undefined), discard: () => Promise.resolve() };
+const id = '1'.repeat(32);
+
+it('counts only the copy of a slice as correct that has passed the check', async () => {
   const checks = new BlobChecks();
   const bytes = bytesOf(10);
-  const blobs = ['1', '2'].map((digit) => ({ id: digit.repeat(32), size: bytes.length, md5: md5(bytes) }));
-  async function* slices(): AsyncGenerator<Uint8Array, void, undefined> {
-    checks.noteArrival(sliceName(blobs[1]!.id, 0), isSame ? bytes : Buffer.alloc(bytes.length));
-    yield* [bytes, bytes];
-  }
-  await readAll(checks.check(blobs, slices(), () => Promise.resolve()));
-  expect(blobs.map((blob) => checks.isCorrect(blob))).toEqual([true, isSame]);
+  const blob = { id, size: bytes.length, md5: md5(bytes) };
+  await checks.checkFor(blob, true, origin)!(0, bytes);
+  expect([bytes, Buffer.alloc(10)].map((copy) => checks.isCorrect(blob, copy))).toEqual([true, false]);
+});
+
+it.each(['before', 'after'])('refuses another copy of a slice %s a faster reader has ended', async (moment) => {
+  const checks = new BlobChecks();
+  const [first, last] = [bytesOf(SLICE_BYTES), bytesOf(1)];
+  const blob = { id, size: SLICE_BYTES + 1, md5: md5(Buffer.concat([first, last])) };
+  const [fast, slow] = [1, 2].map(() => checks.checkFor(blob, true, origin)) as [SliceCheck, SliceCheck];
+  await fast(0, first);
+  if (moment === 'after') await fast(1, last);
+  await expect(slow(0, Buffer.alloc(SLICE_BYTES))).rejects.toMatchObject({ code: 'BAD_CHECKSUM' });
 });

@@ -283,15 +283,22 @@ describe('an object that is uploaded in parts', () => {
     expect(await uploads.parts('box', open.id)).toHaveLength(1);
   });
 
-  it.each([3500, 10_000])('can have %i parts, although the size of a record is limited', async (length) => {
+  it.each([
+    [3500, 2],
+    [3500, 1280],
+    [10_000, 2],
+  ])('can have %i parts with up to %i CRCs, although the size of a record is limited', async (length, crcCount) => {
     const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
     const objects = await objectStore({ store });
     const { id } = await objects.uploads.create('box', 'a', {});
     const numbers = Array.from({ length }, (_, i) => i + 1);
     const blob = { id: newBlobId(), size: 5 * 2 ** 30, md5: md5(bytesOf(1)), node: 'n'.repeat(MAX_NAME_BYTES) };
+    const crcsOf = (n: number): number[] => Array<number>(n > 1500 ? 1 : crcCount).fill(2 ** 32 - 1);
     const records = new Records(store);
     for (const n of numbers)
-      records.part('box', id, n).set({ size: blob.size, etag: blob.md5, modified: 0, headers: {}, blob });
+      records
+        .part('box', id, n)
+        .set({ size: blob.size, etag: blob.md5, modified: 0, headers: {}, blob: { ...blob, crcs: crcsOf(n) } });
     const parts = numbers.map((number) => ({ number, etag: blob.md5 }));
     const partChecksums = numbers.map(() => bytesOf(32).toString('base64'));
     expect((await objects.uploads.complete('box', id, parts, { partChecksums })).etag).toMatch(

@@ -5,23 +5,10 @@
  */
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
-import { Crc32, Crc32c, Crc64Nvme } from '@aws-sdk/checksums/crc';
+import { ALGORITHMS, type Checksum } from '../../objects/checksums.js';
 import type { Xml } from './xml.js';
 import { S3Error, type S3Code } from './s3-error.js';
 
-interface Checksum {
-  update(bytes: Uint8Array): unknown;
-  digest(): Uint8Array | Promise<Uint8Array>;
-}
-
-/** The algorithms of `x-amz-checksum-NAME`. */
-const ALGORITHMS: Readonly<Record<string, () => Checksum>> = {
-  crc32: () => new Crc32(),
-  crc32c: () => new Crc32c(),
-  crc64nvme: () => new Crc64Nvme(),
-  sha1: () => createHash('sha1'),
-  sha256: () => createHash('sha256'),
-};
 export const CHECKSUM_PREFIX = 'x-amz-checksum-';
 export const ALGORITHM_HEADER = 'x-amz-checksum-algorithm';
 export const TYPE_HEADER = 'x-amz-checksum-type';

@@ -7,10 +7,13 @@
  * Messages contain no credentials.
  */
 import type { Condition, ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
+import type { NamedChecksum } from '../slices/slice.js';
 
 export interface BackedInfo extends ObjectInfo {
   /** The MD5 of the bytes in hexadecimal, if the store knows it; the cluster then checks what it reads. */
   readonly md5?: string | undefined;
+  /** Another checksum, which the cluster uses if there is no MD5. A composite one needs `partSize`. */
+  readonly checksum?: NamedChecksum;
 }
 
 export interface BackedContent {
@@ -44,6 +47,11 @@ export interface BackingStore {
    * exist. Errors: VERSION_CHANGED if it has another ETag.
    */
   read(key: string, start: number, etag: string | undefined, signal: AbortSignal): Promise<BackedContent | undefined>;
+  /**
+   * The size of a part of the object with this ETag; undefined if the store does not tell it.
+   * @param number from 1
+   */
+  partSize?(key: string, etag: string, number: number, signal: AbortSignal): Promise<number | undefined>;
   /** Replaces an object as a whole. Returns its ETag. Errors: VERSION_CHANGED. */
   write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string>;
   /**

@@ -20,6 +20,9 @@ const MAX_ERROR_BYTES = 16 << 10;
 /** Without this header, a server or proxy may compress its answer (RFC 9110, section 12.5.3). */
 export const AS_STORED = { 'accept-encoding': 'identity' } as const;
 
+/** Without this header, S3 omits the checksum of an object. */
+export const WITH_CHECKSUM = { 'x-amz-checksum-mode': 'ENABLED' } as const;
+
 /** A request as the SDK has sent it. */
 export interface SentRequest {
   readonly protocol: string;
@@ -109,6 +112,7 @@ export class DirectReads {
     const bodyHash = UNSIGNED_PAYLOAD;
     const headers: Record<string, string> = {
       ...conditions,
+      ...WITH_CHECKSUM,
       host,
       'x-amz-content-sha256': bodyHash,
       'x-amz-date': time,

@@ -21,11 +21,13 @@ import { Agent, type IncomingHttpHeaders, type IncomingMessage } from 'node:http
 import { Agent as EncryptingAgent } from 'node:https';
 import { Readable } from 'node:stream';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
+import { ALGORITHMS } from '../checksums.js';
 import { etagOfParts } from '../etag.js';
 import { compareNames, isCommonPrefix } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
+import type { NamedChecksum } from '../slices/slice.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
-import { AS_STORED, DirectReads, type ReadConditions, type SentRequest } from './direct-reads.js';
+import { AS_STORED, DirectReads, type ReadConditions, type SentRequest, WITH_CHECKSUM } from './direct-reads.js';
 import { UnreadableObjectError } from './failure.js';
 import { UNSIGNED_PAYLOAD } from './signing.js';
 
@@ -57,6 +59,9 @@ const MAX_BUFFERED_BYTES = 4 << 20;
 const SILENCE_MS = 30_000;
 const NOT_ASCII = /[^\t -~]/g;
 const MD5 = /^[0-9a-f]{32}$/;
+/** The ETag of an object with 2 to 10,000 parts. Some servers end an ETag with `-1` to show that it is no MD5. */
+const ETAG_OF_PARTS = /^([0-9a-f]{32})-([2-9]|[1-9]\d{1,3}|10000)$/;
+const CHECKSUM = /^[\w+/]+={0,2}(?:-(?:[1-9]\d{0,3}|10000))?$/;
 /** Two slashes, a control character, or dots and spaces alone between slashes. */
 const UNUSUAL_KEY = /\/\/|\p{Cc}|(?:^|\/)[\s.]+(?:\/|$)/u;
 /** Servers that keep objects in files accept no longer text between two slashes. */
@@ -141,12 +146,16 @@ export class S3Backing implements BackingStore {
       { step: 'deserialize', priority: 'high' },
     );
     this.#client.middlewareStack.add(
-      (next) => (args) => {
-        const { headers } = args.request as { readonly headers: Record<string, string> };
-        // The signature covers the MD5, and S3 compares the body with it. So the SDK need not hash the body again.
-        if ('content-md5' in headers) headers['x-amz-content-sha256'] = UNSIGNED_PAYLOAD;
-        return next(args);
-      },
+      (next, { commandName }) =>
+        (args) => {
+          const { headers } = args.request as { readonly headers: Record<string, string> };
+          // The signature covers the MD5, and S3 compares the body with it. So the SDK need not hash the body again.
+          if ('content-md5' in headers) headers['x-amz-content-sha256'] = UNSIGNED_PAYLOAD;
+          // With its own parameter for this, the SDK would compute the checksum too.
+          if (commandName === 'GetObjectCommand' || commandName === 'HeadObjectCommand')
+            Object.assign(headers, WITH_CHECKSUM);
+          return next(args);
+        },
       { step: 'build' },
     );
     this.#directReads = new DirectReads(this.#client, connections);
@@ -233,6 +242,22 @@ export class S3Backing implements BackingStore {
     if (answer === undefined) return 'missing';
     this.#directReads.noteRead(target.Key, (answer as unknown as Exchanged).request);
     return answer.Body as IncomingMessage;
+  }
+
+  async partSize(key: string, etag: string, PartNumber: number, signal: AbortSignal): Promise<number | undefined> {
+    const request = new HeadObjectCommand({ ...this.#target(key), PartNumber });
+    try {
+      const answer = await this.#client.send(request, { abortSignal: signal });
+      // A server that ignores the number describes the whole object, without the count.
+      if (answer.PartsCount === undefined) return undefined;
+      if (etagOf(answer) !== etag) throw versionChanged();
+      return answer.ContentLength;
+    } catch (error) {
+      // Other servers refuse the parameter, or keep gaps between the numbers of the parts.
+      const status = (error as S3ServiceException).$metadata?.httpStatusCode;
+      if (status === 400 || status === 416 || status === 501) return undefined;
+      throw error;
+    }
   }
 
   async write(key: string, parts: readonly BackedPart[], write: BackedWrite): Promise<string> {
@@ -388,18 +413,36 @@ function infoOf(key: string, answer: IncomingHttpHeaders, start: number): Backed
   for (const name of Object.keys(answer))
     if (Object.hasOwn(PARAMETERS, name) || name.startsWith(METADATA_PREFIX)) headers[name] = String(answer[name]);
   const etag = etagOf({ ETag: answer.etag });
-  // The ETag of an object that S3 encrypts with a key of the user is no MD5.
-  const hasUserKey =
-    String(answer['x-amz-server-side-encryption']).startsWith('aws:kms') ||
-    answer['x-amz-server-side-encryption-customer-algorithm'] !== undefined;
+  const size = start + Number(length);
   return {
     key,
-    size: start + Number(length),
+    size,
     etag,
     modified: Date.parse(modified) || 0,
     headers,
-    ...(MD5.test(etag) && !hasUserKey && { md5: etag }),
+    ...checksumIn(answer, etag, start),
   };
+}
+
+/** The checksum of an object that is cheapest to verify. */
+function checksumIn(answer: IncomingHttpHeaders, etag: string, start: number): Pick<BackedInfo, 'md5' | 'checksum'> {
+  // The ETag has nothing to do with MD5 if S3 encrypts the object with a key of the user, and in S3 Express.
+  const isOpaque =
+    String(answer['x-amz-server-side-encryption']).startsWith('aws:kms') ||
+    answer['x-amz-server-side-encryption-customer-algorithm'] !== undefined ||
+    answer['x-amz-storage-class'] === 'EXPRESS_ONEZONE';
+  if (MD5.test(etag) && !isOpaque) return { md5: etag };
+  // The answer with a range can have the checksum of a part.
+  if (start > 0) return {};
+  for (const algorithm of Object.keys(ALGORITHMS) as NamedChecksum['algorithm'][]) {
+    const value = String(answer[`x-amz-checksum-${algorithm}`] ?? '');
+    // Some servers omit the number of parts from a composite checksum.
+    const isClear = value.includes('-') || !etag.includes('-') || answer['x-amz-checksum-type'] === 'FULL_OBJECT';
+    if (CHECKSUM.test(value) && isClear) return { checksum: { algorithm, value } };
+  }
+  const [, md5, count] = ETAG_OF_PARTS.exec(etag) ?? [];
+  if (md5 === undefined || isOpaque) return {};
+  return { checksum: { algorithm: 'md5', value: `${Buffer.from(md5, 'hex').toString('base64')}-${count}` } };
 }
 
 function conditionOf({ ifMatch, ifNoneMatch }: BackedWrite): { IfMatch?: string; IfNoneMatch?: string } {

@@ -1,10 +1,11 @@
 /** Reads a small object of a backing store into memory, and verifies it. */
-import { createHash } from 'node:crypto';
 import { onAbort } from '../../base/abort.js';
 import { MerganserError } from '../../base/error.js';
+import { expectChecksum } from '../expected-checksum.js';
 import type { StoredHeaders } from '../object-store.js';
 import type { BackingStore } from './backing-store.js';
 import { describeFailure } from './failure.js';
+import { readPartSizes } from './part-sizes.js';
 
 export interface StoredObject {
   readonly bytes: Buffer;
@@ -23,7 +24,7 @@ export async function readWhole(
   try {
     const content = await backing.read(key, 0, undefined, request.signal);
     if (content === undefined) return undefined;
-    const { size, md5, headers } = content.info;
+    const { size, etag, headers } = content.info;
     if (size > maxBytes)
       throw new MerganserError('VALUE_TOO_LARGE', `the object ${key} has more than ${maxBytes} bytes`);
     const chunks: Uint8Array[] = [];
@@ -35,7 +36,9 @@ export async function readWhole(
       chunks.push(new Uint8Array(chunk));
     }
     const bytes = Buffer.concat(chunks);
-    if (length !== size || (md5 !== undefined && createHash('md5').update(bytes).digest('hex') !== md5))
+    const expected = await expectChecksum(content.info, (count) => readPartSizes(backing, key, etag, count, signal));
+    expected?.update(bytes);
+    if (length !== size || (await expected?.matches()) === false)
       throw new MerganserError('BAD_CHECKSUM', `the backing store sent other bytes than those of ${key}; try again`);
     return { bytes, headers };
   } catch (error) {

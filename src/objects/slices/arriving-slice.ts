@@ -63,6 +63,11 @@ export class ArrivingSlice {
     }
   }
 
+  /** Resolves when all bytes have arrived. Errors: as for `read`. */
+  async waitUntilComplete(signal: AbortSignal): Promise<void> {
+    await this.read(this.bytes.length - 1, this.bytes.length, signal).next();
+  }
+
   /** Resolves when further bytes can be seen, the slice has failed, or the signal is aborted. */
   async #waitForChange(signal: AbortSignal): Promise<void> {
     let removeAbortListener: (() => void) | undefined;

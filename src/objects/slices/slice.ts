@@ -25,11 +25,22 @@ const MAX_BLOB_BYTES: number = 5 * 2 ** 40;
  */
 export type Retention = 'cached' | 'kept' | 'durable';
 
+/** A checksum as S3 names it in a header `x-amz-checksum-ALGORITHM` (checksums.ts). */
+export interface NamedChecksum {
+  readonly algorithm: 'crc32' | 'crc32c' | 'crc64nvme' | 'md5' | 'sha1' | 'sha256';
+  /** In Base64. That of a composite checksum ends with `-` and the number of parts. */
+  readonly value: string;
+}
+
 export interface Blob {
   readonly id: string;
   readonly size: number;
   /** In hexadecimal; undefined if it is unknown, because another program has written the object. */
   readonly md5?: string | undefined;
+  /** The checksum that a backing store has named, if it knows no MD5. */
+  readonly checksum?: NamedChecksum;
+  /** The result of `crcOf` for each slice, if the blob was written to a bucket with a backing store. */
+  readonly crcs?: readonly number[];
   /** The node that received the blob; undefined if another program wrote the object, or it has thousands of parts. */
   readonly node?: string;
 }
@@ -39,6 +50,9 @@ export interface SentBlob extends Blob {
   readonly md5: string;
   readonly node: string;
 }
+
+/** The most CRCs in a record, whose size is limited. They cover an object of about 20 GB. */
+export const MAX_RECORDED_CRCS = 5000;
 
 export function newBlobId(): string {
   // Unlike `randomBytes`, this takes its bytes from a pool.
@@ -52,11 +66,6 @@ export function sliceName(blobId: string, index: number): string {
 /** The id of the blob to which a slice belongs. */
 export function blobIdOf(name: string): string {
   return name.slice(0, name.indexOf('.'));
-}
-
-/** The position of a slice in its blob, from 0. */
-export function sliceIndexOf(name: string): number {
-  return Number(name.slice(name.indexOf('.') + 1));
 }
 
 export function sliceCount({ size }: Blob): number {
@@ -90,12 +99,17 @@ const knownCrcs = new WeakMap<Uint8Array, { readonly name: string; readonly crc:
 const LONG_SLICE_BYTES = 64 << 10;
 
 /** @param bytes must not change afterwards */
-export function checksumOf(name: string, bytes: Uint8Array): Buffer {
+export function crcOf(name: string, bytes: Uint8Array): number {
   const known = knownCrcs.get(bytes);
   const crc = known?.name === name ? known.crc : crc32(bytes, crc32(name));
   if (bytes.length >= LONG_SLICE_BYTES) knownCrcs.set(bytes, { name, crc });
+  return crc;
+}
+
+/** The result of `crcOf`, as it follows the bytes of a sealed slice. */
+export function checksumOf(name: string, bytes: Uint8Array): Buffer {
   const checksum = Buffer.allocUnsafe(CHECKSUM_BYTES);
-  checksum.writeUInt32LE(crc);
+  checksum.writeUInt32LE(crcOf(name, bytes));
   return checksum;
 }
 

@@ -1,0 +1,44 @@
+/**
+ * Asks a backing store for the sizes of the parts in which an object was uploaded. A composite checksum needs them
+ * (checksums.ts), and they need not be equal.
+ *
+ * Cost: one request for each part.
+ */
+import { setMaxListeners } from 'node:events';
+import { onAbort } from '../../base/abort.js';
+import type { BackingStore } from './backing-store.js';
+
+const REQUESTS_AT_ONCE = 16;
+/** How long a group of requests may take. A reader waits meanwhile, even if the node has all bytes. */
+const TIMEOUT_MS = 5_000;
+
+/** Undefined if the store does not tell the sizes. Throws if it fails, or is too slow. */
+export async function readPartSizes(
+  backing: BackingStore,
+  key: string,
+  etag: string,
+  count: number,
+  signal: AbortSignal,
+): Promise<number[] | undefined> {
+  const requests = new AbortController();
+  setMaxListeners(0, requests.signal);
+  const removeAbortListener = onAbort(signal, () => requests.abort());
+  const timer = setTimeout(() => requests.abort(), TIMEOUT_MS);
+  const sizes: number[] = [];
+  try {
+    while (sizes.length < count) {
+      const group = Array.from({ length: Math.min(REQUESTS_AT_ONCE, count - sizes.length) }, async (_, i) =>
+        backing.partSize?.(key, etag, sizes.length + i + 1, requests.signal),
+      );
+      const answers = await Promise.all(group);
+      timer.refresh();
+      if (!answers.every((size) => size !== undefined)) return undefined;
+      sizes.push(...answers);
+    }
+    return sizes;
+  } finally {
+    clearTimeout(timer);
+    removeAbortListener();
+    requests.abort();
+  }
+}
