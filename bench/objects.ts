@@ -5,13 +5,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createCipheriv } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { CreateBucketCommand, GetObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
-import { DelayedLink, type NodeStatus } from 'merganser';
+import { DelayedLink } from 'merganser';
 import { freePort } from '../src/testing/real/free-port.js';
 import type { RegionProcess } from '../src/testing/real/region-process.js';
 import { type S3Server, startS3InNewFolder } from '../test/objects/minio.js';
@@ -19,7 +18,7 @@ import { startProxy } from '../test/objects/proxy.js';
 import { cpuMs } from './cpu.js';
 import { type Benchmark, type Figure, median } from './figure.js';
 import { HTTP_ROUNDS, measure, WARM_UP_ROUNDS } from './http.js';
-import { startRegion } from './peer.js';
+import { memoryMb, startRegion, statusOf } from './peer.js';
 
 const MB = 1_000_000;
 const LARGE_BYTES = 100 * MB;
@@ -98,16 +97,6 @@ function download(url: string, bytes: number): Promise<void> {
       .on('close', () => (left <= 0 ? resolve() : reject(new Error(`${url} ended ${left} bytes early`))));
     socket.write(`GET ${pathname} HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
   });
-}
-
-/** The memory of a process: now, or at its highest. */
-function memoryMb({ pid }: RegionProcess, kind: 'VmRSS' | 'VmHWM'): number {
-  const [, kilobytes] = new RegExp(`${kind}:\\s+(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? [];
-  return Math.round((Number(kilobytes) * 1024) / MB);
-}
-
-async function statusOf({ url }: RegionProcess): Promise<NodeStatus> {
-  return (await (await fetch(`${url}/status`)).json()) as NodeStatus;
 }
 
 async function store(node: RegionProcess, bytes: Buffer): Promise<string> {

@@ -1,6 +1,7 @@
 /** A peer in a separate process, and a node in this process that is linked to it. */
+import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { createNode, type MerganserNode, type PeerStatus } from 'merganser';
+import { createNode, type MerganserNode, type NodeStatus, type PeerStatus } from 'merganser';
 import { freePort } from '../src/testing/real/free-port.js';
 import { RegionProcess } from '../src/testing/real/region-process.js';
 
@@ -25,6 +26,16 @@ export async function startRegion(
   process.once('exit', () => peer.abandon());
   await peer.start();
   return peer;
+}
+
+/** The memory of a process: now, or at its highest. */
+export function memoryMb({ pid }: Pick<RegionProcess, 'pid'>, kind: 'VmRSS' | 'VmHWM'): number {
+  const [, kilobytes] = new RegExp(`${kind}:\\s+(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? [];
+  return Math.round((Number(kilobytes) * 1024) / 1e6);
+}
+
+export async function statusOf({ url }: RegionProcess): Promise<NodeStatus> {
+  return (await (await fetch(`${url}/status`)).json()) as NodeStatus;
 }
 
 export async function linkedNodes(): Promise<Linked> {

@@ -14,6 +14,8 @@ interface Entry {
   readonly summary: string;
   /** Loads the benchmark only when it runs, so that its imports do not affect others. */
   readonly load: () => Promise<Benchmark>;
+  /** Set if the benchmark runs only when it is named. */
+  readonly isLong?: true;
 }
 
 const BENCHMARKS: Readonly<Record<string, Entry>> = {
@@ -56,6 +58,11 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
   objects: {
     summary: 'objects in memory, from an S3 server 50 ms away, and written to two nodes (needs minio)',
     load: async () => (await import('./objects.js')).objects,
+  },
+  'small-objects': {
+    summary: 'a million small objects on two nodes: memory, pauses, a restart (only if named)',
+    load: async () => (await import('./small-objects.js')).smallObjects,
+    isLong: true,
   },
   fairness: {
     summary: 'how long a client waits while another reads and clears large data',
@@ -136,7 +143,7 @@ const OPTIONS = {
 } as const;
 const HELP = `npm run bench [-- NAME…] [options]
 
-Prints results with those of competitors and targets. Without names it runs everything, which takes about a quarter of an hour.
+Prints results with those of competitors and targets. Without names it runs all but small-objects, which takes about a quarter of an hour.
 
 ${Object.entries(BENCHMARKS)
   .map(([name, { summary }]) => `  ${name.padEnd(13)} ${summary}`)
@@ -144,8 +151,8 @@ ${Object.entries(BENCHMARKS)
 
 options
   --json        print the results as JSON (with npm run --silent)
-  --large       cost: also with ten million keys; objects: all readers read the whole object
-  --keys=N      heal, durability, checkpoint: number of keys
+  --large       cost: also with ten million keys; objects: all readers read the whole object; small-objects: on disk
+  --keys=N      heal, durability, checkpoint, small-objects: number of keys
   -h, --help    print this help`;
 const LOOK_MS = 500;
 /** If less of the machine is idle, other processes distort the times. */
@@ -232,7 +239,8 @@ async function main(words: readonly string[]): Promise<void> {
       ...(values.large ? ['--large'] : []),
       ...(values.keys === undefined ? [] : [`--keys=${values.keys}`]),
     ];
-    await measure(names.length > 0 ? names : Object.keys(BENCHMARKS), values.json, passedOn);
+    const usual = Object.keys(BENCHMARKS).filter((name) => BENCHMARKS[name]?.isLong !== true);
+    await measure(names.length > 0 ? names : usual, values.json, passedOn);
   }
 }
 
