@@ -108,12 +108,7 @@ export class BlobChecks {
     bytes: Buffer,
   ): Promise<ExpectedChecksum | undefined> {
     const isLast = comparison.crcs.length === sliceCount(blob);
-    const expected = await (comparison.hashed ??
-      expectChecksum(blob, partSizes).catch(() => {
-        // A store that fails must not keep clients from cached bytes. The next reader asks it again.
-        this.#forget(blob, comparison);
-        return undefined;
-      }));
+    const expected = await (comparison.hashed ?? expectChecksum(blob, partSizes));
     if (expected === undefined) {
       comparison.state = 'impossible';
       return undefined;

@@ -17,7 +17,7 @@ export interface ExpectedChecksum {
   matches(): Promise<boolean>;
 }
 
-/** Undefined if there is no checksum, or it cannot be computed. Errors: those of `partSizes`. */
+/** Undefined if there is no checksum, or it cannot be computed. */
 export async function expectChecksum(
   { size, md5, checksum }: Pick<Blob, 'size' | 'md5' | 'checksum'>,
   partSizes: PartSizes,
@@ -29,9 +29,10 @@ export async function expectChecksum(
   if (create === undefined) return undefined;
   const [value = '', count] = checksum.value.split('-');
   if (count === undefined) return expecting(create(), value, 'base64');
-  const sizes = await partSizes(Number(count));
-  // A server that ignores the number of a part gives each one the size of the object.
-  if (sizes === undefined || (size > 0 && sizes.length > 1 && sizes.every((one) => one === size))) return undefined;
+  // A store that fails must not keep clients from bytes that have arrived.
+  const sizes = await partSizes(Number(count)).catch(() => undefined);
+  // A server may ignore the number of a part, or name the sizes in which it stores the parts.
+  if (sizes?.reduce((sum, one) => sum + one, 0) !== size) return undefined;
   return expecting(new CompositeChecksum(create, sizes), value, 'base64');
 }
 

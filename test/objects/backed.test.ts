@@ -600,8 +600,20 @@ describe('a wrong byte from S3', () => {
       (headers) => delete headers['x-amz-mp-parts-count'],
       (headers, { method }) => method === 'HEAD' && (headers['content-length'] = `${(5 << 20) + 102}`),
       (headers, { method }) => method === 'HEAD' && delete headers.etag,
+      (headers) => 'x-amz-mp-parts-count' in headers && (headers['content-length'] = '77'),
     ];
     for (proxy.head of faults) expect((await read(await backed(), 'a'))?.length).toBe((5 << 20) + 102);
+  });
+
+  it.each([
+    ['an unknown server', 'other', 2, false],
+    ['a known server, with too many parts', 'AmazonS3', 257, false],
+    ['a known server', 'AmazonS3', 2, true],
+  ])('is sought by the ETag of parts from %s (%s, %i): %s', async (_, name, count, isSought) => {
+    await storeElsewhere('a', bytesOf(1000));
+    proxy.head = (headers) => Object.assign(headers, { server: name, etag: `"${'0'.repeat(32)}-${count}"` });
+    expect(await read(await backed(), 'a')).toEqual(bytesOf(1000));
+    expect(proxy.requests.some((request) => request.startsWith('HEAD'))).toBe(isSought);
   });
 
   it('is not read again from another node that has cached it', async () => {

@@ -9,10 +9,11 @@ import { onAbort } from '../../base/abort.js';
 import type { BackingStore } from './backing-store.js';
 
 const REQUESTS_AT_ONCE = 16;
-/** How long a group of requests may take. A reader waits meanwhile, even if the node has all bytes. */
+/** A reader waits for all requests, even if the node has all bytes. So their number and their total time are limited. */
+const MAX_PARTS = 256;
 const TIMEOUT_MS = 5_000;
 
-/** Undefined if the store does not tell the sizes. Throws if it fails, or is too slow. */
+/** Undefined if the store does not tell the sizes, or if there are too many parts. Throws if it fails, or is too slow. */
 export async function readPartSizes(
   backing: BackingStore,
   key: string,
@@ -20,6 +21,7 @@ export async function readPartSizes(
   count: number,
   signal: AbortSignal,
 ): Promise<number[] | undefined> {
+  if (count > MAX_PARTS) return undefined;
   const requests = new AbortController();
   setMaxListeners(0, requests.signal);
   const removeAbortListener = onAbort(signal, () => requests.abort());
@@ -31,7 +33,6 @@ export async function readPartSizes(
         backing.partSize?.(key, etag, sizes.length + i + 1, requests.signal),
       );
       const answers = await Promise.all(group);
-      timer.refresh();
       if (!answers.every((size) => size !== undefined)) return undefined;
       sizes.push(...answers);
     }

@@ -441,7 +441,9 @@ function checksumIn(answer: IncomingHttpHeaders, etag: string, start: number): P
     if (CHECKSUM.test(value) && isClear) return { checksum: { algorithm, value } };
   }
   const [, md5, count] = ETAG_OF_PARTS.exec(etag) ?? [];
-  if (md5 === undefined || isOpaque) return {};
+  // Other servers compute such an ETag differently, so correct objects would count as damaged.
+  const isPlainMinio = answer['server'] === 'MinIO' && answer['x-amz-server-side-encryption'] === undefined;
+  if (md5 === undefined || isOpaque || !(answer['server'] === 'AmazonS3' || isPlainMinio)) return {};
   return { checksum: { algorithm: 'md5', value: `${Buffer.from(md5, 'hex').toString('base64')}-${count}` } };
 }
 
