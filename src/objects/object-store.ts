@@ -192,3 +192,10 @@ export interface ObjectStore {
   deleteIf(bucket: string, key: string, holds: (present: ObjectInfo) => boolean): Promise<'unsupported' | undefined>;
   list(bucket: string, options: ListOptions): Promise<ObjectPage>;
 }
+
+/** A checksum as S3 names it in a header `x-amz-checksum-ALGORITHM` (checksums.ts). */
+export interface NamedChecksum {
+  readonly algorithm: 'crc32' | 'crc32c' | 'crc64nvme' | 'md5' | 'sha1' | 'sha256';
+  /** In Base64. That of a composite checksum ends with `-` and the number of parts. */
+  readonly value: string;
+}

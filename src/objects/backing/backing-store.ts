@@ -6,8 +6,7 @@
  * Every method can throw an error of the network or the store, which the caller reports and, for writes, tries again.
  * Messages contain no credentials.
  */
-import type { Condition, ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
-import type { NamedChecksum } from '../slices/slice.js';
+import type { Condition, ListOptions, NamedChecksum, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 
 export interface BackedInfo extends ObjectInfo {
   /** The MD5 of the bytes in hexadecimal, if the store knows it; the cluster then checks what it reads. */

@@ -9,6 +9,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import type { NamedChecksum } from '../object-store.js';
 
 export const SLICE_BYTES: number = 4 << 20;
 export const CHECKSUM_BYTES = 4;
@@ -24,13 +25,6 @@ const MAX_BLOB_BYTES: number = 5 * 2 ** 40;
  *   durable   it is kept, and survives a loss of power if the node has a disk
  */
 export type Retention = 'cached' | 'kept' | 'durable';
-
-/** A checksum as S3 names it in a header `x-amz-checksum-ALGORITHM` (checksums.ts). */
-export interface NamedChecksum {
-  readonly algorithm: 'crc32' | 'crc32c' | 'crc64nvme' | 'md5' | 'sha1' | 'sha256';
-  /** In Base64. That of a composite checksum ends with `-` and the number of parts. */
-  readonly value: string;
-}
 
 export interface Blob {
   readonly id: string;
