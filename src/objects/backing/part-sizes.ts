@@ -1,5 +1,5 @@
 /**
- * Asks a backing store for the sizes of the parts in which an object was uploaded. A composite checksum needs them
+ * Requests from a backing store the sizes of the parts in which an object was uploaded. A composite checksum needs them
  * (checksums.ts), and they need not be equal.
  *
  * Cost: one request for each part.
@@ -13,7 +13,7 @@ const REQUESTS_AT_ONCE = 16;
 const MAX_PARTS = 256;
 const TIMEOUT_MS = 5_000;
 
-/** Undefined if the store does not tell the sizes, or if there are too many parts. Throws if it fails, or is too slow. */
+/** Undefined if the store does not report the sizes, or if there are too many parts. Throws if it fails, or is too slow. */
 export async function readPartSizes(
   backing: BackingStore,
   key: string,
