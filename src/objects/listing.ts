@@ -5,6 +5,7 @@
  *
  * Cost: proportional to the page, however many keys are joined, because the listing skips to the end of such keys.
  */
+import { compareStrings } from '../base/text-order.js';
 import { setImmediate } from 'node:timers/promises';
 import { MAX_KEY_BYTES } from '../base/limits.js';
 import type { ListOptions, ObjectInfo, ObjectPage } from './object-store.js';
@@ -70,7 +71,7 @@ export function isCommonPrefix(name: string, prefix: string, delimiter: string):
 /** Merges the pages that two sources returned for the same options. If both have an object, that of `first` wins. */
 export function mergePages(first: ObjectPage, second: ObjectPage, limit: number): ObjectPage {
   // Beyond the page that ends first, names may be missing, so the merged page ends there at the latest.
-  const [end] = [first.next, second.next].filter((next) => next !== undefined).sort(compareNames);
+  const [end] = [first.next, second.next].filter((next) => next !== undefined).sort(compareStrings);
   // The value of a common prefix is undefined.
   const merged = new Map<string, ObjectInfo | undefined>();
   for (const { objects, prefixes } of [second, first]) {
@@ -78,8 +79,8 @@ export function mergePages(first: ObjectPage, second: ObjectPage, limit: number)
     for (const info of objects) merged.set(info.key, info);
   }
   const names = [...merged.keys()]
-    .filter((name) => end === undefined || compareNames(name, end) <= 0)
-    .sort(compareNames);
+    .filter((name) => end === undefined || compareStrings(name, end) <= 0)
+    .sort(compareStrings);
   const next = names.length > limit ? names[limit - 1] : end;
   const page = names.slice(0, limit);
   return {
@@ -87,19 +88,4 @@ export function mergePages(first: ObjectPage, second: ObjectPage, limit: number)
     prefixes: page.filter((name) => merged.get(name) === undefined),
     ...(next !== undefined && { next }),
   };
-}
-
-/** Compares names by their UTF-8 bytes. */
-export function compareNames(a: string, b: string): number {
-  const length = Math.min(a.length, b.length);
-  for (let i = 0; i < length; i++) {
-    const [unitA, unitB] = [a.charCodeAt(i), b.charCodeAt(i)];
-    if (unitA !== unitB) return rankOf(unitA) - rankOf(unitB);
-  }
-  return a.length - b.length;
-}
-
-/** In UTF-8, the characters that need two surrogates in UTF-16 follow all others. */
-function rankOf(unit: number): number {
-  return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit;
 }

@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { listKeys } from '../../src/objects/backing/kit.js';
-import { compareNames, listNames } from '../../src/objects/listing.js';
+import { compareStrings } from '../../src/base/text-order.js';
+import { listNames } from '../../src/objects/listing.js';
 
 it.each(['', '/'])('others are served while a long page with the delimiter "%s" is read', async (delimiter) => {
   const keys = Array.from({ length: 1500 }, (_, i) => `${1000 + i}/file`);
@@ -16,7 +17,7 @@ it.each(['', '/'])('others are served while a long page with the delimiter "%s" 
 
 it('names have the order of their bytes in UTF-8', () => {
   const names = ['', 'a', 'ab', 'é', '\ud7ff', '\ue000', '\uffff', '😀', '😀a', '😁', '\u{10ffff}'];
-  expect(names.toReversed().toSorted(compareNames)).toEqual(names);
+  expect(names.toReversed().toSorted(compareStrings)).toEqual(names);
 });
 
 it.each(['', '/'])(

@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { etagOfParts } from '../etag.js';
-import { compareNames, isCommonPrefix, listedName, listNames } from '../listing.js';
+import { compareStrings } from '../../base/text-order.js';
+import { isCommonPrefix, listedName, listNames } from '../listing.js';
 import type { ListOptions, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import { Turn } from '../turn.js';
 import type { BackedInfo, BackedPart } from './backing-store.js';
@@ -38,7 +39,7 @@ export async function listKeys(
 ): Promise<ObjectPage> {
   const sorted = await keysOfPage(keys, options);
   const { names, hasMore } = await listNames(options, (after, limit) => {
-    const follows = sorted.filter((key) => after === '' || compareNames(key, after) > 0);
+    const follows = sorted.filter((key) => after === '' || compareStrings(key, after) > 0);
     return Promise.resolve(follows.slice(0, limit));
   });
   const objects = [];
@@ -58,16 +59,16 @@ async function keysOfPage(
 ): Promise<string[]> {
   let keysByName = new Map<string, string>();
   const firstEntries = (): [string, string][] =>
-    [...keysByName].sort(([a], [b]) => compareNames(a, b)).slice(0, limit + 1);
+    [...keysByName].sort(([a], [b]) => compareStrings(a, b)).slice(0, limit + 1);
   const skipped = isCommonPrefix(after, prefix, delimiter) ? after : undefined;
   /** No later name can be among the first ones. */
   let last: string | undefined;
   const turn = new Turn();
   for await (const key of keys) {
     if (turn.isOver) await turn.next();
-    if (!key.startsWith(prefix) || compareNames(key, after) <= 0) continue;
+    if (!key.startsWith(prefix) || compareStrings(key, after) <= 0) continue;
     const name = listedName(key, prefix, delimiter);
-    if ((skipped !== undefined && key.startsWith(skipped)) || (last !== undefined && compareNames(name, last) > 0))
+    if ((skipped !== undefined && key.startsWith(skipped)) || (last !== undefined && compareStrings(name, last) > 0))
       continue;
     if (keysByName.set(name, key).size <= 2 * (limit + 1)) continue;
     const entries = firstEntries();

@@ -23,7 +23,8 @@ import { Readable } from 'node:stream';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { ALGORITHMS } from '../checksums.js';
 import { etagOfParts } from '../etag.js';
-import { compareNames, isCommonPrefix } from '../listing.js';
+import { compareStrings } from '../../base/text-order.js';
+import { isCommonPrefix } from '../listing.js';
 import type { ListOptions, NamedChecksum, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
 import { AS_STORED, DirectReads, type ReadConditions, type SentRequest, WITH_CHECKSUM } from './direct-reads.js';
@@ -373,7 +374,7 @@ export class S3Backing implements BackingStore {
       headers: {},
     }));
     const prefixes = (answer.CommonPrefixes ?? []).map(({ Prefix = '' }) => decoded(Prefix));
-    const last = [objects.at(-1)?.key ?? '', prefixes.at(-1) ?? ''].sort(compareNames).at(-1);
+    const last = [objects.at(-1)?.key ?? '', prefixes.at(-1) ?? ''].sort(compareStrings).at(-1);
     return { objects, prefixes, ...(answer.IsTruncated === true && last !== undefined && { next: last }) };
   }
 

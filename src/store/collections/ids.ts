@@ -6,7 +6,7 @@ import { checkWhole } from '../../base/argument.js';
 import { checkName } from '../../base/element.js';
 import { checkKnown } from '../../base/known-options.js';
 import type { Steps } from '../../base/steps.js';
-import { compareStrings } from './value-order.js';
+import { compareStrings } from '../../base/text-order.js';
 
 export interface CollectionKeysOptions {
   /** Lists only ids after this one, usually the last id of the previous page. */

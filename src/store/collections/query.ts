@@ -20,7 +20,8 @@ import { checkDefined, QUERY_OPTIONS } from '../../base/query-options.js';
 import type { Value } from '../../base/value.js';
 import { type Field, parseField, valueWithin } from './field.js';
 import type { Range } from './value-index.js';
-import { compareStrings, compareValues, kindOf, MAX_COMPARED_CHARACTERS, NUMBER, STRING } from './value-order.js';
+import { compareStrings } from '../../base/text-order.js';
+import { compareValues, kindOf, MAX_COMPARED_CHARACTERS, NUMBER, STRING } from './value-order.js';
 
 /** A value that a condition can name. */
 export type Scalar = string | number | boolean | null;

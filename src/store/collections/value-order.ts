@@ -2,6 +2,7 @@
  * The order of the values of a field, for indexes, ranges and sorted results: missing, null, false, true, numbers,
  * strings by their bytes in UTF-8, and last everything that has no order, such as objects.
  */
+import { compareStrings } from '../../base/text-order.js';
 import type { Value } from '../../base/value.js';
 
 /** Missing values, null, false and true. */
@@ -54,19 +55,4 @@ export function compareValues(a: Value | undefined, b: Value | undefined): numbe
   if (kind === NUMBER) return (a as number) - (b as number);
   if (kind === STRING) return compareStrings(orderedPart(a as string), orderedPart(b as string));
   return kind === CONSTANT ? rankOfConstant(a) - rankOfConstant(b) : 0;
-}
-
-/** Compares two strings by their bytes in UTF-8, which is the order of their code points. */
-export function compareStrings(a: string, b: string): number {
-  const length = Math.min(a.length, b.length);
-  for (let i = 0; i < length; i++) {
-    const [x, y] = [a.charCodeAt(i), b.charCodeAt(i)];
-    if (x !== y) return rankOfUnit(x) - rankOfUnit(y);
-  }
-  return a.length - b.length;
-}
-
-/** The sort key of a UTF-16 unit. Surrogates encode the highest code points, so they move above all other units. */
-function rankOfUnit(unit: number): number {
-  return unit >= 0xd800 && unit < 0xe000 ? unit + 0x10000 : unit;
 }

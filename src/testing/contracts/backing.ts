@@ -3,7 +3,7 @@ import { createCipheriv, createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { BackedContent, BackedPart, BackingStore } from '../../objects/backing/backing-store.js';
 import { etagOfParts } from '../../objects/etag.js';
-import { compareNames } from '../../objects/listing.js';
+import { compareStrings } from '../../base/text-order.js';
 import { must } from '../law-broken.js';
 import type { Clause } from './contract.js';
 
@@ -101,7 +101,7 @@ async function listsKeys(store: BackingStore): Promise<void> {
       const page = await store.list({ prefix, delimiter, after, limit }, signal);
       const found = [...page.objects.map(({ key }) => key), ...page.prefixes];
       must(found.length <= limit, 'a page has more names than its limit');
-      names.push(...found.sort(compareNames));
+      names.push(...found.sort(compareStrings));
       after = page.next;
     }
     return names;
