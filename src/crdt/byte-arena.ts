@@ -380,6 +380,11 @@ export class ByteArena {
   }
 }
 
+/** The reference to a string in a block, for callers that keep only its address and know its length. */
+export function referenceTo(address: number, length: number): number {
+  return length * TWO_32 + (address >>> 0);
+}
+
 /** Whether the string is in a block, and so neither long nor on disk. */
 function isBlock(reference: number): boolean {
   return reference >= 0;

@@ -10,7 +10,7 @@
  *   3 to 7   the *home slot*: room for one of these slots, so that most writes touch only the record. A container
  *            has no state, and keeps a directory of its first children there (indexes/adjacent-children.ts)
  *   8 to 15  KEY, padded with zeros, so that keys of equal length can be compared word by word. Of a key over 32 bytes,
- *            the first 28 and a reference to the rest (key-arena.ts)
+ *            the first 28 and the address of the rest, the *tail*, in an arena of its own (crdt/byte-arena.ts)
  *
  * KEY holds the *encoded name* of any cell, not only of a user's key. For a child cell, such as a set element, it
  * starts with the number of the parent cell. Example: the set `tags` is cell 7. The cell of its element `red` has the
@@ -30,14 +30,17 @@
  *
  * Invariants: cell 0 is never used; a number is reused only after `drop`, which raises `lookupVersion`, so that handles
  * look up their key again; words are little-endian.
- * Cost: 64 bytes per cell, the key beyond 32 bytes, about 6 bytes of index and 4–8 of the feed. A write by key causes
- * two cache misses, one in the index and one in the record.
+ * Cost: 64 bytes per cell, the tail and 4 bytes for it, about 6 bytes of index and 4–8 of the feed. A write by key
+ * causes two cache misses, one in the index and one in the record.
  */
 import { assert } from '../base/assert.js';
 import type { Writer } from '../base/bytes.js';
 import { lowestBit, withoutLowestBit } from '../base/bits.js';
 import { fromUtf8 } from '../base/text.js';
 import { MAX_CELLS } from '../base/limits.js';
+import { HEADER_WORDS, OFFSET_MASK } from '../crdt/arena-segments.js';
+import { ByteArena, referenceTo } from '../crdt/byte-arena.js';
+import type { Relocate } from '../crdt/relocation.js';
 import {
   ACTOR,
   type CellRecords,
@@ -66,7 +69,6 @@ import {
   noteIndexedChild,
   removeAdjacent,
 } from './indexes/adjacent-children.js';
-import { KeyArena } from './indexes/key-arena.js';
 import { beginHash, finishHash, FREE_ENTRY, type HashRange, hashWord, KeyIndex } from './indexes/key-index.js';
 
 /** No cell has this number: the result of a search that finds none. */
@@ -99,7 +101,7 @@ export const CHECKED: number = CONTESTED | EXPIRES;
 export const META = 0;
 const FEED_ENTRY = 1;
 const KEY = 8;
-/** Key words that fit into a record. For longer keys the last of them, TAIL, refers to the key arena. */
+/** Key words that fit into a record. For longer keys the last of them, TAIL, has the address of the tail. */
 const INLINE = RECORD_WORDS - KEY;
 const TAIL = KEY + INLINE - 1;
 /** Records are allocated in segments of SEGMENT_CELLS. The first segment begins with FIRST_CELLS, and grows. */
@@ -140,7 +142,11 @@ export class Cells {
   /** Number of cells that can still be created. */
   room: number;
   readonly #memory: RecordMemory;
-  #arena = new KeyArena();
+  readonly #tails = new ByteArena();
+  readonly #relocateTail: Relocate = (cell, address, move) => {
+    this.#set(cell, TAIL, move(referenceTo(address, tailBytes(this.keyLength(cell)))) | 0);
+    return true;
+  };
   readonly #index = new KeyIndex({
     prefetch: (cells, from, to) => this.#prefetchKeys(cells, from, to),
     hashOf: (cell) => this.hashOf(cell),
@@ -360,10 +366,23 @@ export class Cells {
     const size = wordsOf(length);
     const inline = inlineWords(size);
     for (let i = 0; i < inline; i++) segment[base + KEY + i] = this.#name.words[i] as number;
-    if (inline < size) segment[base + TAIL] = this.#arena.store(this.#name.words, inline, size - inline);
+    if (inline < size) segment[base + TAIL] = this.#storeTail(cell, length);
     if (parent === NO_PARENT) this.#index.insert(this.#name.hash, cell);
     else this.#listChild(cell, parent);
     return cell;
+  }
+
+  /** Stores the tail of the encoded name, and returns its address. */
+  #storeTail(cell: number, length: number): number {
+    const reference = this.#tails.storeWords(this.#name.words, INLINE - 1, tailBytes(length), cell);
+    assert(reference > 0, 'the tails of all names take at most 16 GiB');
+    return reference | 0;
+  }
+
+  /** Releases the tail of a cell, and moves a few others, so that the arena shrinks with the names. */
+  #releaseTail(cell: number): void {
+    this.#tails.release(this.#get(cell, TAIL) >>> 0);
+    if (this.#tails.needsCompaction) this.#tails.compact(this.#relocateTail);
   }
 
   /** Lets `find` find a new child, which has the encoded name. */
@@ -402,8 +421,7 @@ export class Cells {
       removeAdjacent(this.#segments[parent >>> RECORDS_BITS] as Int32Array, recordAt(parent), cell - parent);
       this.#adjacentCount--;
     } else this.#index.remove(this.hashOf(cell), cell);
-    const size = wordsOf(this.keyLength(cell));
-    if (size > INLINE) this.#arena.release(this.#get(cell, TAIL), size - inlineWords(size));
+    if (this.keyLength(cell) > INLINE * 4) this.#releaseTail(cell);
     this.#set(cell, META, 0);
     // The link to the next free cell is negative, so that it cannot be taken for a slot.
     this.#set(cell, HEAD, -this.#free);
@@ -498,7 +516,7 @@ export class Cells {
   keyWord(cell: number, i: number): number {
     if (i < INLINE - 1 || this.keyLength(cell) <= INLINE * 4) return this.#get(cell, KEY + i);
     const tail = this.#get(cell, TAIL);
-    return this.#arena.words(tail)[KeyArena.within(tail) + i - (INLINE - 1)] as number;
+    return this.#tails.segmentOf(tail).words[firstWordOf(tail) + i - (INLINE - 1)] as number;
   }
 
   /** Whether the name of a key begins with these bytes. */
@@ -519,13 +537,11 @@ export class Cells {
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const start = (recordAt(cell) + KEY) * 4 + skip;
     if (length + skip <= INLINE * 4) return new Uint8Array(segment.buffer, start, length);
-    // Joins the part in the record and the rest in the key arena.
+    // Joins the part in the record and the tail.
     const bytes = new Uint8Array(length);
     const inlineBytes = (INLINE - 1) * 4 - skip;
     bytes.set(new Uint8Array(segment.buffer, start, inlineBytes));
-    const rest = this.#get(cell, TAIL);
-    const restStart = KeyArena.within(rest) * 4;
-    bytes.set(new Uint8Array(this.#arena.words(rest).buffer, restStart, length - inlineBytes), inlineBytes);
+    bytes.set(this.#tails.view(referenceTo(this.#get(cell, TAIL), length - inlineBytes)), inlineBytes);
     return bytes;
   }
 
@@ -555,7 +571,7 @@ export class Cells {
 
   /** Memory outside the heap in bytes: records, keys and index. */
   get bytes(): number {
-    return this.recordBytes + this.#arena.bytes + this.#index.bytes;
+    return this.recordBytes + this.#tails.bytes + this.#index.bytes;
   }
 
   /** Memory of the records in bytes, which V8 does not count as external memory if it is shared. */
@@ -588,8 +604,16 @@ export class Cells {
     const size = wordsOf(nameBits >>> LENGTH_SHIFT);
     const inline = inlineWords(size);
     for (let i = 0; i < inline; i++) if (segment[base + KEY + i] !== words[i]) return NO_TAG;
-    for (let i = inline; i < size; i++) if (this.keyWord(cell, i) !== words[i]) return NO_TAG;
+    if (inline < size && !this.#hasEncodedTail(segment[base + TAIL] as number, size)) return NO_TAG;
     return (meta >>> TAG_SHIFT) & 0xff;
+  }
+
+  /** Whether the tail at an address equals that of the encoded name, which has `size` words. */
+  #hasEncodedTail(address: number, size: number): boolean {
+    const stored = this.#tails.segmentOf(address).words;
+    const { words } = this.#name;
+    for (let i = INLINE - 1, at = firstWordOf(address); i < size; i++, at++) if (stored[at] !== words[i]) return false;
+    return true;
   }
 
   /** Loads the records of these cells into the processor's cache. */
@@ -682,7 +706,17 @@ function wordsOf(length: number): number {
   return (length + 3) >>> 2;
 }
 
-/** How many of a key's words are in the record; the others are in the key arena. */
+/** Bytes of the tail of a name with this length, padded to whole words. */
+function tailBytes(length: number): number {
+  return (wordsOf(length) - (INLINE - 1)) * 4;
+}
+
+/** The index of a tail's first word in its segment of the arena. */
+function firstWordOf(address: number): number {
+  return (address & OFFSET_MASK) + HEADER_WORDS;
+}
+
+/** How many of a key's words are in the record; the others are its tail. */
 function inlineWords(size: number): number {
   return size > INLINE ? INLINE - 1 : size;
 }

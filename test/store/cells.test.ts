@@ -23,6 +23,19 @@ describe('cells', () => {
     expect(find(cells, 'calls:agent:')).toBe(0);
   });
 
+  it.each([40, 300, 4000])('release the memory of dropped names of %i bytes, and keep the other names', (length) => {
+    const cells = new Cells();
+    const parent = make(cells, 'set');
+    const names = Array.from({ length: Math.min(50_000, 16e6 / length) }, (_, i) => `${i}`.padStart(length, 'x'));
+    const made = names.map((name) => make(cells, name, COUNTER, parent));
+    const before = cells.bytes;
+    // Each twentieth name stays, so no segment becomes empty by itself.
+    for (const [i, cell] of made.entries()) if (i % 20 !== 0) cells.drop(cell);
+    expect(before - cells.bytes).toBeGreaterThan(0.8 * names.length * (length - 24));
+    const kept = names.filter((_, i) => i % 20 === 0);
+    expect(kept.map((name) => cells.name(find(cells, name, COUNTER, parent)))).toEqual(kept);
+  });
+
   it('need no memory in the hash index if they directly follow their parent', () => {
     const [keysOnly, withFields] = [new Cells(), new Cells()];
     for (let i = 0; i < 5000; i++) {
