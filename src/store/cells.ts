@@ -58,6 +58,7 @@ import {
 } from '../crdt/slot-layout.js';
 import { NO_SLOT } from '../crdt/slots.js';
 import type { ChildName } from './child-name.js';
+import { FreeCells } from './free-cells.js';
 import { NameBuffer, PARENT_BYTES } from './name-buffer.js';
 import {
   addAdjacent,
@@ -135,8 +136,7 @@ export class Cells {
   #capacity = 0;
   /** The first cell number that was never used. */
   #end = 1;
-  /** Head of the free list. The word HEAD of a free record has the number of the next free cell. */
-  #free = NO_CELL;
+  readonly #free = new FreeCells(this.records, () => this.#newMemory(SEGMENT_CELLS));
   /** Number of children that are in the directory of their parent, and not in the hash index. */
   #adjacentCount = 0;
   /** Number of cells that can still be created. */
@@ -157,7 +157,7 @@ export class Cells {
    */
   prefetchedKeys = 0;
 
-  /** @param memory for the records; see `#addSegment` */
+  /** @param memory for the records; see `#newMemory` */
   constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer) {
     this.#memory = memory;
     this.room = maxCells;
@@ -423,9 +423,7 @@ export class Cells {
     } else this.#index.remove(this.hashOf(cell), cell);
     if (this.keyLength(cell) > INLINE * 4) this.#releaseTail(cell);
     this.#set(cell, META, 0);
-    // The link to the next free cell is negative, so that it cannot be taken for a slot.
-    this.#set(cell, HEAD, -this.#free);
-    this.#free = cell;
+    this.#free.add(cell);
   }
 
   /**
@@ -576,7 +574,12 @@ export class Cells {
 
   /** Memory of the records in bytes, which V8 does not count as external memory if it is shared. */
   get recordBytes(): number {
-    return this.#capacity * RECORD_WORDS * 4;
+    return (this.#capacity - this.#free.releasedCount) * RECORD_WORDS * 4;
+  }
+
+  /** The part of `recordBytes` that belongs to dropped cells, and will be reused. */
+  get reusableBytes(): number {
+    return this.#free.count * RECORD_WORDS * 4;
   }
 
   #meta(cell: number): number {
@@ -651,11 +654,8 @@ export class Cells {
 
   /** Returns the number for a new cell: that of a dropped one, or else the next unused one. */
   #allocate(): number {
-    const reused = this.#free;
-    if (reused !== NO_CELL) {
-      this.#free = Math.abs(this.head(reused));
-      return reused;
-    }
+    const reused = this.#free.take();
+    if (reused !== NO_CELL) return reused;
     const cell = this.#end++;
     if (cell >= this.#capacity) this.#grow();
     return cell;
@@ -678,8 +678,12 @@ export class Cells {
    * With ordinary buffers, V8 collects the whole heap after every 20 MB or so, which takes a tenth of the time of
    * creating cells. But V8 does not count shared memory, so the owner must report `recordBytes` to the memory limit.
    */
+  #newMemory(cells: number): ArrayBufferLike {
+    return new this.#memory((FRONT_WORDS + cells * RECORD_WORDS) * 4);
+  }
+
   #addSegment(cells: number): void {
-    const memory = new this.#memory((FRONT_WORDS + cells * RECORD_WORDS) * 4);
+    const memory = this.#newMemory(cells);
     this.records.words.push(new Int32Array(memory));
     this.records.values.push(new Float64Array(memory));
     this.#capacity += cells;

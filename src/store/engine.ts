@@ -8,7 +8,6 @@
 import { checkString, checkWhole } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { type ExpiryOptions, NEVER } from '../base/expiry-time.js';
-import { MAX_CELLS } from '../base/limits.js';
 import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
 import { utf8 } from '../base/text.js';
 import { counter as counterType } from '../crdt/counter.js';
@@ -76,7 +75,6 @@ export class Engine extends Store {
   readonly byteKeys: ByteKeys;
   readonly keyWatches: KeyWatches;
   readonly #access: Access;
-  readonly #maxCells: number;
   readonly #presences: PresenceCleanup;
   readonly #expiry: ExpiryCleanup;
   readonly #deletions = new PausedDeletions();
@@ -92,7 +90,6 @@ export class Engine extends Store {
     this.publicStore = new Store(access);
     this.docCopies = new DocCopies(this.publicStore);
     ENGINES.set(this.publicStore, this);
-    this.#maxCells = options.maxCells ?? MAX_CELLS;
     this.#presences = new PresenceCleanup(this.replica, access);
     this.#expiry = new ExpiryCleanup(access);
     access.removeExpired = (key) => this.#expiry.removeNow(key);
@@ -582,10 +579,7 @@ export class Engine extends Store {
 
   /** The part of `bytes` that belongs to deleted keys, elements and values and will be reused. */
   get reusableBytes(): number {
-    const { end, room } = this.replica.cells;
-    const allocatedCells = end - 1;
-    const existingCells = this.#maxCells - room;
-    return (allocatedCells - existingCells) * CELL_BYTES + this.replica.slots.arena.freeBytes;
+    return this.replica.cells.reusableBytes + this.replica.slots.arena.freeBytes;
   }
 
   /** The part of `bytes` that is neither reusable nor taken by ghosts, which are dropped soon. */

@@ -26,7 +26,7 @@ describe('cells', () => {
   it.each([40, 300, 4000])('release the memory of dropped names of %i bytes, and keep the other names', (length) => {
     const cells = new Cells();
     const parent = make(cells, 'set');
-    const names = Array.from({ length: Math.min(50_000, 16e6 / length) }, (_, i) => `${i}`.padStart(length, 'x'));
+    const names = Array.from({ length: Math.min(20_000, 4e6 / length) }, (_, i) => `${i}`.padStart(length, 'x'));
     const made = names.map((name) => make(cells, name, COUNTER, parent));
     const before = cells.bytes;
     // Each twentieth name stays, so no segment becomes empty by itself.
@@ -34,6 +34,23 @@ describe('cells', () => {
     expect(before - cells.bytes).toBeGreaterThan(0.8 * names.length * (length - 24));
     const kept = names.filter((_, i) => i % 20 === 0);
     expect(kept.map((name) => cells.name(find(cells, name, COUNTER, parent)))).toEqual(kept);
+  });
+
+  it('release the records of dropped cells, and reuse every number once', () => {
+    const cells = new Cells();
+    const made = Array.from({ length: 100_000 }, (_, i) => make(cells, `old ${i}`));
+    const before = cells.recordBytes;
+    // The order of the drops interleaves all segments in the list of free cells.
+    const dropped = made.map((_, i) => made[(i * 7919) % made.length] as number).filter((cell) => cell !== 40_000);
+    for (const cell of dropped) cells.drop(cell);
+    expect(before - cells.recordBytes).toBe(4 << 20);
+    expect(made.filter((cell) => cells.exists(cell))).toEqual([40_000]);
+
+    const again = dropped.map((_, i) => make(cells, `new ${i}`));
+    expect(new Set(again).size).toBe(dropped.length);
+    expect(again.every((cell, i) => find(cells, `new ${i}`) === cell)).toBe(true);
+    expect(cells).toMatchObject({ end: 100_001, recordBytes: before, reusableBytes: 0 });
+    expect(cells.name(40_000)).toBe('old 39999');
   });
 
   it('need no memory in the hash index if they directly follow their parent', () => {

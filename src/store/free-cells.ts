@@ -1,0 +1,119 @@
+/**
+ * The records of dropped cells (cells.ts). They are reused, the last one first. A segment in which all cells were
+ * dropped is released, so that other data can use its memory after a large deletion.
+ *
+ * The free records form a doubly linked list. HEAD has the next cell, negated so that it cannot be taken for a slot, and
+ * PREVIOUS the one before it.
+ *
+ * Callers still read the records of dropped cells, for example to ask whether a cell exists. All released segments
+ * therefore share one segment of zeros, in which every record looks free.
+ *
+ * Cost: releasing or restoring a segment visits its 16,384 records. At least as many calls lie between the two.
+ */
+import { type CellRecords, HEAD, RECORD_WORDS, recordAt, RECORDS_BITS } from '../crdt/slot-layout.js';
+
+const SEGMENT_CELLS = 1 << RECORDS_BITS;
+/** The end of the list. No cell has this number. */
+const NONE = 0;
+/** A word of the name, which a free record does not have. It is not maintained for the first cell of the list. */
+const PREVIOUS = RECORD_WORDS - 1;
+
+interface ReleasedSegment {
+  readonly index: number;
+  /**
+   * Its memory, until the garbage collector frees it. V8 does not count shared memory, so the next collection may be far
+   * away. If each restored segment took new memory, a store that grows and shrinks would pile up garbage.
+   */
+  readonly memory: WeakRef<ArrayBufferLike>;
+}
+
+export class FreeCells {
+  /** Number of cells in the list. Those of released segments do not count. */
+  count = 0;
+  readonly #records: CellRecords;
+  readonly #newSegment: () => ArrayBufferLike;
+  #first = NONE;
+  /** Number of listed cells in each segment. */
+  readonly #counts: number[] = [];
+  readonly #released: ReleasedSegment[] = [];
+  #zeros: ArrayBufferLike | undefined;
+
+  /** @param newSegment allocates the memory for a segment of full size */
+  constructor(records: CellRecords, newSegment: () => ArrayBufferLike) {
+    this.#records = records;
+    this.#newSegment = newSegment;
+  }
+
+  /** Number of cells whose segments were released. */
+  get releasedCount(): number {
+    return this.#released.length * SEGMENT_CELLS;
+  }
+
+  /** Lists a dropped cell, whose META must be 0. */
+  add(cell: number): void {
+    this.#prepend(cell);
+    const index = cell >>> RECORDS_BITS;
+    while (this.#counts.length <= index) this.#counts.push(0);
+    const count = (this.#counts[index] as number) + 1;
+    this.#counts[index] = count;
+    // Enough free cells must remain, or the next new cell would restore the segment.
+    if (count === SEGMENT_CELLS && this.count >= 2 * SEGMENT_CELLS) this.#release(index);
+  }
+
+  /** Removes a cell from the list and returns it; 0 if all cells are in use. */
+  take(): number {
+    if (this.#first === NONE) {
+      if (this.#released.length === 0) return NONE;
+      this.#restore(this.#released.pop() as ReleasedSegment);
+    }
+    const cell = this.#first;
+    this.#first = this.#next(cell);
+    this.count--;
+    (this.#counts[cell >>> RECORDS_BITS] as number)--;
+    return cell;
+  }
+
+  #prepend(cell: number): void {
+    this.#link(cell, this.#first);
+    this.#first = cell;
+    this.count++;
+  }
+
+  #release(index: number): void {
+    const first = index * SEGMENT_CELLS;
+    for (let cell = first; cell < first + SEGMENT_CELLS; cell++) {
+      if (cell === this.#first) this.#first = this.#next(cell);
+      else this.#link(this.#wordsOf(cell)[recordAt(cell) + PREVIOUS] as number, this.#next(cell));
+    }
+    this.count -= SEGMENT_CELLS;
+    this.#counts[index] = 0;
+    this.#released.push({ index, memory: new WeakRef(this.#wordsOf(first).buffer) });
+    this.#setMemory(index, (this.#zeros ??= this.#newSegment()));
+  }
+
+  /** Lists the cells of a released segment again, so that they are taken in ascending order. */
+  #restore({ index, memory }: ReleasedSegment): void {
+    this.#setMemory(index, memory.deref() ?? this.#newSegment());
+    const first = index * SEGMENT_CELLS;
+    for (let cell = first + SEGMENT_CELLS - 1; cell >= first; cell--) this.#prepend(cell);
+    this.#counts[index] = SEGMENT_CELLS;
+  }
+
+  #setMemory(index: number, memory: ArrayBufferLike): void {
+    this.#records.words[index] = new Int32Array(memory);
+    this.#records.values[index] = new Float64Array(memory);
+  }
+
+  #link(cell: number, next: number): void {
+    this.#wordsOf(cell)[recordAt(cell) + HEAD] = -next;
+    if (next !== NONE) this.#wordsOf(next)[recordAt(next) + PREVIOUS] = cell;
+  }
+
+  #next(cell: number): number {
+    return Math.abs(this.#wordsOf(cell)[recordAt(cell) + HEAD] as number);
+  }
+
+  #wordsOf(cell: number): Int32Array {
+    return this.#records.words[cell >>> RECORDS_BITS] as Int32Array;
+  }
+}
