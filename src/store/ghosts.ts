@@ -89,6 +89,8 @@ export class Ghosts {
       else this.#kept.push(cell);
     }
     if (dropped.size > 0) this.#drop(dropped);
+    // `pop` does not shrink the memory of an array.
+    if (this.count === 0) [this.#unexamined, this.#kept] = [[], []];
     return dropped.size;
   }
 

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { MerganserError } from '../../src/base/error.js';
 import { Driver } from '../../src/node/driver.js';
@@ -80,6 +80,18 @@ describe('a driver', () => {
     driver.step();
     driver.step();
     expect(sizes).toEqual([1]);
+  });
+
+  it('drops many ghosts without waiting for the steps of an idle node', async () => {
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const db = store();
+    const driver = driverOf(db);
+    for (let i = 0; i < KEYS; i++) db.register(`k${i}`).set(i);
+    for (let i = 0; i < KEYS; i++) db.delete(`k${i}`);
+    vi.spyOn(driver, 'now').mockReturnValue(driver.now() + 60_000);
+    for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate);
+    expect(db.replica.ghosts.count).toBe(0);
   });
 
   it('reports an error of the background work, and completes the step', () => {

@@ -57,6 +57,9 @@ export class GhostCollection {
     // Saved members that have never written are not waited for: no ghost holds a sum that they could continue.
     const stable = members.stableVector(replica.vv, replica.node);
     stable.meet(journaled);
-    replica.ghosts.collect(seen, stable, GHOSTS_PER_CALL);
+    const droppedCount = replica.ghosts.collect(seen, stable, GHOSTS_PER_CALL);
+    // A node without writes has ten steps a second. At that rate, ten million deleted keys would hold their memory for
+    // eight minutes.
+    if (droppedCount > 0 && this.#leftToInspect > 0) replica.changes.requestStep();
   }
 }
