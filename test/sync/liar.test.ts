@@ -376,6 +376,28 @@ describe('messages about members', () => {
     scene.checkReplication();
   });
 
+  it('of a newcomer take at most half of the room in the table', () => {
+    const scene = new Scene();
+    scene.receive(hello(), table(...Array.from({ length: 600 }, (_, i) => row({ node: `n${i}` }))));
+    expect(scene.victim.replicator.membership.table.size).toBe(3);
+  });
+
+  it('that fill the tables of two members with different nodes, and do not end their link', () => {
+    const scene = new Scene();
+    const { lab, victim, honest } = scene;
+    for (const node of [victim, honest]) {
+      connect(lab, node, LINK);
+      // Each message takes less than half of the room that is left.
+      for (const count of [500, 200]) {
+        const rows = Array.from({ length: count }, (_, i) => row({ node: `${node.store.replica.node} ${count} ${i}` }));
+        node.replicator.receive(LINK, table(...rows), lab.now);
+      }
+    }
+    lab.run(200);
+    expect([...victim.closed, ...honest.closed]).toEqual([]);
+    scene.checkReplication();
+  });
+
   it('with control characters in a GOODBYE', () => {
     const scene = new Scene();
     scene.receive(hello(), wire.writeGoodbye({ code: 'EVIL\u001b[2J', message: 'a\u0007b', newestIncarnation: 0 }));

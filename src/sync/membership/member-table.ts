@@ -170,11 +170,16 @@ export class MemberTable {
     return this.#rows.size;
   }
 
+  /** Number of further nodes that fit into the table. */
+  get room(): number {
+    return MAX_MEMBERS - this.#rows.size;
+  }
+
   /** Stores a row if it is later than the known one, and returns whether it did. Errors: TOO_MANY_MEMBERS. */
   put(row: MemberRow, now: number): boolean {
     const before = this.#rows.get(row.node);
     if (before !== undefined && compareRows(row, before) <= 0) return false;
-    if (before === undefined && this.#rows.size >= MAX_MEMBERS) throw this.#tooManyMembers(row);
+    if (before === undefined && this.room === 0) throw this.#tooManyMembers(row);
     this.#rows.set(row.node, row);
     if (before !== undefined) this.#updateTotals(before, -1);
     this.#updateTotals(row, 1);

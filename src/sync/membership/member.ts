@@ -67,6 +67,11 @@ export interface Member {
   stoppedAt: number | undefined;
 }
 
+/** Whether the member became known less than `newcomerMs` ago, so that its claims are checked more strictly. */
+export function isNewcomer({ knownAt }: Member, now: number, newcomerMs: number): boolean {
+  return now - knownAt < newcomerMs;
+}
+
 export function isLinked({ linkId }: Member): boolean {
   return linkId !== undefined;
 }

@@ -23,6 +23,7 @@
  * No peer is trusted with more than it can know:
  *   - a row is accepted if its node has signed it, and each peer proves that it owns its key (admission.ts);
  *   - a running process keeps its name (name-ownership.ts);
+ *   - no message of a newcomer fills the table, and a full table ends no link between its members;
  *   - only an operator can evict a node, except a temporary one that stays down (evictions.ts);
  *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to
  *     this process (rejection.ts).
@@ -33,6 +34,7 @@
 import { INITIAL_ACTOR } from '../../base/actor.js';
 import type { ReusedActor } from '../../base/node-states.js';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
+import { MAX_MEMBERS } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
@@ -52,7 +54,7 @@ import {
   withMark,
   withoutMark,
 } from './member-table.js';
-import { LONG_AGO, type Member } from './member.js';
+import { isNewcomer, LONG_AGO, type Member } from './member.js';
 import { Members } from './members.js';
 import { type NameOwnershipOptions, NameOwnership } from './name-ownership.js';
 import { OwnIncarnation, type OwnIncarnationOptions } from './own-incarnation.js';
@@ -67,6 +69,8 @@ export interface MembershipOptions
   readonly temporaryMs: number;
   /** A member that has left has this long to close its link. */
   readonly silenceMs: number;
+  /** How long a new member counts as a newcomer. */
+  readonly newcomerMs: number;
 }
 
 export class Membership {
@@ -277,8 +281,25 @@ export class Membership {
   receive(link: Link, message: TableMessage, now: number): void {
     // The peer's own row states up to which start time the peer has forgotten ended processes (forgetting.ts).
     const forgottenByPeer = message.rows.find(({ node }) => node === link.member?.node)?.forgotten ?? 0;
-    for (const row of message.rows) this.#acceptRow(row, link, now, forgottenByPeer);
+    const acceptsUnknown = this.#mayIntroduce(link, message.rows, now);
+    for (const row of message.rows) {
+      // Other rows are skipped, and the peer sends them again later. An error would end the link to a member that has
+      // only forwarded them.
+      const isAccepted = this.table.get(row.node) !== undefined || (acceptsUnknown && this.table.room > 0);
+      if (isAccepted) this.#acceptRow(row, link, now, forgottenByPeer);
+    }
     this.gossip.noteReceived(link, message);
+  }
+
+  /**
+   * Whether the rows of unknown nodes in a message may enter the table. Those of a newcomer may take half of its room.
+   * Errors: TOO_MANY_MEMBERS if they do not even fit into the peer's table, beside its own row.
+   */
+  #mayIntroduce({ member }: Link, rows: readonly MemberRow[], now: number): boolean {
+    const count = rows.filter(({ node }) => this.table.get(node) === undefined).length;
+    if (count >= MAX_MEMBERS) throw new MerganserError('TOO_MANY_MEMBERS', `the peer names ${count} unknown nodes`);
+    const isEstablished = member !== undefined && !isNewcomer(member, now, this.#options.newcomerMs);
+    return isEstablished || count <= 1 + this.table.room / 2;
   }
 
   /** Processes the reason for which a peer closes the link. */

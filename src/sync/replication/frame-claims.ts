@@ -30,6 +30,7 @@ import { wouldRemoveOmitted } from '../../store/frames/omitted-cells.js';
 import type { Replica } from '../../store/replica.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
+import { isNewcomer } from '../membership/member.js';
 import type { Barriers } from './barrier.js';
 import type { ParkedFrame } from './parked-frames.js';
 
@@ -139,8 +140,7 @@ export class FrameClaims {
    */
   #doubtfulFloor({ member }: Link, ghostFloor: VersionVector, now: number): VersionVector {
     const { vv, actors } = this.#replica;
-    const isNewcomer = member !== undefined && now - member.knownAt < this.#options.newcomerMs;
-    if (!isNewcomer) return new VersionVector();
+    if (member === undefined || !isNewcomer(member, now, this.#options.newcomerMs)) return new VersionVector();
     const ownActor = actors.actorNamed(member);
     const isHarmless = (actor: number): boolean => vv.get(actor) === 0 || actor === ownActor;
     return new VersionVector(ghostFloor.dots.map((n, actor) => (isHarmless(actor) ? 0 : n)));
