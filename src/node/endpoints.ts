@@ -306,6 +306,11 @@ export class Endpoints implements Transport {
     await this.#listener?.close();
   }
 
+  /** Ends `maxBandwidth`. */
+  liftBandwidthLimit(): void {
+    this.#transport?.liftBandwidthLimit();
+  }
+
   async #loadTransport(): Promise<WebSocketTransport> {
     const { WebSocketTransport } = await import('./peers/websocket-transport.js');
     const { driver, log, options, access } = this.#host;

@@ -261,6 +261,8 @@ export class NodeExit {
   async #saveData(requestedAt: number): Promise<boolean> {
     const { stopMs } = this.#options;
     const isOnDisk = await this.#saveToDisk();
+    // Writes that are not sent before the timeout would be lost.
+    if (!isOnDisk) this.#parts.endpoints.liftBandwidthLimit();
     const timeouts = { requestedAt, linkedMs: Math.max(stopMs, LAST_WRITES_MS), absentMs: isOnDisk ? 0 : stopMs };
     return (await this.#parts.departure.handOver(timeouts)) || isOnDisk;
   }

@@ -48,7 +48,7 @@ export class Throttle {
     this.#onChange(false);
   }
 
-  /** Stops the timer when the link has closed. */
+  /** Stops the timer, when the link has closed or the limit is lifted. */
   stop(): void {
     this.#cancelWait?.();
   }

@@ -58,7 +58,7 @@ export class WebSocketTransport implements Transport {
   readonly #events: TransportEvents;
   readonly #timers: Timers;
   readonly #log: NodeLog;
-  readonly #maxBandwidth: number | undefined;
+  #maxBandwidth: number | undefined;
   readonly #connections = new Map<number, Connection>();
   #lastLink = 0;
   #isRetired = false;
@@ -108,6 +108,18 @@ export class WebSocketTransport implements Transport {
    */
   accept(socket: WebSocket, from: string, certifiedNodes?: ReadonlySet<string>): void {
     this.#open(socket, undefined, from, certifiedNodes);
+  }
+
+  /** Ends the bandwidth limit, for all present and later links. */
+  liftBandwidthLimit(): void {
+    this.#maxBandwidth = undefined;
+    for (const [link, connection] of this.#connections) {
+      const { throttle, isThrottled, isFull } = connection;
+      throttle?.stop();
+      connection.throttle = undefined;
+      connection.isThrottled = false;
+      if (isThrottled && !isFull) this.#events.writable(link, true);
+    }
   }
 
   send(link: number, bytes: Uint8Array): void {

@@ -127,6 +127,18 @@ describe('a node with a bandwidth limit', () => {
     await vi.waitFor(() => expect(eu.store.keys().length).toBe(200));
   });
 
+  it('hands over writes that wait for the limit when it stops', async () => {
+    const us = await aNode({ region: 'us', maxBandwidth: 10_000 });
+    const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
+    await vi.waitFor(() => expect(us.status().peers[0]?.state).toBe('live'));
+    // This value uses up the limit for more than a minute.
+    us.store.register('large').set(randomBytes(900_000));
+    await vi.waitFor(() => expect(eu.store.size).toBe(1));
+    us.store.register('last').set('write');
+    await us.close();
+    expect(eu.store.register('last').get()).toBe('write');
+  });
+
   it('refuses a limit that is too low for heartbeats', async () => {
     await expect(aNode({ maxBandwidth: 100 })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
     await expect(aNode({ maxBandwidth: Number.NaN })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
