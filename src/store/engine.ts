@@ -488,16 +488,28 @@ export class Engine extends Store {
 
   /**
    * Runs background tasks: rights of bounded counters, removal of ended presences and of expired keys, requests
-   * for documents, and indexes.
+   * for documents, and indexes. If a task throws, the others still run, and the last error is passed on.
    * @param now milliseconds of a monotonic clock
    */
   runBackgroundWork(now: number): void {
-    this.rights.run(now);
-    this.#presences.run(now);
-    this.#expiry.removeDueKeys(now);
-    catalogOf(this.#access).homes.run(now);
-    this.updateIndexes();
+    let failure: { readonly error: unknown } | undefined;
+    for (const task of this.#backgroundTasks) {
+      try {
+        task(now);
+      } catch (error) {
+        failure = { error };
+      }
+    }
+    if (failure !== undefined) throw failure.error;
   }
+
+  readonly #backgroundTasks: readonly ((now: number) => void)[] = [
+    (now) => this.rights.run(now),
+    (now) => this.#presences.run(now),
+    (now) => this.#expiry.removeDueKeys(now),
+    (now) => catalogOf(this.#access).homes.run(now),
+    () => this.updateIndexes(),
+  ];
 
   /** Runs one attempt of a caller that repeats `work`, so that its calls of `take` may wait for other nodes. */
   asWaiter<T>(waiter: Waiter, work: () => T): T {

@@ -24,11 +24,12 @@
  * Cost: a microsecond per examined document; about 200 bytes for each document on its way to another node.
  */
 import type { Actor } from '../../base/actor.js';
+import { MAX_KEY_BYTES } from '../../base/limits.js';
 import { utf8 } from '../../base/text.js';
 import { PARTS } from '../../crdt/escrow-parts.js';
 import { map } from '../../crdt/map.js';
 import type { Access } from '../access.js';
-import { LIVE } from '../cells.js';
+import { isReservedName, LIVE } from '../cells.js';
 import { readOwnerships } from '../escrow/ownership-register.js';
 import { Register } from '../handles/register.js';
 import { hashBytes } from '../indexes/key-index.js';
@@ -190,7 +191,8 @@ export class Homes {
   #answer(node: string): void {
     const incarnation = this.#access.replica.actors.nodes.running(node);
     if (incarnation === undefined) return;
-    for (const key of this.#open<string[]>(REQUEST_PREFIX + node).get() ?? []) {
+    const keys: unknown = this.#open(REQUEST_PREFIX + node).get();
+    for (const key of Array.isArray(keys) ? keys.filter(isKey) : []) {
       const register = registerOf(key);
       const isKept = this.#now - (this.#homeRegisters.get(register) ?? Number.NEGATIVE_INFINITY) < KEPT_MS;
       if (isKept || !this.#exists(key) || !this.isHere(key)) continue;
@@ -199,7 +201,7 @@ export class Homes {
   }
 
   #deleteIfUnused(register: string, since: number): void {
-    const home = this.#open<Home>(register).get();
+    const home = this.#homeIn(register);
     if (home === undefined) return;
     const isUnused = this.#now - since >= UNUSED_MS || !this.#exists(home.key);
     if (isUnused && this.isHere(home.key)) this.#open(register).delete();
@@ -210,12 +212,19 @@ export class Homes {
     if (this.#homeRegisters.size === 0) return undefined;
     const register = registerOf(key);
     if (!this.#homeRegisters.has(register)) return undefined;
-    const home = this.#open<Home>(register).get();
+    const home = this.#homeIn(register);
     const { actors, cluster } = this.#access.replica;
     if (home === undefined || home.incarnation > actors.nodes.endedUpTo(home.node)) return home;
     if (cluster.isFinal(home.node, home.incarnation)) return undefined;
     cluster.requestFinality();
     return home;
+  }
+
+  /** The content of a register; undefined also if a faulty member has written something else. */
+  #homeIn(register: string): Home | undefined {
+    const home: Partial<Home> | null | undefined = this.#open<Home>(register).get();
+    const isHome = isKey(home?.key) && typeof home.node === 'string' && typeof home.incarnation === 'number';
+    return isHome ? (home as Home) : undefined;
   }
 
   #isSelf({ node, incarnation }: Home): boolean {
@@ -230,6 +239,10 @@ export class Homes {
   #open<T>(register: string): Register<T> {
     return new Register<T>(this.#access, register);
   }
+}
+
+function isKey(key: unknown): key is string {
+  return typeof key === 'string' && key !== '' && !isReservedName(key) && utf8(key).length <= MAX_KEY_BYTES;
 }
 
 /** The part of the initial rights that decides about a document. */

@@ -10,7 +10,7 @@
  * Example: one release of a program declares an index of `status`, the next release one of `agent`. While both run, the
  * collection has both indexes.
  */
-import { checkArray, checkOptions, describeValue } from '../../base/argument.js';
+import { checkArray, checkOptions, describeValue, isPlainObject } from '../../base/argument.js';
 import { checkBucket } from '../../base/bucket-name.js';
 import { MerganserError } from '../../base/error.js';
 import { checkTtl } from '../../base/expiry-time.js';
@@ -77,7 +77,7 @@ function checkIndex(index: string | readonly string[]): readonly string[] {
 
 /** The policy as all regions will see it, from its concurrent versions. */
 export function readPolicy(access: Access, name: string): StoredPolicy {
-  const versions = registerOf(access, name).values();
+  const versions = registerOf(access, name).values().filter(isPolicy);
   const [latest = EMPTY] = versions;
   if (versions.length < 2) return latest;
   const backing = versions.find((version) => version.backing !== undefined)?.backing;
@@ -134,6 +134,15 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
   const policy = { ...all, ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) };
   // A handle whose declaration is refused could neither read nor delete, which must work while memory is full.
   access.guard.withLastMemory(() => writePolicy(access, name, policy));
+}
+
+/** Whether a stored value has the form of a policy. A faulty member may have written anything. */
+function isPolicy(value: unknown): boolean {
+  if (!isPlainObject(value)) return false;
+  const { indexes, unique = [], ttl = 1, backing = '' } = value;
+  const isIndex = (index: unknown): boolean => Array.isArray(index) && index.every((name) => typeof name === 'string');
+  const hasIndexes = [indexes, unique].every((list) => Array.isArray(list) && list.every(isIndex));
+  return hasIndexes && typeof ttl === 'number' && ttl > 0 && typeof backing === 'string';
 }
 
 function registerOf(access: Access, name: string): Register<StoredPolicy> {

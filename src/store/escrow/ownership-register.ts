@@ -80,13 +80,10 @@ export function readOwnerships({ cells, slots, overlay }: Replica): readonly Own
   if (cell === NO_CELL) return UNASSIGNED;
   overlay?.resolve(cell);
   const latest = UNASSIGNED.slice();
-  const concurrentValues = values(slots, cells.head(cell)) as unknown as Entry[][];
-  for (const entries of concurrentValues) {
-    for (const [parts, ...stored] of entries) {
-      const state = decodeState(stored);
-      for (let i = 0; i < PARTS; i++)
-        if (hasPart(parts, i) && compareStates(state, latest[i] as Ownership) > 0) latest[i] = state;
-    }
+  for (const [parts, ...stored] of values(slots, cells.head(cell)).flatMap(entriesIn)) {
+    const state = decodeState(stored);
+    for (let i = 0; i < PARTS; i++)
+      if (hasPart(parts, i) && compareStates(state, latest[i] as Ownership) > 0) latest[i] = state;
   }
   return latest;
 }
@@ -125,8 +122,16 @@ type Entry = [parts: PartSet, ...state: StoredState];
 /** `reserve` is USES_RESERVE, or else `crashedAt`. */
 type StoredState = [version: number, appliedAt: number, reserve: number, node: string, incarnation: number];
 
+const ENTRY_TYPES = ['number', 'number', 'number', 'number', 'string', 'number'];
 const NO_TIME = 0;
 const USES_RESERVE = -1;
+
+/** The entries in a value of the register. A faulty member may have written anything else, which is ignored. */
+function entriesIn(value: unknown): Entry[] {
+  const isEntry = (entry: unknown): entry is Entry =>
+    Array.isArray(entry) && ENTRY_TYPES.every((type, i) => typeof entry[i] === type);
+  return Array.isArray(value) ? value.filter(isEntry) : [];
+}
 
 function encodeState({ version, appliedAt, usesReserve, crashedAt, node, incarnation }: Ownership): StoredState {
   return [version, appliedAt ?? NO_TIME, usesReserve ? USES_RESERVE : (crashedAt ?? NO_TIME), node, incarnation];
