@@ -83,8 +83,8 @@ function freeWithObject(slots: Slots, head: number): void {
 }
 
 /**
- * The part of the `Crdt` interface that these types share. Their cells are never dropped: the object outlives a
- * deletion, because changes from before it may still arrive.
+ * The part of the `Crdt` interface that these types share. Unless a type replaces `isGhost` and `forget`, its cells
+ * are never dropped: the object outlives a deletion, because changes from before it may still arrive.
  * @param copy returns an independent copy of the object
  */
 export function objectInCell<T>(

@@ -148,6 +148,8 @@ export interface Crdt {
    * counter. A tombstone is then kept until every replica that could send such a sum has seen the removal.
    */
   readonly cumulative?: true;
+  /** Whether states can become tombstones (`isGhost`). Implied by `causal` and by `cumulative`. */
+  readonly hasGhosts?: true;
   /**
    * The number by which a live field is ordered within its key (store/indexes/order-tree.ts); undefined if this replica
    * currently hides the field.

@@ -2,9 +2,9 @@
  * Encodes the state of a windowed counter (window-state.ts) for messages and digests. In a message:
  *
  *   mods      the last dot of each actor (cell-object.ts)
- *   keep      how long buckets are kept, or NO_STATE, after which nothing follows
- *   count     of the actors, and for each of them:
+ *   count     of the actors, with a flag for whether the state is whole; and for each of them:
  *     actor
+ *     keep    how long buckets are kept
  *     drops   a count, and for each record its dot and `below`
  *     sums    a count, and for each bucket its start, dot and sum. Sums that the receiver has are left out
  *
@@ -12,16 +12,15 @@
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
+import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
 import { readDot, writeActor, writeDot } from './chain-codec.js';
 import type { WireContext } from './crdt.js';
-import type { Slots } from './slots.js';
+import { NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
-import { ALL_TIMES, applyDrop, contributionOf, mergeSum, type WindowState } from './window-state.js';
+import { ALL_TIMES, applyDrop, contributionOf, mergeSum, type Contribution, type WindowState } from './window-state.js';
 
-const NO_STATE = 0;
 /** Each number takes at least one byte. */
-const MIN_ACTOR_BYTES = 3;
 const MIN_DROP_BYTES = 2;
 const MIN_SUM_BYTES = 3;
 
@@ -35,13 +34,12 @@ export function write(
 ): void {
   writeMods(slots, head, w, top);
   const state = cellObject<WindowState>(slots, head);
-  w.uint(state?.keep ?? NO_STATE);
-  if (state === undefined) return;
-  w.uint(state.contributions.size);
-  for (const [actor, { drops, sums }] of state.contributions) {
+  w.uint(withFlag(state?.contributions.size ?? 0, since === undefined));
+  for (const [actor, { keep, drops, sums }] of state?.contributions ?? []) {
     const sinceDot = since?.get(actor) ?? 0;
     const changed = [...sums].filter(([, sum]) => sum.dot > sinceDot);
     w.uint(actor);
+    w.uint(keep);
     w.uint(drops.length);
     for (const { below, dot } of drops) {
       writeDot(w, actor, dot, top);
@@ -59,42 +57,60 @@ export function write(
 /** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
 export function read(slots: Slots, r: Reader, context: WireContext): number {
   const head = readMods(slots, r, context);
-  const keep = r.uint();
-  if (keep === NO_STATE) return head;
-  const state: WindowState = { keep, contributions: new Map() };
-  for (let left = r.count(MIN_ACTOR_BYTES); left > 0; left--) {
+  const countAndFlag = r.uint();
+  const state: WindowState = { contributions: new Map(), isWhole: hasFlag(countAndFlag) };
+  for (let left = withoutFlag(countAndFlag); left > 0; left--) {
     const actor = context.actor(r.uint());
     const contribution = contributionOf(state, actor);
+    contribution.keep = r.uint();
+    if (slots.find(head, actor) === NO_SLOT) throw malformed('an actor has sums in a window, but no dot');
     for (let dropsLeft = r.count(MIN_DROP_BYTES); dropsLeft > 0; dropsLeft--) {
       const dot = readDot(r, actor, context);
       applyDrop(contribution, { below: r.int(), dot });
     }
     for (let sumsLeft = r.count(MIN_SUM_BYTES); sumsLeft > 0; sumsLeft--) {
       const start = r.int();
-      if (start >= ALL_TIMES) throw new MerganserError('MALFORMED_MESSAGE', 'the start of a bucket is out of range');
+      if (start >= ALL_TIMES) throw malformed('the start of a bucket is out of range');
       mergeSum(contribution, start, { dot: readDot(r, actor, context), n: r.int() });
     }
   }
   return addObject(slots, head, state);
 }
 
-/** Encodes the state for digests: actors by name, and everything in an order that is the same on all replicas. */
+function malformed(message: string): MerganserError {
+  return new MerganserError('MALFORMED_MESSAGE', message);
+}
+
+/**
+ * Encodes the state for digests, in an order that is the same on all replicas. It leaves out the drop records, because a
+ * replica that has dropped the tombstone of the window lacks them.
+ */
 export function canonical(slots: Slots, head: number, w: Writer): void {
-  const state = cellObject<WindowState>(slots, head);
-  if (state === undefined) return;
-  w.uint(state.keep);
-  for (const [actor, { drops, sums }] of [...state.contributions].sort(([a], [b]) => slots.actors.compare(a, b))) {
-    if (drops.length === 0 && sums.size === 0) continue;
+  for (const [actor, { keep, sums }] of withSums(slots, head)) {
     writeActor(slots, actor, w);
-    w.uint(drops.length);
-    for (const { below, dot } of drops) {
-      w.int(below);
-      w.uint(dot);
-    }
+    w.uint(keep);
+    w.uint(sums.size);
     for (const [start, { dot, n }] of [...sums].sort((a, b) => a[0] - b[0])) {
       w.int(start);
       w.uint(dot);
       w.int(n);
     }
   }
+}
+
+/** `Crdt.version`. An addition raises the dot of its actor, and a removal lowers the number of sums. */
+export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
+  for (const [actor, { sums, oldest }] of withSums(slots, head)) {
+    writeActor(slots, actor, w);
+    w.uint(slots.dot(slots.find(head, actor)));
+    w.uint(sums.size);
+    w.int(oldest);
+  }
+}
+
+/** The contributions that have sums, by the names of their actors. */
+function withSums(slots: Slots, head: number): [actor: number, Contribution][] {
+  return [...(cellObject<WindowState>(slots, head)?.contributions ?? [])]
+    .filter(([, { sums }]) => sums.size > 0)
+    .sort(([a], [b]) => slots.actors.compare(a, b));
 }

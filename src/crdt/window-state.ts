@@ -25,6 +25,8 @@ export interface Drop {
 
 /** The additions of one actor. */
 export interface Contribution {
+  /** How long buckets are kept, in milliseconds, as the actor's last addition declared it. */
+  keep: number;
   /** Sorted by descending `below` and ascending `dot`; no record covers another. Replaced, never changed. */
   drops: readonly Drop[];
   /** Start of the bucket → sum, for buckets that no record drops. */
@@ -34,10 +36,18 @@ export interface Contribution {
 }
 
 export interface WindowState {
-  /** How long buckets are kept, in milliseconds. */
-  keep: number;
   /** By actor. */
   readonly contributions: Map<number, Contribution>;
+  /** Set in a received state that has all sums of its sender, and not only the changed ones. */
+  readonly isWhole?: boolean;
+}
+
+/** How long the window keeps buckets: the shortest time that an actor with sums has declared. Undefined without sums. */
+export function keepIn({ contributions }: WindowState): number | undefined {
+  let shortest: number | undefined;
+  for (const { keep, sums } of contributions.values())
+    if (sums.size > 0 && keep < (shortest ?? Infinity)) shortest = keep;
+  return shortest;
 }
 
 /** Whether the record drops a sum of the bucket at `start` that was last changed at `dot`. */
@@ -51,9 +61,14 @@ export function applyDrop(contribution: Contribution, drop: Drop): void {
   if (contribution.drops.some((other) => covers(other, drop))) return;
   const others = contribution.drops.filter((other) => !covers(drop, other));
   contribution.drops = [...others, drop].sort((a, b) => b.below - a.below);
+  deleteSums(contribution, (start, dot) => isDroppedBy(drop, start, dot));
+}
+
+/** @param isDeleted receives the start of a bucket, and the dot of its sum */
+export function deleteSums(contribution: Contribution, isDeleted: (start: number, dot: number) => boolean): void {
   contribution.oldest = Number.POSITIVE_INFINITY;
   for (const [start, { dot }] of contribution.sums) {
-    if (isDroppedBy(drop, start, dot)) contribution.sums.delete(start);
+    if (isDeleted(start, dot)) contribution.sums.delete(start);
     else contribution.oldest = Math.min(contribution.oldest, start);
   }
 }
@@ -74,16 +89,16 @@ export function mergeSum(contribution: Contribution, start: number, sum: Sum): v
 export function contributionOf(state: WindowState, actor: number): Contribution {
   let contribution = state.contributions.get(actor);
   if (contribution === undefined) {
-    contribution = { drops: [], sums: new Map(), oldest: Number.POSITIVE_INFINITY };
+    contribution = { keep: 0, drops: [], sums: new Map(), oldest: Number.POSITIVE_INFINITY };
     state.contributions.set(actor, contribution);
   }
   return contribution;
 }
 
 /** A copy that later changes of the state do not affect. */
-export function copyState({ keep, contributions }: WindowState): WindowState {
+export function copyState({ contributions }: WindowState): WindowState {
   const copies = new Map<number, Contribution>();
   for (const [actor, contribution] of contributions)
     copies.set(actor, { ...contribution, sums: new Map(contribution.sums) });
-  return { keep, contributions: copies };
+  return { contributions: copies };
 }

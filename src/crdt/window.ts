@@ -20,7 +20,10 @@
  *     but at most `keep`).
  *
  * A clock that stays wrong for longer than `keep` affects only the additions of its own node. If actors declare
- * different values of `keep`, the smallest one counts.
+ * different values of `keep`, the smallest one counts, as long as its actor has sums.
+ *
+ * A window without sums is a tombstone, which a replica drops with its records once all members have them. The version
+ * vectors then stand in for the records: a sum was removed if a replica has seen its dot, and lacks it.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -33,13 +36,23 @@ import { MerganserError } from '../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { WINDOW_GRACE_MS } from '../base/limits.js';
 import { finish, type Steps } from '../base/steps.js';
-import { addObject, cellObject, objectInCell, recordDot, versionByMods } from './cell-object.js';
+import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
 import { mergeLatest } from './chain.js';
 import type { Crdt } from './crdt.js';
-import type { Slots } from './slots.js';
+import { CELL, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
-import { canonical, read, write } from './window-codec.js';
-import { ALL_TIMES, applyDrop, contributionOf, copyState, mergeSum, setSum, type WindowState } from './window-state.js';
+import { canonical, canonicalVersion, read, write } from './window-codec.js';
+import {
+  ALL_TIMES,
+  applyDrop,
+  contributionOf,
+  copyState,
+  deleteSums,
+  keepIn,
+  mergeSum,
+  setSum,
+  type WindowState,
+} from './window-state.js';
 
 /** An addition drops buckets of its own actor, and of others, that start before these times. */
 export interface ExpiryLimits {
@@ -59,8 +72,9 @@ export function expiryLimits(slots: Slots, head: number, actor: number, start: n
   const state = cellObject<WindowState>(slots, head);
   if (state === undefined) return NO_EXPIRY;
   const opensBucket = state.contributions.get(actor)?.sums.has(start) !== true;
-  if (!opensBucket) return NO_EXPIRY;
-  const { keep, contributions } = state;
+  const keep = opensBucket ? keepIn(state) : undefined;
+  if (keep === undefined) return NO_EXPIRY;
+  const { contributions } = state;
   const grace = Math.min(keep, WINDOW_GRACE_MS);
   // The first reading is `now`. If no bucket has expired by it, the second reading is not needed.
   const limitFor = (writer: number): number => (writer === actor ? now - 2 * keep : now - keep - grace);
@@ -115,11 +129,12 @@ export function add(
   if (state !== undefined) dropVisible(slots, head, state, (writer) => (writer === actor ? limits.own : limits.others));
   let newHead = recordDot(slots, head, actor, dot);
   if (state === undefined) {
-    state = { keep, contributions: new Map() };
+    state = { contributions: new Map() };
     newHead = addObject(slots, newHead, state);
   }
-  state.keep = Math.min(state.keep, keep);
-  setSum(contributionOf(state, actor), start, { dot, n: sum });
+  const contribution = contributionOf(state, actor);
+  contribution.keep = keep;
+  setSum(contribution, start, { dot, n: sum });
   return newHead;
 }
 
@@ -131,8 +146,10 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
   return recordDot(slots, head, actor, dot);
 }
 
+/** How long the window keeps buckets, in milliseconds; undefined if it has none. */
 export function keepOf(slots: Slots, head: number): number | undefined {
-  return cellObject<WindowState>(slots, head)?.keep;
+  const state = cellObject<WindowState>(slots, head);
+  return state === undefined ? undefined : keepIn(state);
 }
 
 /** Sums per bucket start in [from, to), unordered, and clamped to the safe integers. */
@@ -160,22 +177,42 @@ export function* bucketsInSteps(slots: Slots, head: number, from: number, to: nu
   return sumsByStart;
 }
 
-function merge(slots: Slots, head: number, localContext: VersionVector, otherSlots: Slots, otherHead: number): number {
-  let newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
+function merge(
+  slots: Slots,
+  head: number,
+  localContext: VersionVector,
+  otherSlots: Slots,
+  otherHead: number,
+  otherContext: VersionVector,
+): number {
   const theirs = cellObject<WindowState>(otherSlots, otherHead);
-  if (theirs === undefined) return newHead;
-  let mine = cellObject<WindowState>(slots, newHead);
-  if (mine === undefined) {
-    mine = { keep: theirs.keep, contributions: new Map() };
-    newHead = addObject(slots, newHead, mine);
-  }
-  mine.keep = Math.min(mine.keep, theirs.keep);
-  for (const [actor, { drops, sums }] of theirs.contributions) {
+  if (theirs === undefined) return mergeLatest(slots, head, localContext, otherSlots, otherHead);
+  if (theirs.isWhole === true) deleteRemoved(slots, head, otherContext, theirs);
+  const mine = cellObject<WindowState>(slots, head) ?? { contributions: new Map() };
+  for (const [actor, { keep, drops, sums }] of theirs.contributions) {
     const contribution = contributionOf(mine, actor);
+    // The local dots are still those from before the merge.
+    const isOutdated =
+      contribution.sums.size > 0 && lastDot(otherSlots, otherHead, actor) < lastDot(slots, head, actor);
+    if (!isOutdated) contribution.keep = keep;
     for (const drop of drops) applyDrop(contribution, drop);
-    for (const [start, sum] of sums) mergeSum(contribution, start, sum);
+    for (const [start, sum] of sums) if (sum.dot > localContext.get(actor)) mergeSum(contribution, start, sum);
   }
-  return newHead;
+  const newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
+  const needsObject = mine.contributions.size > 0 && slots.find(newHead, CELL) === NO_SLOT;
+  return needsObject ? addObject(slots, newHead, mine) : newHead;
+}
+
+function lastDot(slots: Slots, head: number, actor: number): number {
+  return slots.dot(slots.find(head, actor));
+}
+
+/** Deletes the sums that another replica has seen, and no longer has. @param theirs its whole state, if it has one */
+function deleteRemoved(slots: Slots, head: number, otherContext: VersionVector, theirs?: WindowState): void {
+  for (const [actor, contribution] of cellObject<WindowState>(slots, head)?.contributions ?? []) {
+    const theirSums = theirs?.contributions.get(actor)?.sums;
+    deleteSums(contribution, (start, dot) => dot <= otherContext.get(actor) && theirSums?.has(start) !== true);
+  }
 }
 
 function isLive(slots: Slots, head: number): boolean {
@@ -185,14 +222,19 @@ function isLive(slots: Slots, head: number): boolean {
 }
 
 export const window: Crdt = {
-  // The drops must outlive the sums, because earlier states of a dropped bucket may still arrive.
   ...objectInCell(copyState),
   tag: 6,
   name: 'window',
   isLive,
+  hasGhosts: true,
+  isGhost: (slots, head) => !isLive(slots, head),
+  forget(slots, head, otherContext) {
+    deleteRemoved(slots, head, otherContext);
+    return head;
+  },
   merge,
   write,
   read,
   canonical,
-  version: versionByMods,
+  version: { canonical: canonicalVersion },
 };

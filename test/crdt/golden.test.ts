@@ -77,8 +77,8 @@ const GOLDEN: Readonly<Record<string, readonly Golden[]>> = {
   ],
   window: [
     {
-      wire: '02000001006402000102bfffffffffffff1f01140005010001140041',
-      canonical: '6401610101bfffffffffffff1f0114030501620100140141',
+      wire: '02000001000500640102bfffffffffffff1f0114000501640001140041',
+      canonical: '01610164011403050162016401140141',
       top: { a: 3, b: 1 },
       value: [[20, 4]],
     },

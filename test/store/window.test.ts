@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Day } from '../../src/store/handles/window.js';
 import { Engine } from '../../src/store/engine.js';
+import type { ReplicatorOptions } from '../../src/sync/options.js';
 import { code } from '../error-code.js';
 import { EPOCH_MS, Lab, type LabNode } from '../sync/lab.js';
 
@@ -217,6 +218,59 @@ describe('a day of 25 hours', () => {
       expect(db.window('w').days('Europe/Berlin', 2)).toHaveLength(2);
       expect(code(() => db.window('w').days('Europe/Berlin', 3))).toBe('BAD_ARGUMENT');
     }
+  });
+});
+
+describe('a deleted window', () => {
+  const total = ({ store }: LabNode): number => store.window('calls').sum(0, Number.MAX_SAFE_INTEGER);
+
+  /** Two linked nodes that have both added to the window. */
+  function linked(options: Partial<ReplicatorOptions> = {}): { lab: Lab; us: LabNode; eu: LabNode } {
+    const lab = new Lab();
+    const [us, eu] = [lab.start('us', options), lab.start('eu', options)];
+    lab.link(us, eu);
+    us.store.window('calls', { keep: HOUR_MS }).add(1);
+    eu.store.window('calls', { keep: HOUR_MS }).add(10);
+    lab.run(100);
+    return { lab, us, eu };
+  }
+
+  it('leaves nothing behind, and can return with another retention', () => {
+    const { lab, us, eu } = linked();
+    us.store.delete('calls');
+    lab.run(5000);
+    for (const { store } of [us, eu]) expect(store.replica.cells.cellsOfKey('calls')).toEqual([]);
+    eu.store.window('calls', { keep: DAY_MS }).add(100);
+    lab.run(100);
+    expect([total(us), us.store.digest()]).toEqual([100, eu.store.digest()]);
+  });
+
+  it('is the same at a node that has dropped its tombstone and at one that has not', () => {
+    const { lab, us, eu } = linked();
+    // A watcher keeps the cell.
+    us.store.watch('window', 'calls', () => {});
+    us.store.delete('calls');
+    lab.run(5000);
+    expect([us, eu].map(({ store }) => store.replica.cells.cellsOfKey('calls').length)).toEqual([1, 0]);
+    eu.store.window('calls', { keep: DAY_MS }).add(100);
+    lab.run(100);
+    us.store.window('calls', { keep: DAY_MS }).add(1000);
+    lab.run(100);
+    expect([total(us), total(eu), us.store.digest()]).toEqual([1100, 1100, eu.store.digest()]);
+  });
+
+  it.each([0, 100])('does not return from a node that has missed the deletion; %i were added since', (added) => {
+    const { lab, us, eu } = linked({ maxGhosts: 0 });
+    lab.cut(us, eu);
+    us.store.delete('calls');
+    lab.run(5000);
+    expect(us.store.replica.cells.cellsOfKey('calls')).toEqual([]);
+    if (added > 0) us.store.window('calls').add(added);
+    // This add is concurrent with the deletion, and goes to another bucket.
+    eu.store.window('calls').add(1000, EPOCH_MS - 10 * MINUTE_MS);
+    lab.link(us, eu);
+    lab.run(5000);
+    expect([total(us), total(eu), us.store.digest()]).toEqual([1000 + added, 1000 + added, eu.store.digest()]);
   });
 });
 

@@ -226,8 +226,8 @@ export const logFormat: KeyFormat<Log> = {
 /** A list of pairs: the start of a bucket, and its sum. */
 export const windowFormat: KeyFormat<Window> = {
   setting: 'keep',
-  hasOtherSetting: ({ key, keep }, access) =>
-    differ(keep, windows.keepOf(access.replica.slots, anyHeadOf(access, windows.window.tag, key))),
+  hasOtherSetting: ({ key, keep }, access) => differ(keep, presentKeep(key, access)),
+  presentSetting: presentKeep,
   // `write` uses only the key of this handle. A bucket as wide as `keep` is valid for every retention.
   optionsFor: ({ keep }) => ({ keep, bucket: keep }),
   elements: { ...LIST, newCheck: (_, isReplacement) => (isReplacement ? safeBuckets() : undefined) },
@@ -241,7 +241,7 @@ export const windowFormat: KeyFormat<Window> = {
   // Adds the sums without the handle, which would move them to its own buckets.
   write({ key }, { value, keep: given }, access) {
     const { slots, self, clock } = access.replica;
-    const keep = given ?? windows.keepOf(slots, anyHeadOf(access, windows.window.tag, key)) ?? DEFAULT_KEEP_MS;
+    const keep = given ?? presentKeep(key, access) ?? DEFAULT_KEEP_MS;
     const sums = pairsIn<number, number>(value);
     for (const [i, [start, n]] of sums.entries()) {
       checkSafeInteger('a start', start);
@@ -257,6 +257,10 @@ export const windowFormat: KeyFormat<Window> = {
     }
   },
 };
+
+function presentKeep(key: string, access: Access): number | undefined {
+  return windows.keepOf(access.replica.slots, anyHeadOf(access, windows.window.tag, key));
+}
 
 function* inBatches<T>(items: readonly T[]): Batches<T> {
   for (let i = 0; i === 0 || i < items.length; i += ITEMS_PER_STEP) yield items.slice(i, i + ITEMS_PER_STEP);

@@ -30,10 +30,12 @@ export interface KeyFormat<Handle = unknown> {
   /** The field of `PlainKey` that this type uses besides the value. */
   readonly setting?: 'scale' | 'cap' | 'keep';
   /**
-   * Whether the key has a setting that differs from that of `plain`. A setting outlives the deletion of its key, so an
-   * import cannot change it.
+   * Whether the key has a setting that differs from that of `plain`. An import cannot change a setting,
+   * because most of them outlive the deletion of their key.
    */
   hasOtherSetting?(plain: PlainKey, access: Access): boolean;
+  /** For a setting that ends with its key: the present value, which a replacement without the setting takes over. */
+  presentSetting?(key: string, access: Access): number | undefined;
   /** The options with which the handle for `write` is opened; none by default. */
   optionsFor?(plain: PlainKey): object;
   /** How a large value is split into several objects. Absent if the value is never split. */

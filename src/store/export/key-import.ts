@@ -24,7 +24,14 @@ import { checkCapacity } from '../capacity.js';
 import { dataTypeOf } from '../data-type.js';
 import { isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
 import { ContainerHandle } from '../handles/container.js';
-import { checkSetting, isImportable, newCheckOfParts, plainWrites, readPlainKey } from './plain-key.js';
+import {
+  checkSetting,
+  isImportable,
+  newCheckOfParts,
+  plainWrites,
+  readPlainKey,
+  withPresentSetting,
+} from './plain-key.js';
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { PlainKey } from './key-format.js';
 import { scaleName } from '../scale-conflicts.js';
@@ -213,7 +220,7 @@ export class KeyImport {
     // The old key may have expired while the objects arrived.
     yield* this.#store.removeBeforeCreation([last.key]) ?? [];
     yield* this.#waitForOthers(last.key);
-    const writes = this.#writesOf(objects);
+    const writes = this.#writesOf(objects.map((plain) => withPresentSetting(this.#access, plain)));
     if (writes.length > 1 || this.#isLarge(last.key)) yield* this.#replaceInSteps(last, writes);
     else this.#writePart(last, writes, 0);
   }

@@ -64,6 +64,13 @@ export function checkSetting(access: Access, plain: PlainKey): void {
   throw new MerganserError('CONFIG_CONFLICT', `${cause}; use another name`);
 }
 
+/** An object of a replacement, with the setting of the present key if it names none and a deletion would lose it. */
+export function withPresentSetting(access: Access, plain: PlainKey): PlainKey {
+  const format = dataTypeOf(plain.type).format as KeyFormat;
+  const present = format.presentSetting?.(plain.key, access);
+  return format.setting === undefined || present === undefined ? plain : { [format.setting]: present, ...plain };
+}
+
 /**
  * Returns a function that receives each object of a key, beginning with `first`, and checks that it fits the earlier
  * ones. Its errors: BAD_ARGUMENT; those in element-checks.ts.

@@ -30,7 +30,7 @@ function wouldLoseContent(replica: Replica, cell: number, floor: VersionVector):
   if (!hasDotsWithin(slots, head, floor)) return false;
   const type = replica.type(cell);
   // The cells of other types never become ghosts, so a sender that has seen this one cannot lack it.
-  if (!type.causal && type.cumulative !== true) return true;
+  if (!type.causal && type.cumulative !== true && type.hasGhosts !== true) return true;
   if (type.isGhost(slots, head)) return false;
   // The covered dots may be traces of removals, so the removal is tried on a copy, outside the cell's record.
   slots.home = NO_SLOT;

@@ -20,12 +20,12 @@ interface LogState {
 }
 
 interface Contribution {
+  keep: number;
   drops: readonly unknown[];
   readonly sums: Map<number, { readonly dot: number; readonly n: number }>;
 }
 
 interface WindowState {
-  keep: number;
   readonly contributions: Map<number, Contribution>;
 }
 
@@ -187,7 +187,17 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
     }),
   },
   'window: the longest retention': {
-    bug: 'of two retentions, a merge keeps the longer one, although the other side has already dropped buckets',
-    subject: largest<WindowState>(window, 'keep'),
+    bug: 'of two retentions of an actor, a merge keeps the longer one instead of the later one',
+    subject: merging(window, (sides) => {
+      const sidesOf = (actor: number): number[] =>
+        (both<WindowState>(sides) ?? []).map(({ contributions }) => contributions.get(actor)?.keep ?? 0);
+      const actors = [...(both<WindowState>(sides)?.[0].contributions.keys() ?? [])];
+      const longest = new Map(actors.map((actor) => [actor, Math.max(...sidesOf(actor))]));
+      return (merged) => {
+        for (const [actor, part] of cellObject<WindowState>(sides.slots, merged)?.contributions ?? [])
+          part.keep = longest.get(actor) ?? part.keep;
+        return merged;
+      };
+    }),
   },
 };
