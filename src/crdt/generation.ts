@@ -14,7 +14,7 @@
  * Invariants: the generation number outlives the content, because writes of earlier generations may still arrive; such
  * a cell is never dropped. The last dots of all actors are kept beside the content, as in cell-object.ts.
  * Source: "delete wins" of the HyperLogLog in Redis Active-Active.
- * Cost: a deleted key keeps its cell, about 100 bytes.
+ * Cost: a deleted key keeps its cell, about 150 bytes.
  */
 import type { ActorTable } from '../base/actor.js';
 import type { Reader, Writer } from '../base/bytes.js';
@@ -23,7 +23,7 @@ import { MAX_DOT } from '../base/limits.js';
 import { addObject, cellObject, objectInCell, readMods, recordDot, writeMods } from './cell-object.js';
 import { mergeLatest, joinDotsInto } from './chain.js';
 import type { Crdt, TypeName, WireContext } from './crdt.js';
-import { CELL, NO_SLOT, type Slots } from './slots.js';
+import type { Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
 
 /** The content of a generation. Its join is that of a lattice and needs no context. */
@@ -46,7 +46,8 @@ const NO_CONTENT = 0;
 
 interface Generation<T> {
   number: number;
-  content: T;
+  /** Undefined after a deletion, because even an empty content takes hundreds of bytes. */
+  content: T | undefined;
 }
 
 /** The current content, or undefined. */
@@ -74,23 +75,18 @@ export function writeGeneration(
 /** Prepares the chain for a change of the content under a dot. Returns the new head. */
 export function prepareChange<T>(slots: Slots, head: number, actor: number, dot: number, type: Content<T>): number {
   const newHead = recordDot(slots, head, actor, dot);
-  if (slots.find(newHead, CELL) !== NO_SLOT) return newHead;
-  const first: Generation<T> = { number: 0, content: type.empty() };
-  return addObject(slots, newHead, first);
+  const state = cellObject<Generation<T>>(slots, newHead);
+  if (state === undefined) return addObject(slots, newHead, { number: 0, content: type.empty() } satisfies Generation<T>);
+  state.content ??= type.empty();
+  return newHead;
 }
 
 /** Starts the next generation. */
-export function startNextGeneration<T>(
-  slots: Slots,
-  head: number,
-  actor: number,
-  dot: number,
-  type: Content<T>,
-): number {
-  const state = cellObject<Generation<T>>(slots, head);
+export function startNextGeneration(slots: Slots, head: number, actor: number, dot: number): number {
+  const state = cellObject<Generation<unknown>>(slots, head);
   if (state === undefined) return head;
   state.number++;
-  state.content = type.empty();
+  state.content = undefined;
   return recordDot(slots, head, actor, dot);
 }
 
@@ -106,16 +102,15 @@ function merge<T>(
   const theirs = cellObject<Generation<T>>(otherSlots, otherHead);
   if (theirs === undefined) return newHead;
   const mine = cellObject<Generation<T>>(slots, newHead);
-  if (mine === undefined) {
-    const copy: Generation<T> = { number: theirs.number, content: type.copy(theirs.content) };
-    return addObject(slots, newHead, copy);
-  }
-  if (theirs.number === mine.number) type.join(mine.content, theirs.content);
-  else if (theirs.number > mine.number) {
-    mine.number = theirs.number;
-    mine.content = type.copy(theirs.content);
-  }
+  if (mine === undefined) return addObject(slots, newHead, copyOf(theirs, type));
+  const isLater = theirs.number > mine.number;
+  if (isLater || (theirs.number === mine.number && mine.content === undefined)) Object.assign(mine, copyOf(theirs, type));
+  else if (theirs.number === mine.number && theirs.content !== undefined) type.join(mine.content as T, theirs.content);
   return newHead;
+}
+
+function copyOf<T>({ number, content }: Generation<T>, type: Content<T>): Generation<T> {
+  return { number, content: content === undefined || type.isEmpty(content) ? undefined : type.copy(content) };
 }
 
 /**
@@ -141,7 +136,7 @@ function read<T>(slots: Slots, r: Reader, context: WireContext, type: Content<T>
 /** Creates a data type from the functions of its content. */
 export function generational<T>(tag: number, name: TypeName, type: Content<T>): Crdt {
   return {
-    ...objectInCell<Generation<T>>(({ number, content }) => ({ number, content: type.copy(content) })),
+    ...objectInCell<Generation<T>>((state) => copyOf(state, type)),
     tag,
     name,
     isLive(slots, head) {
@@ -153,14 +148,14 @@ export function generational<T>(tag: number, name: TypeName, type: Content<T>): 
     write(slots, head, w, top, since) {
       const state = cellObject<Generation<T>>(slots, head);
       writeGeneration(slots, head, w, top, state?.number);
-      if (state !== undefined) type.write(state.content, w, top, since);
+      if (state !== undefined) type.write(state.content ?? type.empty(), w, top, since);
     },
     read: (slots, r, context) => read(slots, r, context, type),
     canonical(slots, head, w) {
       const state = cellObject<Generation<T>>(slots, head);
       if (state === undefined) return;
       w.uint(state.number);
-      type.canonical(state.content, slots.actors, w);
+      type.canonical(state.content ?? type.empty(), slots.actors, w);
     },
   };
 }

@@ -103,7 +103,7 @@ export function add(slots: Slots, head: number, actor: number, dot: number, valu
 
 /** Deletes the content of this generation. */
 export function clear(slots: Slots, head: number, actor: number, dot: number): number {
-  return startNextGeneration(slots, head, actor, dot, content);
+  return startNextGeneration(slots, head, actor, dot);
 }
 
 /**

@@ -108,9 +108,9 @@ interface TableCopy {
   readonly items: TrackedItem[];
 }
 
-/** Copies what has changed after `since`, with the actors in order. The cell must have content. */
+/** Copies what has changed after `since`, with the actors in order. */
 function copyTables(slots: Slots, head: number, since?: VersionVector): TableCopy[] {
-  const tables = contentOf<PartsByActor<Table>>(slots, head) as PartsByActor<Table>;
+  const tables = contentOf<PartsByActor<Table>>(slots, head) ?? new Map<number, Table>();
   return writersInOrder(tables, slots.actors).flatMap((actor) => {
     const table = tables.get(actor) as Table;
     const sinceDot = since?.get(actor) ?? 0;
@@ -227,7 +227,7 @@ export function wouldExceed(
 
 /** Deletes the content of this generation. */
 export function clear(slots: Slots, head: number, actor: number, dot: number): number {
-  return startNextGeneration(slots, head, actor, dot, content);
+  return startNextGeneration(slots, head, actor, dot);
 }
 
 /** The `n` most frequent items. */

@@ -248,7 +248,7 @@ export function count(slots: Slots, head: number): number {
 
 /** Deletes the content of this generation. */
 export function clear(slots: Slots, head: number, actor: number, dot: number): number {
-  return startNextGeneration(slots, head, actor, dot, content);
+  return startNextGeneration(slots, head, actor, dot);
 }
 
 export const unique: Crdt = generational(13, 'unique', content);

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import type { Day } from '../../src/store/handles/window.js';
 import { Engine } from '../../src/store/engine.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';
@@ -257,6 +258,15 @@ describe('a deleted window', () => {
     us.store.window('calls', { keep: DAY_MS }).add(1000);
     lab.run(100);
     expect([total(us), total(eu), us.store.digest()]).toEqual([1100, 1100, eu.store.digest()]);
+  });
+
+  it('does not return with a late frame', () => {
+    const { lab, us, eu } = linked();
+    const late = new EncodedFrame(eu.store);
+    us.store.delete('calls');
+    lab.run(5000);
+    us.store.replica.apply([late.decodeFor(us.store)]);
+    expect(total(us)).toBe(0);
   });
 
   it.each([0, 100])('does not return from a node that has missed the deletion; %i were added since', (added) => {
