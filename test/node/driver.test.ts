@@ -90,7 +90,7 @@ describe('a driver', () => {
     for (let i = 0; i < KEYS; i++) db.register(`k${i}`).set(i);
     for (let i = 0; i < KEYS; i++) db.delete(`k${i}`);
     vi.spyOn(driver, 'now').mockReturnValue(driver.now() + 60_000);
-    for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate);
+    for (let turn = 0; turn < 200; turn++) await new Promise(setImmediate);
     expect(db.replica.ghosts.count).toBe(0);
   });
 

@@ -4,15 +4,18 @@
  * link are not waited for; they receive a full frame when they return. Only the ghosts of *sums* (counters and scores)
  * always wait for all members in the member table, and for all nodes that have written.
  *
- * All ghosts are inspected once per heartbeat, in portions, so that no call takes long. Example: there are 5,000. The
- * first call inspects 2,048 of them, and the next two calls inspect the others.
+ * All ghosts are inspected once per heartbeat, in portions, so that no call takes long. A call that drops ghosts requests
+ * the next one at once. Example: there are 5,000, which must stay. The first call inspects 2,048 of them, and the next
+ * two calls inspect the others.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { Membership } from '../membership/membership.js';
 
-/** Maximum number of ghosts inspected in one call: 25 ms of work, with ten million keys. */
-const GHOSTS_PER_CALL = 2048;
+/** Dropping this many ghosts takes 3 ms, with ten million keys. */
+const GHOSTS_PER_PORTION = 256;
+/** Ghosts that must stay cost much less, so a call inspects several portions as long as it drops nothing. */
+const PORTIONS_PER_CALL = 8;
 
 export interface GhostCollectionOptions {
   readonly heartbeatMs: number;
@@ -48,18 +51,23 @@ export class GhostCollection {
     // After a restart, some members may be named only on the disk. If the node dropped the ghosts of its journal before
     // it meets these members, it would have to send them all its data.
     const waitsForSavedMembers = !areTooMany && savedMembers.unmet.length > 0;
-    // A skipped portion counts too, so that the round ends.
-    this.#leftToInspect -= GHOSTS_PER_CALL;
-    if (waitsForSavedMembers) return;
+    if (waitsForSavedMembers) {
+      this.#leftToInspect = 0;
+      return;
+    }
     // Most ghosts can be dropped once the members have seen the removal.
     const seen = areTooMany ? members.seenByLinked(journaled) : members.seenByAll(journaled);
     // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
     // Saved members that have never written are not waited for: no ghost holds a sum that they could continue.
     const stable = members.stableVector(replica.vv, replica.node);
     stable.meet(journaled);
-    const droppedCount = replica.ghosts.collect(seen, stable, GHOSTS_PER_CALL);
+    let droppedCount = 0;
+    for (let i = 0; i < PORTIONS_PER_CALL && droppedCount === 0 && this.#leftToInspect > 0; i++) {
+      droppedCount = replica.ghosts.collect(seen, stable, GHOSTS_PER_PORTION);
+      this.#leftToInspect -= GHOSTS_PER_PORTION;
+    }
     // A node without writes has ten steps a second. At that rate, ten million deleted keys would hold their memory for
-    // eight minutes.
+    // an hour.
     if (droppedCount > 0 && this.#leftToInspect > 0) replica.changes.requestStep();
   }
 }
