@@ -214,6 +214,8 @@ export class NodeExit {
       admin.leaveFailed(message);
       throw new MerganserError('TIMEOUT', message);
     }
+    // The node has accepted further writes meanwhile, and will never send them after it has left.
+    this.#parts.endpoints.liftBandwidthLimit();
     // Collects the rights of earlier incarnations first, so that `handOver` below passes them on as well.
     await waits.waitUntil(() => !engine.rights.isTakingOver, TAKE_OVER_MS);
     await this.#redirectClients();

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
 import { Throttle } from '../../../src/node/peers/throttle.js';
 import type { Timers } from '../../../src/node/timers.js';
-import { aNode, urlOf } from '../nodes.js';
+import { aFolder, aNode, urlOf } from '../nodes.js';
 import { engineOf } from '../../../src/store/engine.js';
 
 /** Time that the test advances. */
@@ -127,15 +127,15 @@ describe('a node with a bandwidth limit', () => {
     await vi.waitFor(() => expect(eu.store.keys().length).toBe(200));
   });
 
-  it('hands over writes that wait for the limit when it stops', async () => {
-    const us = await aNode({ region: 'us', maxBandwidth: 10_000 });
+  it.each(['stops', 'leaves'])('hands over writes that wait for the limit when it %s', async (end) => {
+    const us = await aNode({ region: 'us', maxBandwidth: 10_000, ...(end === 'leaves' && { data: await aFolder() }) });
     const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
     await vi.waitFor(() => expect(us.status().peers[0]?.state).toBe('live'));
     // This value uses up the limit for more than a minute.
     us.store.register('large').set(randomBytes(900_000));
     await vi.waitFor(() => expect(eu.store.size).toBe(1));
     us.store.register('last').set('write');
-    await us.close();
+    await (end === 'stops' ? us.close() : us.leave({ timeoutMs: 0, force: true }));
     expect(eu.store.register('last').get()).toBe('write');
   });
 
