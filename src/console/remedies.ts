@@ -13,6 +13,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
   OVER_BUDGET: 'memory',
   REPLICAS_DIFFER: 'replicas-differ',
   STALE_INCARNATION: 'a-node-does-not-connect',
+  TOO_MANY_MEMBERS: 'remove-a-node',
 };
 
 /** Sections of the runbook for problems without a code. The texts come from node/status-problems.ts and its callers. */

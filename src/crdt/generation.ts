@@ -76,7 +76,8 @@ export function writeGeneration(
 export function prepareChange<T>(slots: Slots, head: number, actor: number, dot: number, type: Content<T>): number {
   const newHead = recordDot(slots, head, actor, dot);
   const state = cellObject<Generation<T>>(slots, newHead);
-  if (state === undefined) return addObject(slots, newHead, { number: 0, content: type.empty() } satisfies Generation<T>);
+  if (state === undefined)
+    return addObject(slots, newHead, { number: 0, content: type.empty() } satisfies Generation<T>);
   state.content ??= type.empty();
   return newHead;
 }
@@ -104,7 +105,8 @@ function merge<T>(
   const mine = cellObject<Generation<T>>(slots, newHead);
   if (mine === undefined) return addObject(slots, newHead, copyOf(theirs, type));
   const isLater = theirs.number > mine.number;
-  if (isLater || (theirs.number === mine.number && mine.content === undefined)) Object.assign(mine, copyOf(theirs, type));
+  if (isLater || (theirs.number === mine.number && mine.content === undefined))
+    Object.assign(mine, copyOf(theirs, type));
   else if (theirs.number === mine.number && theirs.content !== undefined) type.join(mine.content as T, theirs.content);
   return newHead;
 }

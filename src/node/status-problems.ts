@@ -1,6 +1,7 @@
 /** The problems that `status` reports to the operator, with their remedies. A node without any is healthy. */
 import { describeValue } from '../base/argument.js';
 import type { ObjectsStatus } from '../objects/status.js';
+import type { MemberTable } from '../sync/membership/member-table.js';
 import { listNames } from '../sync/scrub/name-list.js';
 import type { MemberStatus } from './cluster.js';
 import type { NodeParts } from './node-parts.js';
@@ -171,6 +172,14 @@ function withoutScheme(url: string): string {
   return url.replace(/^wss?:/, '');
 }
 
+/** A node with a full member table ignores the nodes that it does not know yet. */
+function memberTableProblems({ room, size }: Pick<MemberTable, 'room' | 'size'>): string[] {
+  if (room > 0) return [];
+  return [
+    `TOO_MANY_MEMBERS: this node knows ${size} nodes, and ignores further ones: evict those that will not return`,
+  ];
+}
+
 /** Problems that the parts of a node report themselves. */
 export function partProblems(parts: NodeParts): string[] {
   const { access, admin, driver, endpoints, engine, connectionMemory, internalErrors, memory } = parts;
@@ -180,6 +189,7 @@ export function partProblems(parts: NodeParts): string[] {
     ...connectionMemory.problems(driver.now()),
     ...parts.transferMemory.problems(driver.now()),
     ...admin.problems(),
+    ...memberTableProblems(parts.replicator.membership.table),
     ...parts.reachabilityProblems(),
     ...engine.problems(),
     ...internalErrors.problems(),

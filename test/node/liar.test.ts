@@ -329,6 +329,15 @@ describe('a message', () => {
     expect(await refusal(greeting(), ...say())).toBe(code);
   });
 
+  it('that fills the member table is reported in the status', async () => {
+    const rows = (count: number): MemberRow[] =>
+      Array.from({ length: count }, (_, i) => row({ node: `n ${count} ${i}`, addresses: [] }, identity));
+    const liar = await Liar.to(victim, greeting());
+    await liar.say(...[510, 256, 128, 64, 32, 16, 8, 4, 2, 1].map((count) => table(...rows(count))));
+    await vi.waitFor(() => expect(victim.status().problems).toContainEqual(expect.stringMatching(/^TOO_MANY_MEMBERS/)));
+    await goesOn();
+  });
+
   it('of chance', async () => {
     const random = Random.seeded(7);
     const kinds = [wire.FRAME, wire.NACK, wire.BEGIN, wire.CHUNK, wire.COMMIT, wire.FRAGMENT, wire.DIGEST, 99];

@@ -23,7 +23,7 @@
  * No peer is trusted with more than it can know:
  *   - a row is accepted if its node has signed it, and each peer proves that it owns its key (admission.ts);
  *   - a running process keeps its name (name-ownership.ts);
- *   - no message of a newcomer fills the table, and a full table ends no link between its members;
+ *   - one message of a newcomer takes about half of the room in the table at most, and a full table ends no link;
  *   - only an operator can evict a node, except a temporary one that stays down (evictions.ts);
  *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to
  *     this process (rejection.ts).
@@ -277,7 +277,7 @@ export class Membership {
     this.#links.report('lost', member.node, `the connection to ${member.node} is lost`);
   }
 
-  /** Processes a TABLE. Errors: MALFORMED_MESSAGE for a row without a valid signature; TOO_MANY_MEMBERS. */
+  /** Processes a TABLE. Errors: MALFORMED_MESSAGE for an accepted row without a valid signature; TOO_MANY_MEMBERS. */
   receive(link: Link, message: TableMessage, now: number): void {
     // The peer's own row states up to which start time the peer has forgotten ended processes (forgetting.ts).
     const forgottenByPeer = message.rows.find(({ node }) => node === link.member?.node)?.forgotten ?? 0;

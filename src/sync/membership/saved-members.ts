@@ -150,13 +150,14 @@ export class SavedMembers {
 
   /**
    * Adds the saved members to the member table. Called if this node has joined without meeting a member that knows all
-   * nodes. Returns false, and does nothing, if this node has not joined yet.
+   * nodes. Returns false, and does nothing, if this node has not joined yet, or if the table has no room for them.
    */
   resume(now: number): boolean {
     const own = this.#own.current;
     const saved = this.#saved;
     if (saved === undefined || own.state !== 'alive') return false;
     const rows = this.#validRows;
+    if (rows.filter(({ node }) => this.#table.get(node) === undefined).length > this.#table.room) return false;
     this.#saved = undefined;
     this.hasResumed = true;
     if (saved.forgotten > own.forgotten) {

@@ -57,6 +57,15 @@ it('keeps the members that a restarted node has not met yet, in case it crashes 
   expect(await MemberFile.read(disk)).toMatchObject({ incarnation: 900, complete: true, rows: [{ node: 'b' }] });
 });
 
+it('keeps the saved members waiting if the member table has no room for them', () => {
+  const lab = new Lab();
+  const { membership: restarted } = lab.start('a', { incarnation: 900, isFirst: () => false }).replicator;
+  restarted.savedMembers.load(membership.savedMembers.tableToSave);
+  while (restarted.table.room > 0) restarted.table.put({ ...membership.own, node: `n${restarted.table.size}` }, 0);
+  lab.run(100);
+  expect(restarted.savedMembers.unmet).toMatchObject([{ node: 'b' }]);
+});
+
 it('lets a restarted node miss its saved members in a barrier, also if it was declared the first node', () => {
   const lab = new Lab();
   const { replicator, store } = lab.start('a', { incarnation: 900, isFirst: () => true });
