@@ -12,7 +12,7 @@ import { MerganserError } from '../base/error.js';
 import { MAX_VERSIONED_BYTES, MAX_VERSIONED_ELEMENTS } from '../base/limits.js';
 import type { VersionCondition } from '../base/transaction-conditions.js';
 import { expiry } from '../crdt/expiry.js';
-import { EXPIRES } from './cells.js';
+import { EXPIRES, LIVE } from './cells.js';
 import { type Digest, hex, shownDigest } from './digest.js';
 import type { Replica } from './replica.js';
 
@@ -64,9 +64,9 @@ export class VersionReader {
       sum.high ^= high;
       sum.low ^= low;
       this.#bytesLeft -= bytes;
-      this.#elementsLeft -= containers.size(cell);
+      this.#elementsLeft -= containers.live(cell);
       if (this.#elementsLeft < 0 || this.#bytesLeft < 0) throw this.#tooLarge(key);
-      for (const element of containers.children(cell)) add(element);
+      for (const element of containers.candidates(cell)) if (cells.hasFlag(element, LIVE)) add(element);
     };
     for (const cell of cells.cellsOfKey(key)) {
       replica.resolveTree(cell);

@@ -89,7 +89,7 @@ export class Replica {
   /** The cells in the order of their last change, for peers, watchers and the journal. */
   readonly changes: Changes;
   /** The child cells of each container. */
-  readonly containers: Containers = new Containers();
+  readonly containers: Containers = new Containers((cell) => this.cells.hasFlag(cell, LIVE));
   /** Sorted indexes of members, by score or name. */
   readonly orderTrees: OrderTrees;
   /** All keys of users, by name. */

@@ -1,6 +1,9 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { Containers } from '../../src/store/indexes/containers.js';
+import { MAX_VERSIONED_ELEMENTS } from '../../src/base/limits.js';
+import { versionOf } from '../../src/store/key-version.js';
 import { Random } from '../../src/testing/random.js';
+import { store } from './a-store.js';
 
 function ascending(a: number, b: number): number {
   return a - b;
@@ -8,7 +11,7 @@ function ascending(a: number, b: number): number {
 
 it('lists the elements of small and large sets after any changes', () => {
   const random = Random.seeded(7);
-  const containers = new Containers();
+  const containers = new Containers(() => false);
   const known = new Map<number, Set<number>>([1, 2, 3].map((parent) => [parent, new Set()]));
   const free = Array.from({ length: 20_000 }, (_, i) => i + 10);
   const said: boolean[] = [];
@@ -39,7 +42,7 @@ it('lists the elements of small and large sets after any changes', () => {
 });
 
 it('lists the elements of a small set in the order in which they became live', () => {
-  const containers = new Containers();
+  const containers = new Containers(() => false);
   for (const element of [11, 12, 13]) {
     containers.add(1, element);
     containers.setLive(1, element, true);
@@ -51,7 +54,7 @@ it('lists the elements of a small set in the order in which they became live', (
 
 it('keeps the order and the counts of a container while it grows, shrinks, and its number is used again', () => {
   const random = Random.seeded(11);
-  const containers = new Containers();
+  const containers = new Containers(() => false);
   const live = new Set<number>();
   let listed: number[] = [];
   let isLarge = false;
@@ -75,4 +78,56 @@ it('keeps the order and the counts of a container while it grows, shrinks, and i
     const found = [[...containers.children(1)], containers.size(1), containers.live(1)];
     expect(found.join(' ')).toBe([isLarge ? listed.toSorted(ascending) : listed, listed.length, live.size].join(' '));
   }
+});
+
+it('has all live elements among few candidates, however many are removed', () => {
+  const random = Random.seeded(13);
+  const live = new Set<number>();
+  const listed = new Set<number>();
+  const containers = new Containers((element) => live.has(element));
+  for (let i = 0; i < 30_000; i++) {
+    const element = random.between(2, 2000);
+    // Phases with few and with many live elements alternate.
+    const isAdded = random.chance(Math.floor(i / 5000) % 2 === 0 ? 3 : 80);
+    if (!listed.has(element)) {
+      listed.add(element);
+      containers.add(1, element);
+    } else if (isAdded !== live.has(element)) {
+      live[isAdded ? 'add' : 'delete'](element);
+      containers.setLive(1, element, isAdded);
+    } else if (!isAdded && random.chance(10) && listed.delete(element)) containers.remove(1, element);
+    if (i % 100 !== 99) continue;
+    const candidates = [...containers.candidates(1)];
+    expect(candidates.filter((each) => live.has(each)).toSorted(ascending)).toEqual([...live].toSorted(ascending));
+    expect(candidates.length).toBeLessThanOrEqual(Math.max(256, 4 * live.size));
+    expect([containers.candidateCount(1), containers.candidateAt(1, candidates.length - 1)]).toEqual([
+      candidates.length,
+      candidates.at(-1),
+    ]);
+  }
+});
+
+it('lets reads of a small set or map skip the many elements that were removed', () => {
+  const db = store();
+  const [calls, agents] = [db.set('calls'), db.map('agents')];
+  for (let i = 0; i <= MAX_VERSIONED_ELEMENTS; i++) {
+    calls.add(`${i}`);
+    calls.delete(`${i - 1}`);
+    agents.set(`${i}`, i);
+    agents.delete(`${i - 1}`);
+  }
+  const reads = [
+    () => calls.values(),
+    () => agents.fields(),
+    () => versionOf(db.replica, 'calls'),
+    () => calls.clear(),
+  ];
+  // The first reads find the live elements.
+  expect(reads.slice(0, 2).map((read) => read())).toEqual([
+    [`${MAX_VERSIONED_ELEMENTS}`],
+    [`${MAX_VERSIONED_ELEMENTS}`],
+  ]);
+  const resolveTree = vi.spyOn(db.replica, 'resolveTree');
+  for (const read of reads) read();
+  expect(resolveTree.mock.calls.length).toBeLessThan(20);
 });

@@ -108,7 +108,7 @@ export function* scanElements({ replica }: Engine, tag: number, key: string, opt
   const count = Math.max(options.count, SMALL_KEY_ELEMENTS);
   const visited = Math.min(MAX_VISITED_ELEMENTS, options.pattern === undefined ? count : count * VISITED_PER_MATCH);
   // One cell more than is visited: the next page begins with it.
-  const page = container === NO_CELL ? [] : containers.childrenFrom(container, options.cursor, visited + 1);
+  const page = container === NO_CELL ? [] : containers.candidatesFrom(container, options.cursor, visited + 1);
   const found: Found[] = [];
   for (const cell of page.slice(0, visited))
     if ((cells.flags(cell) & LIVE) !== 0) found.push({ position: cell, name: cells.name(cell) });

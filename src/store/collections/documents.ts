@@ -157,7 +157,7 @@ export class Documents {
   stampOf(document: number): number {
     const { cells, containers, slots } = this.#access.replica;
     let stamp = 0;
-    for (const cell of containers.children(document)) {
+    for (const cell of containers.candidates(document)) {
       if (!cells.hasFlag(cell, LIVE)) continue;
       for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.next(slot))
         stamp += hashDot(cell, slots.actor(slot), slots.dot(slot));

@@ -45,21 +45,21 @@ export abstract class ContainerHandle extends Handle {
 
   /**
    * The names of `n` random elements, or of all if there are fewer and none may repeat.
-   * Cost: some microseconds per element; a copy of all cell numbers if many are wanted, or nearly all are removed.
+   * Cost: some microseconds per element; a copy of all cell numbers if many are wanted.
    * @param random returns a number in [0, 1)
    */
   *sampleInSteps(n: number, mayRepeat: boolean, random: () => number): Steps<string[]> {
     const { cells, containers } = this.access.replica;
     const names: string[] = [];
     const excluded = new Set<string>();
-    const cheapDraws = containers.size(this.mergedContainer()) / CELLS_PER_DRAW;
+    const cheapDraws = containers.candidateCount(this.mergedContainer()) / CELLS_PER_DRAW;
     const maxDraws = n <= cheapDraws ? cheapDraws : 0;
-    // Draws among all listed elements, and again if the element is removed or was drawn before.
+    // Draws among the candidates, and again if the element is removed or was drawn before.
     for (let draws = 1; draws <= maxDraws && names.length < n; draws++) {
       if (draws % ITEMS_PER_STEP === 0) yield;
       const container = this.mergedContainer();
       if (containers.live(container) === 0) break;
-      const cell = containers.childAt(container, Math.floor(random() * containers.size(container)));
+      const cell = containers.candidateAt(container, Math.floor(random() * containers.candidateCount(container)));
       const name = this.isLive(cell) ? cells.name(cell) : undefined;
       if (name === undefined || excluded.has(name)) continue;
       names.push(name);
@@ -77,7 +77,7 @@ export abstract class ContainerHandle extends Handle {
     excluded: ReadonlySet<string>,
   ): Steps<string[]> {
     const { replica } = this.access;
-    const cells = new Int32Array(replica.containers.children(this.mergedContainer()));
+    const cells = new Int32Array(replica.containers.candidates(this.mergedContainer()));
     const dropped = replica.watchDrops();
     /** Repetitions share one text. */
     const known = new Map<number, string>();
@@ -114,7 +114,7 @@ export abstract class ContainerHandle extends Handle {
   /** @param dropped the cells that were dropped between steps; their numbers may belong to other names by now */
   *#removeBelow(parent: number, dropped: ReadonlySet<number>, isKept: CellTest | undefined): Steps<void> {
     const { replica } = this.access;
-    const cells = replica.containers.children(parent);
+    const cells = replica.containers.candidates(parent);
     // A live cell comes last, so that the key exists until the last step. Otherwise a client that repeats an
     // interrupted deletion would be told that there was no such key.
     const first = 1 + cells.findLastIndex((cell: number) => replica.cells.hasFlag(cell, LIVE));

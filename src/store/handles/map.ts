@@ -364,7 +364,7 @@ export class MapHandle extends ContainerHandle {
   /** Lists what `show` returns for the visible cell of each live field. */
   #listFields<T>(show: (name: string, cell: number) => T): Batches<T> {
     const { cells, containers } = this.access.replica;
-    return this.listInSteps(containers.children(this.mergedContainer()), (cell) => {
+    return this.listInSteps(containers.candidates(this.mergedContainer()), (cell) => {
       if (!this.isLive(cell)) return undefined;
       const name = cells.name(cell);
       const isHidden = cells.hasFlag(cell, CONTESTED) && this.#liveCells(name)[0] !== cell;
@@ -392,7 +392,7 @@ export class MapHandle extends ContainerHandle {
 
   #elementsOf(field: number): Batches<string> {
     const { cells, containers } = this.access.replica;
-    const elements = containers.children(field);
+    const elements = containers.candidates(field);
     return this.listInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
   }
 
@@ -416,7 +416,7 @@ export class MapHandle extends ContainerHandle {
     const { containers, slots, self } = this.access.replica;
     if (!this.isLive(cell)) return;
     if (this.access.replica.isContainer(cell)) {
-      for (const element of containers.children(cell)) this.removeElement(element);
+      for (const element of containers.candidates(cell)) this.removeElement(element);
       return;
     }
     const remove = REMOVALS[this.#tagOf(cell)] ?? registers.clear;

@@ -109,7 +109,7 @@ export class SessionSums extends ContainerHandle {
 
   #entries(): number[] {
     const container = this.mergedContainer();
-    return Array.from(this.access.replica.containers.children(container)).filter((cell) => this.isLive(cell));
+    return Array.from(this.access.replica.containers.candidates(container)).filter((cell) => this.isLive(cell));
   }
 
   #entry(session: string): number {

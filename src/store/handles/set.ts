@@ -44,7 +44,7 @@ export class SetHandle extends ContainerHandle {
 
   valuesInSteps(): Batches<string> {
     const { cells, containers } = this.access.replica;
-    const elements = containers.children(this.mergedContainer());
+    const elements = containers.candidates(this.mergedContainer());
     return this.listInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
   }
 

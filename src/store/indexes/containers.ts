@@ -7,6 +7,10 @@
  * nothing to do. Example: the set in cell 7 has the elements 8, 9 and 12. Its last element is 12, and the links are
  * 12 → 8 → 9 → 12.
  *
+ * While a member is away, removed elements can outnumber the live ones by far: a set of ten active calls may list a
+ * million. The first read of such a container builds a second list with only the live elements (`candidates`), so that
+ * later reads cost what they return.
+ *
  * Cost: 12 bytes per cell near containers of up to 64 elements; larger ones use cell-set.ts, down to an eighth of a
  * byte. A large container is never copied as a whole.
  */
@@ -20,6 +24,10 @@ const ONE_LISTED = 1 << 8;
 /** In place of the counts, for a container in `#large`. */
 const IS_LARGE = -1;
 
+/** A container gets a list of its live elements if it has this many times as many in all, and at least MIN_SPARSE. */
+const SPARSE_FACTOR = 4;
+const MIN_SPARSE = 256;
+
 /** Cells that can be counted and iterated over. */
 export type CellNumbers = readonly number[] | Int32Array;
 
@@ -28,6 +36,8 @@ interface LargeContainer {
   /** Number of listed elements, removed ones included. */
   size: number;
   live: number;
+  /** Only the live elements; undefined unless most elements are removed. */
+  liveElements: CellSet | undefined;
 }
 
 export class Containers {
@@ -38,6 +48,12 @@ export class Containers {
   /** Element of a small container → the next one. The first one follows the last. */
   readonly #next = new CellTable();
   readonly #large = new Map<number, LargeContainer>();
+  readonly #isLive: (element: number) => boolean;
+
+  /** @param isLive must agree with the calls of `setLive` */
+  constructor(isLive: (element: number) => boolean) {
+    this.#isLive = isLive;
+  }
 
   add(parent: number, element: number): void {
     const counts = this.#counts.get(parent);
@@ -67,7 +83,10 @@ export class Containers {
     const counts = this.#counts.get(parent);
     const change = isLive ? 1 : -1;
     if (counts === IS_LARGE) {
-      this.#largeOf(parent).live += change;
+      const large = this.#largeOf(parent);
+      large.live += change;
+      if (isLive) large.liveElements?.add(element);
+      else large.liveElements?.delete(element);
       return;
     }
     this.#counts.set(parent, counts + change);
@@ -99,19 +118,58 @@ export class Containers {
     return elements;
   }
 
-  /** The first `limit` of `children` whose cells are not below `from`. Cost: that of the result. */
-  childrenFrom(parent: number, from: number, limit: number): number[] {
+  /**
+   * Like `children`, for callers that skip removed elements: has all live elements, and only a limited number of removed
+   * ones. Cost: that of the live elements, times SPARSE_FACTOR at most.
+   */
+  candidates(parent: number): CellNumbers {
+    return this.#largeCandidates(parent)?.toArray() ?? this.children(parent);
+  }
+
+  /** The length of `candidates`. */
+  candidateCount(parent: number): number {
+    const set = this.#largeCandidates(parent);
+    return set !== undefined && set === this.#largeOf(parent).liveElements ? this.live(parent) : this.size(parent);
+  }
+
+  /** The first `limit` of `candidates` whose cells are not below `from`. Cost: that of the result. */
+  candidatesFrom(parent: number, from: number, limit: number): number[] {
     const found: number[] = [];
     const visit = (cell: number): boolean => cell < from || found.push(cell) < limit;
-    if (this.#counts.get(parent) === IS_LARGE) this.#largeOf(parent).elements.every(visit, from);
-    else this.children(parent).every(visit);
+    const set = this.#largeCandidates(parent);
+    if (set === undefined) this.children(parent).every(visit);
+    else set.every(visit, from);
     return found;
   }
 
-  /** The cell at this position of `children`, which must exist. Cost: some microseconds. */
-  childAt(parent: number, position: number): number {
-    if (this.#counts.get(parent) === IS_LARGE) return this.#largeOf(parent).elements.at(position);
-    return this.children(parent)[position] as number;
+  /** The cell at this position of `candidates`, which must exist. Cost: some microseconds. */
+  candidateAt(parent: number, position: number): number {
+    return this.#largeCandidates(parent)?.at(position) ?? (this.children(parent)[position] as number);
+  }
+
+  /** The set that has the candidates; undefined for a small container. Builds or drops the list of live elements. */
+  #largeCandidates(parent: number): CellSet | undefined {
+    if (this.#counts.get(parent) !== IS_LARGE) return undefined;
+    const large = this.#largeOf(parent);
+    // The two thresholds differ, so that many changes lie between two scans.
+    if (large.size < (SPARSE_FACTOR / 2) * large.live) large.liveElements = undefined;
+    else if (large.size >= Math.max(MIN_SPARSE, SPARSE_FACTOR * large.live))
+      large.liveElements ??= this.#findLive(large);
+    return large.liveElements ?? large.elements;
+  }
+
+  /** Cost: ten nanoseconds per listed element, up to the last live one. */
+  #findLive({ elements, live }: LargeContainer): CellSet {
+    const found = new CellSet();
+    let missing = live;
+    elements.every((element) => {
+      if (missing > 0 && this.#isLive(element)) {
+        found.add(element);
+        missing--;
+      }
+      return missing > 0;
+    });
+    return found;
   }
 
   /** Unlists an element whose cell is about to be dropped. Returns whether the container is now empty. */
@@ -160,7 +218,12 @@ export class Containers {
 
   /** Moves the elements of a small container into a `CellSet`. */
   #enlarge(parent: number): LargeContainer {
-    const large = { elements: new CellSet(), size: this.size(parent), live: this.live(parent) };
+    const large = {
+      elements: new CellSet(),
+      size: this.size(parent),
+      live: this.live(parent),
+      liveElements: undefined,
+    };
     for (const element of this.children(parent)) large.elements.add(element);
     this.#large.set(parent, large);
     this.#counts.set(parent, IS_LARGE);
