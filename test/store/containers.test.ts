@@ -120,6 +120,7 @@ it('lets reads of a small set or map skip the many elements that were removed', 
     () => calls.values(),
     () => agents.fields(),
     () => versionOf(db.replica, 'calls'),
+    () => db.snapshot().set('calls').values(),
     () => calls.clear(),
   ];
   // The first reads find the live elements.
@@ -129,5 +130,14 @@ it('lets reads of a small set or map skip the many elements that were removed', 
   ]);
   const resolveTree = vi.spyOn(db.replica, 'resolveTree');
   for (const read of reads) read();
-  expect(resolveTree.mock.calls.length).toBeLessThan(20);
+  expect(resolveTree.mock.calls.length).toBeLessThan(30);
+});
+
+it('lets a snapshot find elements that were removed after it was taken, among many removed before', () => {
+  const db = store();
+  for (let i = 0; i < 1000; i++) db.set('calls').add(`${i}`);
+  for (let i = 2; i < 1000; i++) db.set('calls').delete(`${i}`);
+  const snapshot = db.snapshot();
+  db.set('calls').delete('1');
+  expect(snapshot.set('calls').values().toSorted()).toEqual(['0', '1']);
 });

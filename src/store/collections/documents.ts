@@ -104,9 +104,10 @@ export class Documents {
     const names: string[] = [];
     const values: Value[] = [];
     let bytes = 0;
-    let mayCache = true;
     let hasJustChanged = false;
-    const children = containers.children(document);
+    const children = containers.candidates(document);
+    // The loop must see all removed fields to decide about caching.
+    let mayCache = children.length === containers.size(document);
     slots.prefetchValues(children);
     for (const cell of children) {
       const isRegister = cells.tag(cell) === REGISTER;

@@ -217,7 +217,15 @@ export class SnapshotView {
     // Merges pending large frames into the cell: the version vector of the view may already cover their writes.
     from.resolveTree(cell);
     if (!from.isContainer(cell)) this.#copyState(to, cell, parent);
-    else yield* this.#copyTrees(to, from.containers.children(cell), this.#createCopy(to, cell, parent));
+    else yield* this.#copyTrees(to, this.#childrenToCopy(cell), this.#createCopy(to, cell, parent));
+  }
+
+  /** The children that may have been live when the view was created. Leaves out most tombstones if nothing has changed. */
+  #childrenToCopy(container: number): CellNumbers {
+    const { replica } = this.present;
+    // A member of a presence is hidden without a change, when its node goes down.
+    const isAsCreated = this.#images.bytes === 0 && replica.type(container).dependsOnLiveness !== true;
+    return isAsCreated ? replica.containers.candidates(container) : replica.containers.children(container);
   }
 
   /** Copies a cell without children, with the state that it had when the view was created. */
