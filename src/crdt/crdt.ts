@@ -70,7 +70,8 @@ export interface Crdt {
   /**
    * Whether a missing element means removal. If a replica's context covers the dot of an element, but its state lacks
    * the element, that replica has removed it. Such a type is always encoded whole, and the merged state is valid at the
-   * join of both contexts. Other types merge by a plain join, so they can be sent in parts.
+   * join of both contexts. Other types record their removals, so they can be sent in parts; some use the contexts to
+   * recognise the removals whose tombstones were dropped.
    */
   readonly causal: boolean;
   /** Whether a reader sees a value. */

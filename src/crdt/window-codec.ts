@@ -33,9 +33,12 @@ export function write(
   since: VersionVector | undefined,
 ): void {
   writeMods(slots, head, w, top);
-  const state = cellObject<WindowState>(slots, head);
-  w.uint(withFlag(state?.contributions.size ?? 0, since === undefined));
-  for (const [actor, { keep, drops, sums }] of state?.contributions ?? []) {
+  // The repair of damaged memory can remove the dot of an actor (store/repair.ts), which makes its sums void.
+  const contributions = [...(cellObject<WindowState>(slots, head)?.contributions ?? [])].filter(
+    ([actor]) => slots.find(head, actor) !== NO_SLOT,
+  );
+  w.uint(withFlag(contributions.length, since === undefined));
+  for (const [actor, { keep, drops, sums }] of contributions) {
     const sinceDot = since?.get(actor) ?? 0;
     const changed = [...sums].filter(([, sum]) => sum.dot > sinceDot);
     w.uint(actor);

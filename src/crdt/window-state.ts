@@ -11,6 +11,9 @@
 /** The `below` of a clear, which drops the buckets of all times. */
 export const ALL_TIMES: number = Number.MAX_SAFE_INTEGER;
 
+/** The `keep` of an addition that leaves the retention to others. If all do, it is DEFAULT_KEEP_MS. */
+export const UNDECLARED = 0;
+
 export interface Sum {
   /** Of the last addition to the bucket. */
   readonly dot: number;
@@ -25,7 +28,7 @@ export interface Drop {
 
 /** The additions of one actor. */
 export interface Contribution {
-  /** How long buckets are kept, in milliseconds, as the actor's last addition declared it. */
+  /** How long buckets are kept, in milliseconds, as the actor's last addition declared it; or UNDECLARED. */
   keep: number;
   /** Sorted by descending `below` and ascending `dot`; no record covers another. Replaced, never changed. */
   drops: readonly Drop[];
@@ -42,11 +45,11 @@ export interface WindowState {
   readonly isWhole?: boolean;
 }
 
-/** How long the window keeps buckets: the shortest time that an actor with sums has declared. Undefined without sums. */
+/** How long the window keeps buckets: the shortest time that an actor with sums has declared, if there is one. */
 export function keepIn({ contributions }: WindowState): number | undefined {
   let shortest: number | undefined;
   for (const { keep, sums } of contributions.values())
-    if (sums.size > 0 && keep < (shortest ?? Infinity)) shortest = keep;
+    if (sums.size > 0 && keep !== UNDECLARED && keep < (shortest ?? Infinity)) shortest = keep;
   return shortest;
 }
 
@@ -89,7 +92,7 @@ export function mergeSum(contribution: Contribution, start: number, sum: Sum): v
 export function contributionOf(state: WindowState, actor: number): Contribution {
   let contribution = state.contributions.get(actor);
   if (contribution === undefined) {
-    contribution = { keep: 0, drops: [], sums: new Map(), oldest: Number.POSITIVE_INFINITY };
+    contribution = { keep: UNDECLARED, drops: [], sums: new Map(), oldest: Number.POSITIVE_INFINITY };
     state.contributions.set(actor, contribution);
   }
   return contribution;

@@ -34,7 +34,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
-import { WINDOW_GRACE_MS } from '../base/limits.js';
+import { DEFAULT_KEEP_MS, WINDOW_GRACE_MS } from '../base/limits.js';
 import { finish, type Steps } from '../base/steps.js';
 import { addObject, cellObject, objectInCell, recordDot } from './cell-object.js';
 import { mergeLatest } from './chain.js';
@@ -51,6 +51,7 @@ import {
   keepIn,
   mergeSum,
   setSum,
+  UNDECLARED,
   type WindowState,
 } from './window-state.js';
 
@@ -72,8 +73,8 @@ export function expiryLimits(slots: Slots, head: number, actor: number, start: n
   const state = cellObject<WindowState>(slots, head);
   if (state === undefined) return NO_EXPIRY;
   const opensBucket = state.contributions.get(actor)?.sums.has(start) !== true;
-  const keep = opensBucket ? keepIn(state) : undefined;
-  if (keep === undefined) return NO_EXPIRY;
+  if (!opensBucket) return NO_EXPIRY;
+  const keep = keepIn(state) ?? DEFAULT_KEEP_MS;
   const { contributions } = state;
   const grace = Math.min(keep, WINDOW_GRACE_MS);
   // The first reading is `now`. If no bucket has expired by it, the second reading is not needed.
@@ -106,8 +107,8 @@ export interface Addition {
   readonly start: number;
   /** A safe integer. */
   readonly n: number;
-  /** How long the window keeps buckets, in milliseconds. */
-  readonly keep: number;
+  /** How long the window keeps buckets, in milliseconds; undefined if no writer has declared that. */
+  readonly keep: number | undefined;
   /** The buckets to drop first, see `expiryLimits`. */
   readonly limits: ExpiryLimits;
 }
@@ -133,7 +134,7 @@ export function add(
     newHead = addObject(slots, newHead, state);
   }
   const contribution = contributionOf(state, actor);
-  contribution.keep = keep;
+  contribution.keep = keep ?? UNDECLARED;
   setSum(contribution, start, { dot, n: sum });
   return newHead;
 }
@@ -146,7 +147,7 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
   return recordDot(slots, head, actor, dot);
 }
 
-/** How long the window keeps buckets, in milliseconds; undefined if it has none. */
+/** How long the window keeps buckets, in milliseconds; undefined if it has no sums, or no writer has declared it. */
 export function keepOf(slots: Slots, head: number): number | undefined {
   const state = cellObject<WindowState>(slots, head);
   return state === undefined ? undefined : keepIn(state);
@@ -215,7 +216,7 @@ function deleteRemoved(slots: Slots, head: number, otherContext: VersionVector, 
   }
 }
 
-function isLive(slots: Slots, head: number): boolean {
+export function isLive(slots: Slots, head: number): boolean {
   for (const { sums } of cellObject<WindowState>(slots, head)?.contributions.values() ?? [])
     if (sums.size > 0) return true;
   return false;

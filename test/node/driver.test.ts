@@ -94,6 +94,21 @@ describe('a driver', () => {
     expect(db.replica.ghosts.count).toBe(0);
   });
 
+  it('drops ghosts as fast as a client creates them', () => {
+    const db = store();
+    const driver = driverOf(db);
+    const now = vi.spyOn(driver, 'now');
+    for (let step = 0; step < 30; step++) {
+      for (let i = 0; i < 1000; i++) {
+        db.register(`${step} ${i}`).set(i);
+        db.delete(`${step} ${i}`);
+      }
+      now.mockReturnValue(1e9 + step * 500);
+      driver.step();
+    }
+    expect(db.replica.ghosts.count).toBeLessThan(5000);
+  });
+
   it('reports an error of the background work, and completes the step', () => {
     const db = store();
     const errors: unknown[] = [];

@@ -260,6 +260,22 @@ describe('a deleted window', () => {
     expect([total(us), total(eu), us.store.digest()]).toEqual([1100, 1100, eu.store.digest()]);
   });
 
+  it('keeps the retention of its owner, although another writer has added first without naming one', () => {
+    const { lab, us, eu } = linked();
+    lab.cut(us, eu);
+    for (const { store } of [us, eu]) store.delete('calls');
+    expect(us.store.window('calls').days('UTC', 7)).toHaveLength(7);
+    us.store.window('calls').add(1);
+    const owned = eu.store.window('calls', { keep: 30 * DAY_MS });
+    owned.add(10, EPOCH_MS - 20 * DAY_MS);
+    owned.add(100);
+    lab.link(us, eu);
+    lab.run(100);
+    us.store.window('calls').add(1000, EPOCH_MS - HOUR_MS);
+    us.store.window('calls', { keep: 30 * DAY_MS }).add(10_000);
+    expect(total(us)).toBe(11_111);
+  });
+
   it('does not return with a late frame', () => {
     const { lab, us, eu } = linked();
     const late = new EncodedFrame(eu.store);

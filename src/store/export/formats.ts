@@ -236,12 +236,12 @@ export const windowFormat: KeyFormat<Window> = {
     const head = headOf(access, windows.window.tag, key);
     const sums = windows.buckets(slots, head, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY);
     const value = inBatches(yield* sortInSteps([...sums], ([a], [b]) => a - b));
-    return { keep: windows.keepOf(slots, head) as number, value };
+    return { keep: windows.keepOf(slots, head) ?? DEFAULT_KEEP_MS, value };
   },
   // Adds the sums without the handle, which would move them to its own buckets.
   write({ key }, { value, keep: given }, access) {
     const { slots, self, clock } = access.replica;
-    const keep = given ?? presentKeep(key, access) ?? DEFAULT_KEEP_MS;
+    const keep = given ?? presentKeep(key, access);
     const sums = pairsIn<number, number>(value);
     for (const [i, [start, n]] of sums.entries()) {
       checkSafeInteger('a start', start);
@@ -259,7 +259,8 @@ export const windowFormat: KeyFormat<Window> = {
 };
 
 function presentKeep(key: string, access: Access): number | undefined {
-  return windows.keepOf(access.replica.slots, anyHeadOf(access, windows.window.tag, key));
+  if (access.typeOf(key) !== 'window') return undefined;
+  return windows.keepOf(access.replica.slots, headOf(access, windows.window.tag, key));
 }
 
 function* inBatches<T>(items: readonly T[]): Batches<T> {

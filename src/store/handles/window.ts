@@ -69,8 +69,8 @@ export class Window extends Handle {
         `${describeValue(this.key)} keeps ${existing} ms, not ${this.#keep} ms`,
       );
     }
-    const keep = existing ?? this.#keep ?? DEFAULT_KEEP_MS;
-    if (existing === undefined) checkBuckets(keep, this.#bucket);
+    const keep = existing ?? this.#keep;
+    if (!type.isLive(slots, this.head)) checkBuckets(keep ?? DEFAULT_KEEP_MS, this.#bucket);
     const now = this.access.replica.clock.wall;
     this.access.mutate(this.writableCell(), (head, dot) => {
       // Each write also drops the buckets that have become too old.
@@ -196,7 +196,9 @@ export class Window extends Handle {
       throw new MerganserError('BAD_ARGUMENT', message);
     }
     const { slots } = this.access.replica;
-    const keep = type.keepOf(slots, this.head) ?? this.#keep ?? DEFAULT_KEEP_MS;
+    // An empty window has no retention, and zero is the right sum for every day.
+    const usualMs = type.isLive(slots, this.head) ? DEFAULT_KEEP_MS : Number.POSITIVE_INFINITY;
+    const keep = type.keepOf(slots, this.head) ?? this.#keep ?? usualMs;
     const requiredMs = spans.length * DAY_MS;
     if (requiredMs <= keep) return;
     const message = `${describeValue(this.key)} keeps ${keep} ms; ${spans.length} days need ${requiredMs} ms`;

@@ -5,17 +5,17 @@
  * always wait for all members in the member table, and for all nodes that have written.
  *
  * All ghosts are inspected once per heartbeat, in portions, so that no call takes long. A call that drops ghosts requests
- * the next one at once. Example: there are 5,000, which must stay. The first call inspects 2,048 of them, and the next
- * two calls inspect the others.
+ * the next step of the driver. Example: there are 5,000, which must stay. The first call inspects 2,048 of them, and
+ * the next two calls inspect the others.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { Membership } from '../membership/membership.js';
 
-/** Dropping this many ghosts takes 3 ms, with ten million keys. */
-const GHOSTS_PER_PORTION = 256;
-/** Ghosts that must stay cost much less, so a call inspects several portions as long as it drops nothing. */
-const PORTIONS_PER_CALL = 8;
+/** A call inspects at most this many ghosts. Dropping them takes 25 ms, with ten million keys. */
+const MAX_PER_CALL = 2048;
+/** A call inspects portions of this size, until it has dropped more than twice as many ghosts as were added. */
+const PORTION = 256;
 
 export interface GhostCollectionOptions {
   readonly heartbeatMs: number;
@@ -30,6 +30,8 @@ export class GhostCollection {
   #roundStartedAt = 0;
   /** Number of ghosts left to inspect in this round. */
   #leftToInspect = 0;
+  /** Number of ghosts after the last call. */
+  #previousCount = 0;
 
   constructor(replica: Replica, membership: Membership, options: GhostCollectionOptions) {
     this.#replica = replica;
@@ -39,6 +41,13 @@ export class GhostCollection {
 
   /** Inspects the next portion. @param journaled covers the removals that watchers and the journal have received */
   collect(now: number, journaled: VersionVector): void {
+    const { ghosts } = this.#replica;
+    this.#inspect(now, journaled, Math.max(0, ghosts.count - this.#previousCount));
+    this.#previousCount = ghosts.count;
+  }
+
+  /** @param newCount the number of ghosts that were added since the last call */
+  #inspect(now: number, journaled: VersionVector, newCount: number): void {
     const replica = this.#replica;
     const { heartbeatMs, maxGhosts } = this.#options;
     if (this.#leftToInspect <= 0) {
@@ -62,9 +71,10 @@ export class GhostCollection {
     const stable = members.stableVector(replica.vv, replica.node);
     stable.meet(journaled);
     let droppedCount = 0;
-    for (let i = 0; i < PORTIONS_PER_CALL && droppedCount === 0 && this.#leftToInspect > 0; i++) {
-      droppedCount = replica.ghosts.collect(seen, stable, GHOSTS_PER_PORTION);
-      this.#leftToInspect -= GHOSTS_PER_PORTION;
+    for (let left = MAX_PER_CALL; left > 0 && this.#leftToInspect > 0; left -= PORTION) {
+      droppedCount += replica.ghosts.collect(seen, stable, PORTION);
+      this.#leftToInspect -= PORTION;
+      if (droppedCount > 2 * newCount) break;
     }
     // A node without writes has ten steps a second. At that rate, ten million deleted keys would hold their memory for
     // an hour.
