@@ -178,6 +178,8 @@ export class Replica {
   isHeapExhausted: () => boolean = () => false;
   /** Whether something that has grown by so many bytes is about to exhaust the memory of the whole process. */
   exhaustsProcess: (grownBytes: number) => boolean = () => false;
+  /** Called while a command holds much memory (node/memory/memory-limit.ts). Errors: OUT_OF_MEMORY. */
+  checkRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
   /** The heap for documents that were read (collections/document-cache.ts). A node with little memory lowers it. */
   documentCacheBytes: number = 32 << 20;
   /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */

@@ -62,6 +62,7 @@ export class MemoryControl {
     engine.replica.isMemoryFull = () => this.limit.isFullNow();
     engine.replica.isHeapExhausted = () => this.limit.isHeapExhausted();
     engine.replica.exhaustsProcess = (grownBytes) => this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
+    engine.replica.checkRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed);
     engine.replica.documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#limitSnapshots(maxBytes);
   }

@@ -33,6 +33,11 @@ const HEAP_MAY_BE_EXHAUSTED = 0.82;
 /** The same two shares for the whole process. */
 const PROCESS_EXHAUSTED = 0.87;
 const PROCESS_MAY_BE_EXHAUSTED = 0.9;
+/** The same two shares for memory that a command releases at its end. They leave a full node room for long reads. */
+const COMMAND_EXHAUSTS = 0.95;
+const COMMAND_MAY_EXHAUST = 1;
+/** While a command holds much memory, that is measured again after a change of this many bytes. */
+const COMMAND_STEP_BYTES = 1 << 20;
 /** Growth below this share is not the cause of an exhausted process: frames of peers can fill it too. */
 const HARMLESS_GROWTH_SHARE = 0.03;
 /** At most this share counts as free because it can be released. Releasing takes time. */
@@ -105,6 +110,10 @@ export class MemoryLimit {
   #last: { readonly inUseBytes: number; readonly at: number };
   /** The last garbage collection, the memory that it left in use, and its duration. */
   #collection = { leftShare: 0, inUseBytes: 0, at: Number.NEGATIVE_INFINITY, ms: 0 };
+  /** `MemorySource.inUse` when there last was room for a command. */
+  #inUseWithCommand = 0;
+  /** The limit of the heap or of the process at the start, whichever is lower. */
+  readonly #lowerLimitBytes: number;
 
   constructor(options: MemoryLimitOptions) {
     const { source, now } = options;
@@ -113,6 +122,7 @@ export class MemoryLimit {
     this.#now = now;
     this.#reliable = { use: source.measure(), inUseBytes: source.inUse() };
     this.#last = { inUseBytes: this.#reliable.inUseBytes, at: now() };
+    this.#lowerLimitBytes = Math.min(source.measureHeap().limitBytes, source.measureProcess().limitBytes);
   }
 
   get use(): MemoryUse {
@@ -153,6 +163,35 @@ export class MemoryLimit {
     if (!reaches(PROCESS_MAY_BE_EXHAUSTED)) return false;
     this.#acceptMeasurement(this.#measureWithoutGarbage());
     return reaches(PROCESS_EXHAUSTED);
+  }
+
+  /**
+   * Refuses a command that holds much memory, if the heap or the process is about to exceed its limit. Call it as often
+   * as the command grows: it measures only after a change. Errors: OUT_OF_MEMORY.
+   * @param heldBytes a low estimate
+   * @param neededBytes memory outside the heap that the command will take later, when it can no longer be refused
+   */
+  checkRoomForCommand(heldBytes: number, neededBytes = 0): void {
+    if (heldBytes < HARMLESS_GROWTH_SHARE * this.#lowerLimitBytes) return;
+    const source = this.#source;
+    if (Math.abs(source.inUse() - this.#inUseWithCommand) < COMMAND_STEP_BYTES) return;
+    const reaching = (use: MemoryUse, share: number): MemoryUse | undefined =>
+      shareOf(use) >= share && heldBytes >= HARMLESS_GROWTH_SHARE * use.limitBytes ? use : undefined;
+    const withNeeded = (use: MemoryUse): MemoryUse => ({ ...use, usedBytes: use.usedBytes + neededBytes });
+    const exhausted = (heapShare: number, processShare: number): MemoryUse | undefined =>
+      reaching(source.measureHeap(), heapShare) ?? reaching(withNeeded(source.measureProcess()), processShare);
+    if (exhausted(HEAP_MAY_BE_EXHAUSTED, COMMAND_MAY_EXHAUST) !== undefined) {
+      this.#measureWithoutGarbage();
+      const use = exhausted(HEAP_EXHAUSTED, COMMAND_EXHAUSTS);
+      if (use !== undefined) {
+        // The memory of the command is garbage now. The next check collects it, so that writes are not refused for it.
+        this.#collection.at = Number.NEGATIVE_INFINITY;
+        this.#last = { ...this.#last, at: Number.NEGATIVE_INFINITY };
+        const remedy = `request less at once, or ${REMEDIES[use.kind]}`;
+        throw new MerganserError('OUT_OF_MEMORY', `with this command, the node needs ${describeUse(use)}: ${remedy}`);
+      }
+    }
+    this.#inUseWithCommand = source.inUse();
   }
 
   /** Updates the decision. Called regularly, and when a peer reports its memory. */

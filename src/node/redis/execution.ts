@@ -183,9 +183,12 @@ function startTiming({ client, server }: Context, { name, command }: NamedComman
  */
 export function attempt(context: Context, command: Blocked): boolean | Steps<void> {
   const before = context.reply.size;
+  const { dot } = context.store;
   try {
     const outcome = command.attempt();
-    return typeof outcome === 'boolean' ? outcome : replyInSteps(context, outcome);
+    if (typeof outcome === 'boolean') return outcome;
+    // A command that has written must deliver its reply.
+    return replyInSteps(context, context.store.dot === dot ? withLimitedMemory(context, outcome) : outcome);
   } catch (error) {
     context.reply.truncate(before);
     replyError(context, error);

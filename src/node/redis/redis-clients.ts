@@ -20,7 +20,7 @@ export class RedisClients {
   readonly #connections = new Set<RedisConnection>();
 
   constructor(gateway: Gateway, memory: ConnectionMemory) {
-    this.#server = new Server(gateway);
+    this.#server = new Server(gateway, memory);
     this.#replies.errorCounts = this.#server.errorCounts;
     this.#strings = new Strings(gateway.store);
     this.#memory = memory;

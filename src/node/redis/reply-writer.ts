@@ -16,6 +16,8 @@ import { RedisError } from './redis-error.js';
 
 /** Size of the buffers. */
 const BLOCK_BYTES = 256 << 10;
+/** A larger buffer is released with its replies, because it counts as used memory until other replies have filled it. */
+const MAX_KEPT_BLOCK_BYTES = 8 << 20;
 /**
  * The limit for one reply, or for all replies of a transaction. A short request can ask for a large value many times.
  */
@@ -53,6 +55,7 @@ export class ReplyWriter {
   take(): Buffer {
     const replies = this.#block.subarray(this.#start, this.#end);
     this.#start = this.#end;
+    if (this.#block.length > MAX_KEPT_BLOCK_BYTES) this.#moveToNewBlock(0);
     return replies;
   }
 
@@ -60,8 +63,8 @@ export class ReplyWriter {
    * Lets the next replies overwrite the `size` bytes that were just taken, which are still in the processor's cache.
    */
   reuse(size: number): void {
-    // An oversized block is not reused, so that it fills up and is released.
-    if (this.#block.length > BLOCK_BYTES) return;
+    // An oversized block is not reused, so that it fills up and is released. `take` may have released it already.
+    if (this.#block.length > BLOCK_BYTES || this.#start < size) return;
     this.#start -= size;
     this.#end = this.#start;
   }
@@ -71,11 +74,13 @@ export class ReplyWriter {
     this.#end = this.#start + size;
   }
 
-  /** Removes the replies after the first `size` bytes, and returns a copy of them. */
+  /** Removes the replies after the first `size` bytes, and returns them. They are not overwritten. */
   cut(size: number): Buffer {
-    const removed = Buffer.from(this.#block.subarray(this.#start + size, this.#end));
+    const removed = this.#block.subarray(this.#start + size, this.#end);
     this.truncate(size);
     this.cutBytes += removed.length;
+    if (removed.length <= Math.max(size, MAX_KEPT_BLOCK_BYTES)) return Buffer.from(removed);
+    this.#moveToNewBlock(0);
     return removed;
   }
 
@@ -283,7 +288,11 @@ export class ReplyWriter {
 
   /** Makes room for this many bytes. If the block is too full, moves the replies that were not taken to a new one. */
   #reserve(bytes: number): void {
-    if (this.#block.length - this.#end >= bytes) return;
+    if (this.#block.length - this.#end < bytes) this.#moveToNewBlock(bytes);
+  }
+
+  /** @param bytes the room that the new block needs besides the replies that were not taken */
+  #moveToNewBlock(bytes: number): void {
     const { size } = this;
     const block = Buffer.allocUnsafeSlow(Math.max(BLOCK_BYTES, 2 * (size + bytes)));
     this.#block.copy(block, 0, this.#start, this.#end);

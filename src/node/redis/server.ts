@@ -1,6 +1,7 @@
 /** The state that all Redis clients of a node share, and that commands use. */
 import type { MerganserError } from '../../base/error.js';
 import type { Gateway } from '../clients/gateway.js';
+import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { Channels } from './channels.js';
 import type { Client } from './client.js';
 import { CommandRate } from './command-rate.js';
@@ -15,6 +16,7 @@ import { Settings } from './settings.js';
 
 export class Server {
   readonly gateway: Gateway;
+  readonly connectionMemory: ConnectionMemory;
   readonly channels: Channels;
   readonly scripts: Scripts;
   readonly functions: Functions;
@@ -44,8 +46,9 @@ export class Server {
   commandRate: CommandRate = new CommandRate(performance.now());
   readonly errorCounts: ErrorCounts = new ErrorCounts();
 
-  constructor(gateway: Gateway) {
+  constructor(gateway: Gateway, connectionMemory: ConnectionMemory) {
     this.gateway = gateway;
+    this.connectionMemory = connectionMemory;
     this.channels = new Channels(gateway.store, gateway.access.timers, gateway.turns);
     this.keyEvents = new KeyEvents(gateway.store, this.channels);
     this.settings = new Settings(this.keyEvents, gateway.slowLog);

@@ -7,12 +7,13 @@ import { fieldsOf, itemsOf } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { joinBytes } from '../../base/byte-array.js';
 import { MAX_OPENED_KEYS } from '../../base/limits.js';
-import { collectInSteps, finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { collectInSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import { FIRST_ID, isId, LAST_ID } from '../../crdt/stream-id.js';
 import type { StreamEntry } from '../../store/handles/stream-cells.js';
 import type { Stream } from '../../store/handles/stream.js';
 import type { Context } from './command.js';
+import { finishWithinMemory } from './large-reads.js';
 import { BYTES_AT_ONCE, writeInParts, writeItems } from './long-replies.js';
 import { checkKeyCount, checkOpenedKeys } from './long-requests.js';
 import { bytesOfName } from './names.js';
@@ -260,7 +261,7 @@ export function* replyFound(context: Context, read: Steps<Found[]>): Steps<void>
 
 /** One attempt of a blocking read (`Blocked.attempt`). It finds the entries without a pause, as others may want them. */
 export function replyIfFound(context: Context, read: Steps<Found[]>): boolean | Steps<void> {
-  const found = finish(read);
+  const found = finishWithinMemory(context, read);
   if (found.length === 0) return false;
   const steps = writeInParts(context.reply, writeFound(context, found));
   return steps.next().done === true || steps;

@@ -20,7 +20,7 @@ import { toJson } from '../../store/export/json-value.js';
 import type { Engine } from '../../store/engine.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import type { Permissions } from '../access/permissions.js';
-import { ITEMS_AT_ONCE, replyTexts } from './long-replies.js';
+import { ITEMS_AT_ONCE } from './long-replies.js';
 import type { ReplyWriter } from './reply-writer.js';
 import { NOT_FLOAT, NOT_INTEGER, RedisError, wrongType } from './redis-error.js';
 import { floatIn, integerIn, MAX_INT64, MIN_INT64, type Request } from './request.js';
@@ -288,7 +288,7 @@ export function* textsInSteps(values: readonly unknown[]): Steps<Text[]> {
 }
 
 /** Whether converting a value to a text can take long. */
-function needsSteps(value: unknown): boolean {
+export function needsSteps(value: unknown): boolean {
   return typeof value === 'object' && (EncodedValue.is(value) ? value.isNested : isSteps(value));
 }
 
@@ -299,31 +299,6 @@ export function replyValue(reply: ReplyWriter, value: unknown): Steps<void> | vo
 
 function* replyInSteps(reply: ReplyWriter, value: unknown): Steps<void> {
   reply.bulk(yield* textInSteps(value));
-}
-
-/**
- * Replies with the values of several keys or fields. They are read at one moment, except the elements of sets, and are
- * then converted to texts in steps: a long JSON value takes milliseconds. Errors: ERR if the reply would be too large.
- * @param read returns a value that may still be encoded, or the steps that list a set
- */
-export function* replyValues(
-  reply: ReplyWriter,
-  names: readonly string[],
-  read: (name: string) => unknown,
-): Steps<void> {
-  let bytes = 0;
-  const values = names.map((name) => {
-    const value = read(name);
-    if (EncodedValue.is(value)) reply.checkRoom((bytes += value.encoded.length));
-    return value;
-  });
-  for (const [i, value] of values.entries()) {
-    if (!needsSteps(value)) continue;
-    if (EncodedValue.is(value)) bytes -= value.encoded.length;
-    const text = (values[i] = yield* textInSteps(value));
-    reply.checkRoom((bytes += text?.length ?? 0));
-  }
-  yield* replyTexts(reply, values, textOf);
 }
 
 export function bytesOf(text: Text): Buffer {

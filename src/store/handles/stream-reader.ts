@@ -4,10 +4,12 @@
  *
  * Only this process knows the reader. `end` releases it.
  */
+import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import type { Steps } from '../../base/steps.js';
 import type { LazyValue } from '../../base/value.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
+import { listedBytesOf } from './container.js';
 import { type Received, StreamCells, type StreamEntry } from './stream-cells.js';
 
 export class StreamReader extends StreamCells {
@@ -26,9 +28,16 @@ export class StreamReader extends StreamCells {
       // The stream's index keeps the position of this reader. An empty stream has no index.
       const bookmark = this.sortedIndex()?.bookmark(this);
       if (bookmark === undefined) break;
-      const next = this.nextEntries(bookmark, this.#received, limit - entries.length);
+      // Long entries end the step early.
+      const step = { bytes: 0, isFull: false };
+      const next = this.nextEntries(bookmark, this.#received, limit - entries.length, (value) => {
+        step.isFull = step.bytes >= MAX_VALUE_BYTES;
+        if (!step.isFull) step.bytes += listedBytesOf(value);
+        return !step.isFull;
+      });
+      this.access.replica.listedBytes += step.bytes;
       bookmark.rank = next.rank;
-      isAtEnd = next.isAtEnd;
+      isAtEnd = next.isAtEnd && !step.isFull;
       entries.push(...next.entries);
       if (!isAtEnd) yield;
     }

@@ -79,6 +79,36 @@ describe('the memory limit', () => {
     },
   );
 
+  it.each([
+    { case: 'on a node that refuses writes', outsideHeap: 3600, isRefused: false },
+    { case: 'with garbage', outsideHeap: 3400, garbage: 600, isRefused: false },
+    { case: 'at the limit of the process', outsideHeap: 3950, isRefused: true },
+    { case: 'at the limit of the process, if it holds little', outsideHeap: 3950, held: 100, isRefused: false },
+    { case: 'near the limit of the heap', live: 830, isRefused: true },
+    { case: 'that will need more', outsideHeap: 3600, needed: 350, isRefused: true },
+  ])(
+    'decides on a large command $case',
+    ({ live = 100, outsideHeap = 0, garbage = 0, held = 200, needed = 0, isRefused }) => {
+      const { limit } = Object.assign(new Heap(), {
+        live: live * MB,
+        outsideHeap: outsideHeap * MB,
+        garbage: garbage * MB,
+      });
+      expect(code(() => limit.checkRoomForCommand(held * MB, needed * MB)) === 'OUT_OF_MEMORY').toBe(isRefused);
+    },
+  );
+
+  it('accepts writes at the next check after it has refused a large command', () => {
+    const heap = new Heap();
+    heap.collectionMs = 1000;
+    heap.live = 830 * MB;
+    heap.pass(1000);
+    expect(code(() => heap.limit.checkRoomForCommand(700 * MB))).toBe('OUT_OF_MEMORY');
+    Object.assign(heap, { live: 100 * MB, garbage: 740 * MB });
+    heap.pass(1);
+    expect(heap.limit.isFull).toBe(false);
+  });
+
   it('accepts writes again after data was deleted, even before V8 has collected it', () => {
     const heap = new Heap();
     heap.live = 760 * MB;

@@ -16,6 +16,8 @@ function payloadWith(content: string): Buffer {
   return Buffer.concat([bytes, crc64(bytes)]);
 }
 
+const unlimited = (): void => undefined;
+
 function inBase64(text: string): Buffer {
   return Buffer.from(text, 'base64');
 }
@@ -116,7 +118,9 @@ it('a stream with more pending entries than a function can have arguments is ser
   const payload = finish(
     payloadOf({ type: 'stream', entries: [], last: '0-0', deleted: '0-0', removed: 0, groups }, () => undefined),
   );
-  expect((finish(contentIn(payload)) as StreamContent).groups[0]?.consumers[0]?.pending.length).toBe(pending.length);
+  expect((finish(contentIn(payload, unlimited)) as StreamContent).groups[0]?.consumers[0]?.pending.length).toBe(
+    pending.length,
+  );
 });
 
 it('a long payload is read in steps', () => {
@@ -125,8 +129,8 @@ it('a long payload is read in steps', () => {
   const stream = { type: 'stream', entries, last: '5000-0', deleted: '0-0', removed: 0, groups: [] } as const;
   for (const content of [{ type: 'set', items } as const, stream]) {
     const payload = finish(payloadOf(content, () => undefined));
-    expect(Array.from(contentIn(payload)).length).toBeGreaterThan(50);
-    expect(Array.from(plainPartsOf('key', content)).length).toBeGreaterThan(50);
+    expect(Array.from(contentIn(payload, unlimited)).length).toBeGreaterThan(50);
+    expect(Array.from(plainPartsOf('key', content, unlimited)).length).toBeGreaterThan(50);
   }
 });
 

@@ -3,6 +3,7 @@ import { atLeast, type Commands, ONE_KEY } from '../command.js';
 import { refuseKeyInImport, writeContent } from '../copy-key.js';
 import { contentIn, payloadOf } from '../dump/payload.js';
 import { plainPartsOf, readContent } from '../dump/stored-content.js';
+import { countMemory } from '../large-reads.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -27,7 +28,8 @@ export const DUMP: Commands = {
     effects: ['write', 'delete'],
     mayWriteAnyKey: true,
     mergeNote: 'the last write wins; elements of both regions remain',
-    *run({ store, strings, reply, server, client }, request) {
+    *run(context, request) {
+      const { store, strings, reply, server, client } = context;
       const key = request.key(1);
       const { replaces, expireAt } = optionsIn(request);
       const checkFree = (): void => {
@@ -36,7 +38,8 @@ export const DUMP: Commands = {
       };
       checkFree();
       const payload = Buffer.from(request.bytesAt(3));
-      const parts = yield* plainPartsOf(key, yield* contentIn(payload));
+      const count = (bytes: number): void => countMemory(context, bytes);
+      const parts = yield* plainPartsOf(key, yield* contentIn(payload, count), count);
       yield* store.completeDeletions([key]);
       // Another client may have created the key while the payload was read.
       checkFree();

@@ -34,11 +34,13 @@ const SUBCOMMANDS: Commands = {
     server.functions.clear();
     reply.ok();
   }),
-  restore: changeLibraries(atLeast(3), ({ server, reply }, request) => {
+  restore: changeLibraries(atLeast(3), ({ store, server, reply }, request) => {
     const policy = request.word(3);
     if (!request.endsWithOptional(3, 'flush', 'append', 'replace'))
       throw new RedisError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
-    const sources = librariesIn(Buffer.from(request.bytesAt(2)));
+    let heldBytes = 0;
+    const count = (bytes: number): void => store.replica.checkRoomForCommand((heldBytes += bytes));
+    const sources = librariesIn(Buffer.from(request.bytesAt(2)), count);
     server.functions.add(sources, { replaces: policy === 'replace', removesOthers: policy === 'flush' });
     reply.ok();
   }),

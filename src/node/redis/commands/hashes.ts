@@ -21,13 +21,13 @@ import { randomItems } from '../random-items.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import type { Request } from '../request.js';
 import { replyPage, scanElements, scanOptions } from '../scan.js';
+import { replyValues } from '../several-values.js';
 import {
   addFloat,
   addTo,
   BOTH_COUNT,
   checkValues,
   replyValue,
-  replyValues,
   type Text,
   textInSteps,
   textOf,
@@ -97,8 +97,8 @@ export const HASHES: Commands = {
   },
   hget: read(3, (map, request, { reply }) => replyValue(reply, map.getInSteps(request.name(2)))),
   hmget: {
-    ...read(atLeast(3), (map, request, { reply }) =>
-      replyValues(reply, request.names(2), (field) => map.getInSteps(field)),
+    ...read(atLeast(3), (map, request, context) =>
+      replyValues(context, request.names(2), (field) => map.getInSteps(field)),
     ),
     splitting: { firstItem: 2, combine: 'list' },
   },

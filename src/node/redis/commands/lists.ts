@@ -4,9 +4,10 @@
  */
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
-import { finish, forEachInSteps, LATER, listAll, type Steps } from '../../../base/steps.js';
+import { forEachInSteps, LATER, listAll, listInSteps, type Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
+import { finishWithinMemory } from '../large-reads.js';
 import { ITEMS_AT_ONCE, popInParts, type Popped, replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import {
@@ -238,11 +239,21 @@ function* positions(list: List, request: Request, { reply }: Context): Steps<voi
  * Up to `length` elements at one end, the outermost first. A few are read without a pause, so that no other client can
  * pop them as well, unless they are longer together than one value may be.
  */
-function* outermost(list: List, length: number, end: End): Steps<Pick<Popped<Item>, 'items' | 'hasPaused'>> {
-  const few = length <= ITEMS_AT_ONCE ? listAll(elementsAtEnd(list, length, end)) : undefined;
-  const hasPaused = few === undefined || countFitting(few) < few.length;
-  const steps = withTexts(few === undefined ? elementsAtEnd(list, length, end) : [few]);
-  const items = hasPaused ? yield* steps : finish(steps);
+function* outermost(
+  context: Context,
+  list: List,
+  length: number,
+  end: End,
+): Steps<Pick<Popped<Item>, 'items' | 'hasPaused'>> {
+  const elements = elementsAtEnd(list, length, end);
+  let few: Omit<Item, 'text'>[] | undefined;
+  function* readFew(): Steps<Item[] | undefined> {
+    few = yield* listInSteps(elements);
+    return countFitting(few) < few.length ? undefined : yield* withTexts([few]);
+  }
+  const atOnce = length <= ITEMS_AT_ONCE ? finishWithinMemory(context, readFew()) : undefined;
+  const hasPaused = atOnce === undefined;
+  const items = atOnce ?? (yield* withTexts(few === undefined ? elements : [few]));
   return { items: end === 'right' ? items.reverse() : items, hasPaused };
 }
 
@@ -252,8 +263,8 @@ function elementsAtEnd(list: List, length: number, end: End): ReturnType<List['r
   return end === 'right' ? list.rangeInSteps(Math.max(0, size - length), size) : list.rangeInSteps(0, length);
 }
 
-function countAtOnce({ store }: Context, key: string, end: End, count: number): number {
-  const elements = listAll(elementsAtEnd(store.list(key), count, end));
+function countAtOnce(context: Context, key: string, end: End, count: number): number {
+  const elements = finishWithinMemory(context, listInSteps(elementsAtEnd(context.store.list(key), count, end)));
   return countFitting(end === 'right' ? elements.reverse() : elements);
 }
 
@@ -270,15 +281,10 @@ function encodedLength(value: unknown): number {
 }
 
 /** Removes elements at one end and replies with them. @param begin writes their number */
-function* popAll(
-  { reply }: Context,
-  list: List,
-  end: End,
-  length: number,
-  begin: (count: number) => void,
-): Steps<void> {
+function* popAll(context: Context, list: List, end: End, length: number, begin: (count: number) => void): Steps<void> {
+  const { reply } = context;
   yield* popInParts(reply, {
-    ...(yield* outermost(list, length, end)),
+    ...(yield* outermost(context, list, length, end)),
     begin,
     write: ({ text }) => reply.bulk(text),
     remove: ({ id }) => list.delete(id),

@@ -11,6 +11,7 @@ import { compareBytes } from '../../../base/byte-array.js';
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { ITEMS_PER_STEP, listInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
+import { countMemory } from '../large-reads.js';
 import { replyTexts } from '../long-replies.js';
 import { bytesOfName, nameOf } from '../names.js';
 import { RedisError, syntaxError, wrongType } from '../redis-error.js';
@@ -202,7 +203,9 @@ function limitedReader(context: Context): Reader {
   let bytes = 0;
   return function* read(pattern, element) {
     const value = yield* valueFor(context, pattern, element);
-    bytes += VALUE_BYTES + (value?.length ?? 0);
+    const valueBytes = VALUE_BYTES + (value?.length ?? 0);
+    countMemory(context, valueBytes);
+    bytes += valueBytes;
     if (bytes <= MAX_READ_BYTES) return value;
     throw new RedisError(`ERR the values of BY and GET take more than ${MAX_READ_BYTES} bytes; sort fewer elements`);
   };

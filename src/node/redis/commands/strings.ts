@@ -9,7 +9,8 @@ import { checkKeyCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { checkKeys } from '../request-keys.js';
-import { addFloat, BOTH_COUNT, checkValues, isString, replyValue, replyValues } from '../strings.js';
+import { replyValues } from '../several-values.js';
+import { addFloat, BOTH_COUNT, checkValues, isString, replyValue } from '../strings.js';
 
 /** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
 const readValue = new EncodedPrimitive();
@@ -81,8 +82,9 @@ export const STRINGS: Commands = {
     keys: ALL_KEYS,
     effects: ['read'],
     splitting: { firstItem: 1, combine: 'list' },
-    run({ store, strings, reply }, request) {
-      return replyValues(reply, request.keys(1), (key) =>
+    run(context, request) {
+      const { store, strings } = context;
+      return replyValues(context, request.keys(1), (key) =>
         isString(store.type(key)) ? strings.lazyValue(key) : undefined,
       );
     },

@@ -5,16 +5,19 @@
  * The exception is a long transaction, which pauses so that other clients are served. It continues even if its client
  * has gone, because otherwise a part of its writes would be missing. Its replies are kept until it is complete.
  */
+import { MerganserError } from '../../../base/error.js';
 import { checkKey } from '../../../base/key.js';
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
 import { atLeast, type Commands, type Context } from '../command.js';
 import { checkMemoryFor } from '../full-memory.js';
 import { checkKeyCount } from '../long-requests.js';
-import { RedisError } from '../redis-error.js';
+import { RedisError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
 /** A transaction that takes longer pauses, so that other clients are served. They may then see a part of it. */
 const LONG_MS = 50;
+/** Replies of this length move out of the shared writer, whose buffer would otherwise double again and again. */
+const PART_BYTES = 1 << 20;
 
 export const TRANSACTIONS: Commands = {
   multi: {
@@ -111,20 +114,34 @@ function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<voi
   while (store.replica.overlay !== undefined || !conditions.every((isReady) => isReady(context))) yield LATER;
 }
 
-function* executeAll({ client, reply, commands, call }: Context, queue: readonly Request[]): Steps<void> {
+function* executeAll({ store, client, reply, commands, call }: Context, queue: readonly Request[]): Steps<void> {
   const began = performance.now();
   const isLong = (): boolean => performance.now() - began > LONG_MS;
   const parts: Buffer[] = [];
   let start = reply.size;
   let keptBytes = 0;
-  /** Lets other clients be served. They use the same writer, so the replies so far move to `parts`. */
-  function* pause(step: typeof LATER | undefined): Steps<void> {
+  /** The reply to all further reads, once the replies so far have exhausted the memory. Writes continue. */
+  let refusal: string | undefined;
+  /** Moves the replies so far to `parts`. */
+  function keepReplies(): void {
     const part = reply.cut(start);
     if (part.length > 0 && client.connection.isReachable) {
       parts.push(part);
       client.queuedBytes += part.length;
       keptBytes += part.length;
     }
+    reply.keptBytes = keptBytes;
+    try {
+      // Joining the parts will take as much again.
+      if (refusal === undefined) store.replica.checkRoomForCommand(keptBytes, keptBytes);
+    } catch (error) {
+      if (!(error instanceof MerganserError)) throw error;
+      refusal = textOfError(error);
+    }
+  }
+  /** Lets other clients be served, which use the same writer. */
+  function* pause(step: typeof LATER | undefined): Steps<void> {
+    keepReplies();
     // The kept replies must not count towards the limits of other clients.
     reply.keptBytes = 0;
     yield step;
@@ -135,7 +152,9 @@ function* executeAll({ client, reply, commands, call }: Context, queue: readonly
   for (const request of queue) {
     const isUseless = (): boolean => !client.connection.isReachable && onlyReads(request.word(0), commands);
     if (isUseless()) continue;
-    const rest = call(request);
+    const error = refusal !== undefined && onlyReads(request.word(0), commands) ? refusal : undefined;
+    if (error !== undefined) reply.error(error);
+    const rest = error === undefined ? call(request) : undefined;
     // Steps run without pauses while the transaction is short. A blocked command times out at once.
     if (isSteps(rest)) {
       for (const step of rest) {
@@ -144,6 +163,7 @@ function* executeAll({ client, reply, commands, call }: Context, queue: readonly
       }
     } else rest?.replyTimeout();
     if (isLong()) yield* pause(undefined);
+    else if (reply.size - start >= PART_BYTES) keepReplies();
   }
   if (parts.length === 0) return;
   parts.push(reply.cut(start));

@@ -9,6 +9,7 @@
  *
  * An ordinary string is its length followed by its bytes. Source: rdb.c in Valkey.
  */
+import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { RedisError } from '../redis-error.js';
 import { listpackItems } from './packed-lists.js';
 
@@ -30,6 +31,13 @@ const PLAIN_NODE = 1;
 const MAX_UNPACKED = 4 << 20;
 /** The best ratio of compression: three bytes can stand for a repetition of 264. */
 const MAX_RATIO = 88;
+/** A step ends after this many decompressed bytes. */
+const UNPACKED_PER_STEP = 64 << 10;
+/** The memory of a decoded item besides its bytes. */
+const ITEM_BYTES = 100;
+
+/** Receives the bytes that decoding takes, which can be thousands of times those of the payload. May refuse them. */
+export type CountMemory = (bytes: number) => void;
 
 /** Encodes a length. */
 export function lengthBytes(length: number | bigint): Buffer {
@@ -52,10 +60,25 @@ export function scoreOf(text: string): number {
 /** Errors of all methods: `RangeError` for damaged bytes. */
 export class PayloadReader {
   readonly #bytes: Buffer;
+  readonly #count: CountMemory;
   #at = 0;
+  #unpackedInStep = 0;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, count: CountMemory) {
     this.#bytes = bytes;
+    this.#count = count;
+  }
+
+  /** The items in an array, with pauses. Counts their memory. */
+  *collect<T>(items: Iterable<T>): Steps<T[]> {
+    const all: T[] = [];
+    for (const item of items) {
+      this.#count(ITEM_BYTES);
+      if (all.push(item) % ITEMS_PER_STEP !== 0 && this.#unpackedInStep < UNPACKED_PER_STEP) continue;
+      this.#unpackedInStep = 0;
+      yield;
+    }
+    return all;
   }
 
   get isAtEnd(): boolean {
@@ -98,7 +121,10 @@ export class PayloadReader {
     if (form > COMPRESSED) throw new RangeError('unknown form of a text');
     if (form === COMPRESSED) {
       const [packedLength, unpackedLength] = [this.readLength(), this.readLength()];
-      return unpack(this.take(packedLength), unpackedLength);
+      const unpacked = unpack(this.take(packedLength), unpackedLength);
+      this.#unpackedInStep += unpacked.length;
+      this.#count(unpacked.length);
+      return unpacked;
     }
     const integerSize = 1 << form;
     return Buffer.from(`${this.take(integerSize).readIntLE(0, integerSize)}`);

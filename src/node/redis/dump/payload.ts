@@ -8,11 +8,11 @@
  *
  * Sources: rdb.h and rdb.c in Valkey.
  */
-import { collectInSteps, finish, type Steps } from '../../../base/steps.js';
+import { finish, type Steps } from '../../../base/steps.js';
 import { RedisError } from '../redis-error.js';
 import { crc64 } from './crc64.js';
 import { intsetItems, listpackItems, ziplistItems } from './packed-lists.js';
-import { lengthBytes, PayloadReader, scoreOf } from './payload-reader.js';
+import { type CountMemory, lengthBytes, PayloadReader, scoreOf } from './payload-reader.js';
 import { readStream, STREAM, type StreamContent, writeStream } from './stream-payload.js';
 
 /** A value as Redis knows it. */
@@ -46,28 +46,49 @@ type FormReader = (reader: PayloadReader) => Steps<Content>;
  * Form → how its content is read. `contentIn` reads strings by itself. The types of Redis modules are not supported.
  */
 const FORMS: ReadonlyMap<number, FormReader> = new Map<number, FormReader>([
-  [LIST, (reader) => withItems('list', reader.readStrings())],
-  [SET, (reader) => withItems('set', reader.readStrings())],
-  [SORTED_WITH_TEXT_SCORES, (reader) => withMembers(reader.readPairs(() => reader.readTextScore()))],
-  [HASH, (reader) => withFields(reader.readPairs(() => reader.readString()))],
-  [SORTED, (reader) => withMembers(reader.readPairs(() => reader.readScore()))],
-  [LIST_ZIPLIST, (reader) => withItems('list', ziplistItems(reader.readString()))],
-  [SET_INTSET, (reader) => withItems('set', intsetItems(reader.readString()))],
-  [SORTED_ZIPLIST, (reader) => withMembers(scoresIn(ziplistItems(reader.readString())))],
-  [HASH_ZIPLIST, (reader) => withFields(pairsIn(ziplistItems(reader.readString())))],
-  [LIST_OF_ZIPLISTS, (reader) => withItems('list', itemsOfZiplists(reader.readStrings()))],
-  [HASH_LISTPACK, (reader) => withFields(pairsIn(listpackItems(reader.readString())))],
-  [SORTED_LISTPACK, (reader) => withMembers(scoresIn(listpackItems(reader.readString())))],
-  [LIST_QUICKLIST, (reader) => withItems('list', reader.readQuicklist())],
-  [SET_LISTPACK, (reader) => withItems('set', listpackItems(reader.readString()))],
+  [LIST, (reader) => withItems(reader, 'list', reader.readStrings())],
+  [SET, (reader) => withItems(reader, 'set', reader.readStrings())],
+  [
+    SORTED_WITH_TEXT_SCORES,
+    (reader) =>
+      withMembers(
+        reader,
+        reader.readPairs(() => reader.readTextScore()),
+      ),
+  ],
+  [
+    HASH,
+    (reader) =>
+      withFields(
+        reader,
+        reader.readPairs(() => reader.readString()),
+      ),
+  ],
+  [
+    SORTED,
+    (reader) =>
+      withMembers(
+        reader,
+        reader.readPairs(() => reader.readScore()),
+      ),
+  ],
+  [LIST_ZIPLIST, (reader) => withItems(reader, 'list', ziplistItems(reader.readString()))],
+  [SET_INTSET, (reader) => withItems(reader, 'set', intsetItems(reader.readString()))],
+  [SORTED_ZIPLIST, (reader) => withMembers(reader, scoresIn(ziplistItems(reader.readString())))],
+  [HASH_ZIPLIST, (reader) => withFields(reader, pairsIn(ziplistItems(reader.readString())))],
+  [LIST_OF_ZIPLISTS, (reader) => withItems(reader, 'list', itemsOfZiplists(reader.readStrings()))],
+  [HASH_LISTPACK, (reader) => withFields(reader, pairsIn(listpackItems(reader.readString())))],
+  [SORTED_LISTPACK, (reader) => withMembers(reader, scoresIn(listpackItems(reader.readString())))],
+  [LIST_QUICKLIST, (reader) => withItems(reader, 'list', reader.readQuicklist())],
+  [SET_LISTPACK, (reader) => withItems(reader, 'set', listpackItems(reader.readString()))],
   [STREAM, (reader) => readStream(reader, 1)],
   [STREAM_2, (reader) => readStream(reader, 2)],
   [STREAM_3, (reader) => readStream(reader, 3)],
 ]);
 
-/** The value in a payload. Errors: ERR for a damaged one, and for a type that cannot be read. */
-export function contentIn(payload: Buffer): Steps<Content> {
-  return readCompletely(payload, function* (reader): Steps<Content> {
+/** The value in a payload. Errors: ERR for a damaged one, and for a type that cannot be read; those of `count`. */
+export function contentIn(payload: Buffer, count: CountMemory): Steps<Content> {
+  return readCompletely(payload, count, function* (reader): Steps<Content> {
     const form = reader.readByte();
     if (form === STRING) return { type: 'string', value: reader.readString() };
     const read = FORMS.get(form);
@@ -126,9 +147,9 @@ function textParts(bytes: Buffer): Buffer[] {
   return [lengthBytes(bytes.length), bytes];
 }
 
-/** The libraries of functions in a payload. Errors: ERR. */
-export function librariesIn(payload: Buffer): Buffer[] {
-  return finish(readCompletely(payload, (reader) => collectInSteps(sourcesIn(reader))));
+/** The libraries of functions in a payload. Errors: ERR, and those of `count`. */
+export function librariesIn(payload: Buffer, count: CountMemory): Buffer[] {
+  return finish(readCompletely(payload, count, (reader) => reader.collect(sourcesIn(reader))));
 }
 
 function* sourcesIn(reader: PayloadReader): Generator<Buffer, void> {
@@ -152,7 +173,7 @@ function withTrailer(parts: readonly Buffer[], before?: Buffer): Buffer {
 }
 
 /** Verifies a payload, and returns a reader for its form and content. Errors: ERR for a wrong version or checksum. */
-function* readerOf(payload: Buffer): Steps<PayloadReader> {
+function* readerOf(payload: Buffer, count: CountMemory): Steps<PayloadReader> {
   const end = payload.length - CHECKSUM_BYTES;
   let checksum: Buffer = Buffer.alloc(CHECKSUM_BYTES);
   for (let at = 0; at < end; at += CHECKED_PER_STEP) {
@@ -164,12 +185,12 @@ function* readerOf(payload: Buffer): Steps<PayloadReader> {
     payload.readUInt16LE(end - VERSION_BYTES) <= NEWEST_VERSION &&
     checksum.equals(payload.subarray(end));
   if (!isValid) throw new RedisError('ERR DUMP payload version or checksum are wrong');
-  return new PayloadReader(payload.subarray(0, end - VERSION_BYTES));
+  return new PayloadReader(payload.subarray(0, end - VERSION_BYTES), count);
 }
 
 /** Errors: those of `readerOf`; ERR for damaged content, or bytes after its end. */
-function* readCompletely<T>(payload: Buffer, read: (reader: PayloadReader) => Steps<T>): Steps<T> {
-  const reader = yield* readerOf(payload);
+function* readCompletely<T>(payload: Buffer, count: CountMemory, read: (reader: PayloadReader) => Steps<T>): Steps<T> {
+  const reader = yield* readerOf(payload, count);
   try {
     const result = yield* read(reader);
     if (reader.isAtEnd) return result;
@@ -179,16 +200,16 @@ function* readCompletely<T>(payload: Buffer, read: (reader: PayloadReader) => St
   throw new RedisError('ERR Bad data format');
 }
 
-function* withItems(type: 'list' | 'set', items: Iterable<Buffer>): Steps<Content> {
-  return { type, items: yield* collectInSteps(items) };
+function* withItems(reader: PayloadReader, type: 'list' | 'set', items: Iterable<Buffer>): Steps<Content> {
+  return { type, items: yield* reader.collect(items) };
 }
 
-function* withFields(fields: Iterable<readonly [Buffer, Buffer]>): Steps<Content> {
-  return { type: 'hash', fields: yield* collectInSteps(fields) };
+function* withFields(reader: PayloadReader, fields: Iterable<readonly [Buffer, Buffer]>): Steps<Content> {
+  return { type: 'hash', fields: yield* reader.collect(fields) };
 }
 
-function* withMembers(members: Iterable<readonly [Buffer, number]>): Steps<Content> {
-  return { type: 'zset', members: yield* collectInSteps(members) };
+function* withMembers(reader: PayloadReader, members: Iterable<readonly [Buffer, number]>): Steps<Content> {
+  return { type: 'zset', members: yield* reader.collect(members) };
 }
 
 function* itemsOfZiplists(ziplists: Iterable<Buffer>): Generator<Buffer, void> {

@@ -20,10 +20,14 @@ import { bytesOf, isString, textOf, storedValueOf } from '../strings.js';
 import { textsOf, valueOfFields } from '../stream-arguments.js';
 import { registersIn, stringOf } from './hyperloglog-string.js';
 import type { Content } from './payload.js';
+import type { CountMemory } from './payload-reader.js';
 import type { GroupContent, StreamContent } from './stream-payload.js';
 
 /** Type in Redis → type in the store. */
 const STORED_TYPES = { list: 'list', set: 'set', stream: 'stream', hash: 'map', zset: 'sorted' } as const;
+
+/** Counts the memory for a copy of the bytes, and returns them. */
+type Counted = (bytes: Buffer) => Buffer;
 
 /** The value of a key; undefined if there is none. Errors: ERR for a type that Redis lacks. */
 export function* readContent({ store, strings }: Context, key: string): Steps<Content | undefined> {
@@ -91,10 +95,13 @@ function* readGroup(group: StreamGroup): Steps<GroupContent> {
 /**
  * The elements of a stream, as an import expects them: entries, then history, groups, consumers and pending entries.
  */
-function* streamElements({ entries, last, deleted, removed, groups }: StreamContent): Generator<unknown, void> {
+function* streamElements(
+  { entries, last, deleted, removed, groups }: StreamContent,
+  counted: Counted,
+): Generator<unknown, void> {
   for (const [id, texts] of entries) {
     const fields = Array.from({ length: texts.length / 2 }, (_, i) => {
-      return [storedName(texts[2 * i] as Buffer), storedValueOf(texts[2 * i + 1] as Buffer)] as const;
+      return [storedName(counted(texts[2 * i] as Buffer)), storedValueOf(counted(texts[2 * i + 1] as Buffer))] as const;
     });
     yield [id, toJson(valueOfFields(fields))];
   }
@@ -103,10 +110,10 @@ function* streamElements({ entries, last, deleted, removed, groups }: StreamCont
   // Without entries and groups, only its history lets the stream exist.
   if (!historyFollowsFromEntries || entries.length + groups.length === 0) yield { last, deleted, removed };
   for (const { name, after, read, consumers } of groups) {
-    const group = storedName(name);
+    const group = storedName(counted(name));
     yield { group, after, read };
     for (const { name: bytes, pending, ...times } of consumers) {
-      const consumer = storedName(bytes);
+      const consumer = storedName(counted(bytes));
       yield { group, consumer, ...times };
       for (const entry of pending) yield { group, consumer, ...entry };
     }
@@ -114,24 +121,31 @@ function* streamElements({ entries, last, deleted, removed, groups }: StreamCont
 }
 
 /** The elements of a value, as an import expects them. */
-function* elementsOf(content: Exclude<Content, { type: 'string' }>): Generator<unknown, void> {
-  if (content.type === 'stream') yield* streamElements(content);
+function* elementsOf(content: Exclude<Content, { type: 'string' }>, counted: Counted): Generator<unknown, void> {
+  if (content.type === 'stream') yield* streamElements(content, counted);
   else if (content.type === 'hash')
-    for (const [name, value] of content.fields) yield [storedName(name), { register: toJson(storedValueOf(value)) }];
+    for (const [name, value] of content.fields)
+      yield [storedName(counted(name)), { register: toJson(storedValueOf(counted(value))) }];
   else if (content.type === 'zset')
-    for (const [name, score] of content.members) yield [storedName(name), storedScore(score)];
-  else for (const item of content.items) yield content.type === 'set' ? storedName(item) : toJson(storedValueOf(item));
+    for (const [name, score] of content.members) yield [storedName(counted(name)), storedScore(score)];
+  else
+    for (const item of content.items)
+      yield content.type === 'set' ? storedName(counted(item)) : toJson(storedValueOf(counted(item)));
 }
 
-/** A key with this value, for an import; in several parts if it has many elements. */
-export function* plainPartsOf(key: string, content: Content): Steps<PlainKey[]> {
+/** A key with this value, for an import; in several parts if it has many elements. Errors: those of `count`. */
+export function* plainPartsOf(key: string, content: Content, count: CountMemory): Steps<PlainKey[]> {
   if (content.type === 'string') {
     const registers = registersIn(content.value);
     if (registers !== undefined) return [{ key, type: 'unique', value: toBase64url(encodeRegisters(registers)) }];
     return [{ key, type: 'register', value: toJson(storedValueOf(content.value)) }];
   }
   const type = STORED_TYPES[content.type];
-  const elements = yield* collectInSteps(elementsOf(content));
+  const counted: Counted = (bytes) => {
+    count(bytes.length);
+    return bytes;
+  };
+  const elements = yield* collectInSteps(elementsOf(content, counted));
   const parts: PlainKey[] = [];
   // A value without elements still has one part.
   for (let from = 0; from < Math.max(1, elements.length); from += MAX_TRANSACTION_WRITES) {

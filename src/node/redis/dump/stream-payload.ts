@@ -13,7 +13,7 @@
  * An ID is a time and a sequence number. It is *raw* (16 bytes) as a base ID and for pending entries, and two lengths
  * elsewhere. Sources: rdb.c and t_stream.c in Valkey.
  */
-import { collectInSteps, forEachInSteps, type Steps } from '../../../base/steps.js';
+import { forEachInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID, isAfter } from '../../../crdt/stream-id.js';
 import { integerIn } from '../request.js';
 import { listpackItems, listpackOf } from './packed-lists.js';
@@ -74,7 +74,7 @@ export function* readStream(reader: PayloadReader, version: Version): Steps<Stre
   const entries: Entry[] = [];
   for (let nodes = reader.readLength(); nodes > 0; nodes--) {
     const baseId = reader.readString();
-    const items = yield* collectInSteps(listpackItems(reader.readString()));
+    const items = yield* reader.collect(listpackItems(reader.readString()));
     yield* forEachInSteps(entriesIn(items, baseId), (entry) => entries.push(entry));
     yield;
   }
