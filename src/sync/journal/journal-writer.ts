@@ -14,6 +14,7 @@
  * A large frame is a bulk transfer (bulk-send.ts). The store continues to change between the calls. Its last step
  * (`#encodeRest`) encodes all cells that remain, and the next calls return these messages one by one. That step is
  * short, unless clients change cells faster than the file takes them: then it can copy all cells that they change.
+ * If the remaining cells turn out to be long, the step ends early, and a later one encodes the rest.
  *
  * A full frame from a peer removes cells without leaving tombstones, so a frame of changes cannot record these
  * removals. The journal then continues with a full frame of its own. Otherwise the cells would return after a restart.
@@ -44,11 +45,14 @@ export interface JournalWriterOptions {
   readonly sliceCells?: number;
   /** Length at which a message of a large frame ends, in bytes. */
   readonly chunkBytes?: number;
-  /** A longer frame becomes a large one, however few cells it has, so that long logs are written in parts. */
+  /**
+   * A longer frame becomes a large one, however few cells it has, so that long logs are written in parts. Also limits
+   * the last step of a large frame.
+   */
   readonly frameBytes?: number;
 }
 
-/** The end of a large frame: encoded, but not yet returned by `next`. */
+/** Messages from the end of a large frame: encoded, but not yet returned by `next`. */
 interface QueuedEnd {
   /** In reverse order. */
   readonly messages: Uint8Array[];
@@ -227,17 +231,29 @@ export class JournalWriter {
 
   /**
    * Encodes all remaining cells and COMMIT, and returns the first of these messages. The cells go into chunks, because
-   * a reader needs memory for a whole message.
+   * a reader needs memory for a whole message. Stops before COMMIT if the cells are longer than a frame, because a few
+   * cells can hold most of the data. After the last round it cannot stop, or steady writes would keep the frame open.
    */
   #encodeRest(transfer: BulkSend, now: number): Uint8Array {
     const messages: Uint8Array[] = [];
-    while (transfer.remaining > 0) messages.push(this.#encodeChunk(transfer, now));
-    messages.push(transfer.encodeCommit(this.#lastTop, this.#framePosition, this.#top));
-    this.#queued = { messages: messages.reverse(), top: this.#top, isComplete: this.isComplete };
+    const queued = { messages, top: this.#top, isComplete: this.isComplete };
+    for (let bytes = 0; transfer.remaining > 0 && (bytes <= this.#frameBytes || transfer.isOutOfRounds);) {
+      const chunk = this.#encodeChunk(transfer, now);
+      bytes += chunk.length;
+      messages.push(chunk);
+    }
+    if (transfer.remaining === 0) messages.push(this.#encodeCommit(transfer));
+    messages.reverse();
+    this.#queued = queued;
+    return this.#takeQueued(queued);
+  }
+
+  #encodeCommit(transfer: BulkSend): Uint8Array {
+    const commit = transfer.encodeCommit(this.#lastTop, this.#framePosition, this.#top);
     this.#definedCells.join(transfer.definedCells);
     this.#transfer = undefined;
     this.#noteWritten(this.#replica.changes.seal());
-    return this.#takeQueued(this.#queued);
+    return commit;
   }
 
   #takeQueued({ messages }: QueuedEnd): Uint8Array {

@@ -87,3 +87,27 @@ it.each([
   read(continued, [...messages, ...write(writer)]);
   expect(continued.digest()).toEqual(store.digest());
 });
+
+it('does not encode long values in one step because they are the last of many short ones', () => {
+  const store = new Engine({ node: 'us', incarnation: 1, clock: () => EPOCH_MS });
+  for (let i = 0; i < 500; i++) store.increment(`small${i}`);
+  for (let i = 0; i < 100; i++) store.register(`large${i}`).set(new Uint8Array(1000));
+  const writer = new JournalWriter(store.replica, { sliceCells: 200, chunkBytes: 1000, frameBytes: 5000 });
+  const messages: Uint8Array[] = [];
+  let [stepBytes, mostBytes] = [0, 0];
+  while (!writer.isComplete) {
+    expect(writer.top.get(store.replica.self)).toBe(0);
+    if (!writer.hasQueuedMessages) {
+      stepBytes = 0;
+      store.increment('small0');
+    }
+    const message = writer.next(0) as Uint8Array;
+    messages.push(message);
+    mostBytes = Math.max(mostBytes, (stepBytes += message.length));
+  }
+  expect(mostBytes).toBeLessThan(10_000);
+
+  const restarted = new Engine({ node: 'us', incarnation: 2, clock: () => EPOCH_MS });
+  read(restarted, messages);
+  expect(restarted.digest()).toEqual(store.digest());
+});
