@@ -21,6 +21,7 @@ import type { Listener, ListenerHandlers } from './http/listener.js';
 import { objectBytes } from './http/objects/connection-signal.js';
 import { requestBytes } from './http/request-order.js';
 import type { NodeLog } from './log.js';
+import { transferBudget } from './memory/budgets.js';
 import type { ConnectionMemory } from './memory/connection-memory.js';
 import type { ResolvedOptions } from './node-options.js';
 import { deliverEviction, type EvictOrder } from './peers/eviction-relay.js';
@@ -198,9 +199,10 @@ export class Endpoints implements Transport {
 
   /** Returns the handler for S3 clients, which loads the S3 modules with the first request. */
   #s3Handler(store: ObjectStore, gateway: Gateway): ListenerHandlers['s3'] {
-    const { internalErrors } = this.#host;
+    const { internalErrors, options } = this.#host;
     let loading: Promise<S3Requests> | undefined;
-    const load = async (): Promise<S3Requests> => new (await import('./s3/s3-requests.js')).S3Requests(store, gateway);
+    const load = async (): Promise<S3Requests> =>
+      new (await import('./s3/s3-requests.js')).S3Requests(store, gateway, transferBudget(options.maxMemory));
     return (request, response, sender) => {
       loading ??= load();
       loading

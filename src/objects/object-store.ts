@@ -132,8 +132,8 @@ export interface CompleteOptions extends Condition {
 /** Methods with an `id` throw NOT_FOUND if no such upload exists. */
 export interface Uploads {
   create(bucket: string, key: string, headers: StoredHeaders): Promise<Upload>;
-  /** All uploads of a bucket that are not complete, sorted by key. */
-  list(bucket: string): Promise<readonly Upload[]>;
+  /** All uploads of a bucket that are not complete, sorted by key. @param signal ends the wait for other listings */
+  list(bucket: string, signal?: AbortSignal): Promise<readonly Upload[]>;
   /** Replaces an earlier part with this number. */
   putPart(
     bucket: string,
@@ -190,7 +190,8 @@ export interface ObjectStore {
    * 'unsupported' for a bucket with a backing store, which would have to decide. Errors: VERSION_CHANGED.
    */
   deleteIf(bucket: string, key: string, holds: (present: ObjectInfo) => boolean): Promise<'unsupported' | undefined>;
-  list(bucket: string, options: ListOptions): Promise<ObjectPage>;
+  /** @param signal ends the wait for other listings */
+  list(bucket: string, options: ListOptions, signal?: AbortSignal): Promise<ObjectPage>;
 }
 
 /** A checksum as S3 names it in a header `x-amz-checksum-ALGORITHM` (checksums.ts). */

@@ -68,6 +68,7 @@ import type { Slices } from './slices/slices.js';
 import { endSlowUploads, type Upload } from './slow-uploads.js';
 import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
 import type { QueueState } from './upload-queue.js';
+import { WorkQueue } from './work-queue.js';
 
 /** The number of slices that `handOver` sends at the same time. */
 const HANDED_AT_ONCE = 8;
@@ -75,6 +76,8 @@ const HANDED_AT_ONCE = 8;
 const HANDED_COPIES = 1;
 /** The most failed uploads that are listed, because all uploads fail while a store is down. */
 const MAX_LISTED_FAILURES = 1000;
+/** The most listings that read records at a time. A page and the answer that follows can take several megabytes. */
+const MAX_LISTINGS = 4;
 
 export interface ObjectsOptions {
   readonly store: Engine;
@@ -129,6 +132,7 @@ export class Objects implements ObjectStore {
   readonly #copies: Copies;
   readonly #backed: ReadonlyMap<string, BackedBucket>;
   readonly #copyQueue = new CopyQueue((blob) => this.#copy(blob));
+  readonly #listings = new WorkQueue(MAX_LISTINGS);
   readonly #stopped = new AbortController();
   /** The other nodes that were up at the last call of `follow`. */
   #otherNames: readonly string[] = [];
@@ -636,17 +640,17 @@ export class Objects implements ObjectStore {
     if (!this.#slices.has(name)) await this.#slices.write(name, bytes, 'cached');
   }
 
-  async list(bucket: string, options: ListOptions): Promise<ObjectPage> {
+  async list(bucket: string, options: ListOptions, signal?: AbortSignal): Promise<ObjectPage> {
     if (!this.#hasBucket(bucket)) await this.#options.caughtUp();
     this.#checkBucket(bucket);
     const backed = this.#backed.get(bucket);
-    if (backed === undefined) return this.#listRecords(bucket, options);
+    if (backed === undefined) return this.#listings.run(1, signal, () => this.#listRecords(bucket, options));
     // Merges the backing store's listing with the changes that it lacks. Skips pages that deletions have left empty.
     for (let { after } = options; ;) {
       const rest = { ...options, after };
       // The records come first: the store then has each change whose record was gone already.
       const deleted = new Set<string>();
-      const changed = await this.#listRecords(bucket, rest, deleted);
+      const changed = await this.#listings.run(1, signal, () => this.#listRecords(bucket, rest, deleted));
       const stored = await backed.cache.list(rest);
       const remaining = stored.objects.filter(({ key }) => !deleted.has(key));
       const page = mergePages(changed, { ...stored, objects: remaining }, options.limit);

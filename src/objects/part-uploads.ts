@@ -23,6 +23,7 @@ import type { ObjectRecord, PartRecord, Records, UploadRecord } from './records.
 import { type Blob, MAX_RECORDED_CRCS, type SentBlob } from './slices/slice.js';
 import { etagOfParts } from './etag.js';
 import { Turn } from './turn.js';
+import { WorkQueue } from './work-queue.js';
 
 /** An upload that is not complete after this time is aborted, because its parts take room on the nodes. */
 const ABANDONED_MS = 7 * 86_400_000;
@@ -80,6 +81,8 @@ export class PartUploads implements Uploads {
   readonly #storage: Storage;
   /** By `BUCKET/ID`: the key of each unfinished upload and the blobs of its parts, which deleted records cannot tell. */
   readonly #followed = new Map<string, { readonly key: string; readonly blobs: Map<number, Blob> }>();
+  /** One listing runs at a time, because each holds all uploads of its bucket. */
+  readonly #listings = new WorkQueue(1);
 
   constructor(records: Records, storage: Storage) {
     this.#records = records;
@@ -99,7 +102,11 @@ export class PartUploads implements Uploads {
     return { id, key, created: record.created };
   }
 
-  async list(bucket: string): Promise<readonly Upload[]> {
+  list(bucket: string, signal?: AbortSignal): Promise<readonly Upload[]> {
+    return this.#listings.run(1, signal, () => this.#list(bucket));
+  }
+
+  async #list(bucket: string): Promise<readonly Upload[]> {
     this.#storage.checkTarget(bucket);
     const ids = await this.#records.uploadIds(bucket);
     const uploads = ids.flatMap((id) => {

@@ -2,6 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { listKeys } from '../../src/objects/backing/kit.js';
 import { compareStrings } from '../../src/base/text-order.js';
 import { listNames } from '../../src/objects/listing.js';
+import { objectStore } from './an-object-store.js';
 
 it.each(['', '/'])('others are served while a long page with the delimiter "%s" is read', async (delimiter) => {
   const keys = Array.from({ length: 1500 }, (_, i) => `${1000 + i}/file`);
@@ -47,3 +48,16 @@ it.each(['', '/'])(
     expect(most).toBeLessThan(keys.length);
   },
 );
+
+it.each(['objects', 'uploads'])('a burst of listings of %s is answered a few in each turn', async (subject) => {
+  const objects = await objectStore();
+  let answered = 0;
+  const listings = Array.from({ length: 50 }, async () => {
+    if (subject === 'uploads') await objects.uploads.list('box');
+    else await objects.list('box', { prefix: '', delimiter: '', after: '', limit: 1000 });
+    answered++;
+  });
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(answered).toBeLessThan(10);
+  await Promise.all(listings);
+});

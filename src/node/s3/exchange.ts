@@ -8,6 +8,7 @@ import { setImmediate } from 'node:timers/promises';
 import { TextDecoder } from 'node:util';
 import { countMemory } from '../../objects/held-memory.js';
 import type { ObjectStore, StoredHeaders } from '../../objects/object-store.js';
+import type { WorkQueue } from '../../objects/work-queue.js';
 import type { Permissions } from '../access/permissions.js';
 import type { Query } from './signature.js';
 import { S3Error } from './s3-error.js';
@@ -22,6 +23,8 @@ const XML_BYTES_PER_TURN = 16 << 10;
 
 export interface Exchange {
   readonly store: ObjectStore;
+  /** The copies of objects and parts that run at this node, weighted by their memory in bytes. */
+  readonly copying: WorkQueue;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly query: Query;

@@ -73,12 +73,12 @@ export async function listVersions(exchange: Exchange): Promise<void> {
 }
 
 /** Checks the permission, and reads the page that follows the name `after`. */
-async function list({ store, query, bucket, permissions }: Exchange, after: string): Promise<Listing> {
+async function list({ store, query, bucket, permissions, signal }: Exchange, after: string): Promise<Listing> {
   const { prefix = '', delimiter = '', 'encoding-type': encoding } = query;
   permissions.checkAll('read', permissionKey(bucket, prefix));
   const max = numberIn(query, 'max-keys', { max: MAX_LISTED });
   // The store needs a limit of at least 1. It is also asked for an empty page, because the bucket may not exist.
-  const page = await store.list(bucket, { prefix, delimiter, after, limit: Math.max(1, max) });
+  const page = await store.list(bucket, { prefix, delimiter, after, limit: Math.max(1, max) }, signal);
   const { objects, prefixes, next } = max === 0 ? { objects: [], prefixes: [], next: undefined } : page;
   const encode = encoding === 'url' ? encodeKey : (name: string): string => name;
   const common = {

@@ -1,6 +1,7 @@
 /** The operations on single objects: reading, writing, copying and deleting. */
 import { setImmediate } from 'node:timers/promises';
 import type { Condition, ObjectInfo, ObjectReader } from '../../objects/object-store.js';
+import { SLICE_BYTES } from '../../objects/slices/slice.js';
 import {
   checkConditions,
   conditionsIn,
@@ -129,11 +130,16 @@ export async function copyObject(exchange: Exchange): Promise<void> {
   // The copy has no parts, so a checksum of parts does not describe it.
   const copied = checksumType(headers) === 'COMPOSITE' ? returnedHeaders(headers) : headers;
   const options = { headers: replacesMetadata ? storedHeaders(request) : copied, size, signal };
-  const info = await store.put(bucket, key, reader.read(0, size, signal), {
-    ...options,
-    ...(await writeConditions(exchange)),
-  });
+  const conditions = await writeConditions(exchange);
+  const info = await copyInTurn(exchange, size, () =>
+    store.put(bucket, key, reader.read(0, size, signal), { ...options, ...conditions }),
+  );
   await sendXml(response, 'CopyObjectResult', copyResult(info));
+}
+
+/** Copies `size` bytes once the other copies leave memory for it. Unlike an upload, a copy takes that memory at once. */
+export function copyInTurn<T>({ copying, signal }: Exchange, size: number, copy: () => Promise<T>): Promise<T> {
+  return copying.run(Math.min(size, 2 * SLICE_BYTES), signal, copy);
 }
 
 export function copyResult({ etag, modified }: Pick<ObjectInfo, 'etag' | 'modified'>): Xml {

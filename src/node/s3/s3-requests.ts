@@ -10,6 +10,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../base/error.js';
 import type { ObjectStore } from '../../objects/object-store.js';
+import { WorkQueue } from '../../objects/work-queue.js';
 import type { Signer } from '../access/access-control.js';
 import type { Gateway } from '../clients/gateway.js';
 import { connectionSignal } from '../http/objects/connection-signal.js';
@@ -117,8 +118,11 @@ class RefusedCredentials extends S3Error {}
 export class S3Requests {
   readonly #store: ObjectStore;
   readonly #gateway: Gateway;
+  readonly #copying: WorkQueue;
 
-  constructor(store: ObjectStore, gateway: Gateway) {
+  /** @param transferBytes the memory for all uploads and downloads. A copy is both */
+  constructor(store: ObjectStore, gateway: Gateway, transferBytes: number) {
+    this.#copying = new WorkQueue(transferBytes / 2);
     this.#store = store;
     this.#gateway = gateway;
   }
@@ -155,6 +159,7 @@ export class S3Requests {
     let signal: AbortSignal | undefined;
     await operation({
       store: this.#store,
+      copying: this.#copying,
       request,
       response,
       query,

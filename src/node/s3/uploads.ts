@@ -20,7 +20,7 @@ import { type Exchange, numberIn, readXml, sendXml, storedHeaders } from './exch
 import { checksumSettings, withJoinedChecksum } from './joined-checksum.js';
 import { OWNER } from './listings.js';
 import { MAX_LISTED, pageOfParts, partNumberIn } from './parts.js';
-import { copyResult, openSource, sourceRange, writeConditions } from './objects.js';
+import { copyInTurn, copyResult, openSource, sourceRange, writeConditions } from './objects.js';
 import { S3Error } from './s3-error.js';
 import { textOf, type Xml } from './xml.js';
 
@@ -58,7 +58,7 @@ export async function copyPart(exchange: Exchange): Promise<void> {
   const options = { headers: {}, size: end - start, signal };
   const bytes = reader.read(start, end, signal);
   const body = algorithm === undefined ? bytes : addingChecksum(bytes, algorithm, options.headers);
-  const part = await store.uploads.putPart(bucket, id, number, body, options);
+  const part = await copyInTurn(exchange, options.size, () => store.uploads.putPart(bucket, id, number, body, options));
   await sendXml(response, 'CopyPartResult', { ...copyResult(part), ...checksumElements(part.headers) });
 }
 
@@ -214,11 +214,11 @@ function withCommonPrefixes(uploads: readonly Upload[], prefix: string, delimite
   return listed;
 }
 
-export async function listUploads({ store, response, query, bucket, permissions }: Exchange): Promise<void> {
+export async function listUploads({ store, response, query, bucket, permissions, signal }: Exchange): Promise<void> {
   const { prefix = '', delimiter = '', 'key-marker': keyMarker = '', 'upload-id-marker': idMarker = '' } = query;
   permissions.checkAll('read', permissionKey(bucket, prefix));
   const max = numberIn(query, 'max-uploads', { max: MAX_LISTED });
-  const all = withCommonPrefixes(await store.uploads.list(bucket), prefix, delimiter);
+  const all = withCommonPrefixes(await store.uploads.list(bucket, signal), prefix, delimiter);
   // The markers name the last upload of the previous page. Without an id, all uploads of that key are skipped.
   const followsMarkers = ({ key, id }: Upload): boolean =>
     key > keyMarker || (key === keyMarker && idMarker !== '' && id > idMarker);

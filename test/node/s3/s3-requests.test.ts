@@ -34,6 +34,7 @@ import { withJoinedChecksum } from '../../../src/node/s3/joined-checksum.js';
 import { XmlReader } from '../../../src/node/s3/xml.js';
 import { FolderBacking } from '../../../src/objects/backing/folder.js';
 import { Objects as StoredObjects } from '../../../src/objects/objects.js';
+import { WorkQueue } from '../../../src/objects/work-queue.js';
 import { testFolder } from '../../objects/an-object-store.js';
 import { aNode } from '../nodes.js';
 import { anS3Client } from './clients.js';
@@ -219,6 +220,19 @@ describe('an S3 client', () => {
     await s3.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects: [{ Key: '"\r\n&#34;"' }] } }));
     await s3.send(new DeleteBucketCommand({ Bucket }));
     expect((await s3.send(new ListBucketsCommand({}))).Buckets ?? []).toEqual([]);
+  });
+
+  it('queues copies of objects and parts by their size', async () => {
+    const s3 = anS3Client(await aNode());
+    await s3.send(new CreateBucketCommand({ Bucket }));
+    await put(s3, 'source');
+    const { UploadId } = await s3.send(new CreateMultipartUploadCommand({ Bucket, Key: 'parts' }));
+    const queued = vi.spyOn(WorkQueue.prototype, 'run');
+    onTestFinished(() => queued.mockRestore());
+    const CopySource = `${Bucket}/source`;
+    await s3.send(new CopyObjectCommand({ Bucket, Key: 'copy', CopySource }));
+    await s3.send(new UploadPartCopyCommand({ Bucket, Key: 'parts', CopySource, UploadId, PartNumber: 1 }));
+    expect(queued.mock.calls.map(([weight]) => weight)).toEqual(['source'.length, 'source'.length]);
   });
 
   it('serves others while it deletes many objects', async () => {
