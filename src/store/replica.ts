@@ -35,6 +35,7 @@ import { VersionVector } from '../crdt/version-vector.js';
 import { Cells, CHILD, CONTESTED, EXPIRED, EXPIRES, GHOST, INTERNAL, LIVE, NO_CELL, NO_PARENT } from './cells.js';
 import { BeforeImages } from './snapshots/before-images.js';
 import type { Caches } from './caches.js';
+import { DocBuilds } from './yjs/doc-builds.js';
 import { DocMemory } from './yjs/doc-memory.js';
 import { Changes } from './changes.js';
 import { Containers } from './indexes/containers.js';
@@ -101,6 +102,7 @@ export class Replica {
   /** The keys whose values may be evicted; undefined if there are none. */
   caches: Caches | undefined;
   readonly docMemory: DocMemory = new DocMemory();
+  readonly docBuilds: DocBuilds = new DocBuilds();
   /**
    * The size limit for a key of the types `log` and `top`, in bytes. Some work handles such a key as a whole, and so
    * needs as much memory again.

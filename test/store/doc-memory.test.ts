@@ -1,7 +1,7 @@
 /** Tests that updates of clients cannot fill the heap with a document whose encoding is small. */
 import { expect, it } from 'vitest';
 import * as Y from 'yjs';
-import { finish } from '../../src/base/steps.js';
+import { finish, LATER, type Steps } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
 import type { Doc } from '../../src/store/handles/doc.js';
 
@@ -60,4 +60,43 @@ it('updates share the limit while they are decoded', () => {
   first.return();
   finish(open('second').applyInSteps(update));
   expect(open('second').toJSON()).toEqual({ a: arrays(6000) });
+});
+
+it('counts a shared copy that was measured while its update was decoded', () => {
+  const { docCopies } = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
+  const doc = docCopies.open('notes');
+  for (const _ of doc.applyInSteps(updateOf((page) => page.getArray('a').push(arrays(10_000))))) docCopies.usedBytes();
+  expect(docCopies.usedBytes()).toBe(doc.usedBytes);
+});
+
+/** A store with the documents `a`, `b` and `c` of 10 kB, and `long` of 100 kB. */
+function storeWithDocs(): Engine {
+  const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
+  for (const [key, length] of Object.entries({ a: 10_000, b: 10_000, c: 10_000, long: 100_000 }))
+    store.doc(key).apply(updateOf((page) => page.getText('t').insert(0, 'x'.repeat(length))));
+  return store;
+}
+
+function begun(store: Engine, key: string): Steps<void> {
+  const build = store.doc(key).followInSteps();
+  build.next();
+  return build;
+}
+
+it('builds documents of a similar size one after the other, in the order of their arrival', () => {
+  const store = storeWithDocs();
+  const [, a, b] = [begun(store, 'long'), begun(store, 'a'), begun(store, 'b')];
+  expect(b.next().value).toBe(LATER);
+  finish(a);
+  const c = begun(store, 'c');
+  expect(c.next().value).toBe(LATER);
+  b.return();
+  finish(c);
+});
+
+it('builds a document in a transaction at once, and others after a build was abandoned', () => {
+  const store = storeWithDocs();
+  begun(store, 'a');
+  store.transaction(() => finish(store.doc('b').followInSteps()));
+  expect([...store.doc('c').followInSteps()]).toContain(LATER);
 });

@@ -85,6 +85,11 @@ export class Doc extends Handle {
     return this.#live.isBusy;
   }
 
+  /** Sets the function that is called whenever `usedBytes` grows because of an update. */
+  set onGrowth(observer: () => void) {
+    this.#live.onGrowth = observer;
+  }
+
   /** Passes the current document to `reader`, which must not change it. Returns the result. */
   read<T>(reader: DocumentFunction<T>, options?: NoOptions): T {
     refuseOptions(options);
@@ -179,6 +184,14 @@ export class Doc extends Handle {
 
   /** Waits for other work on the document, and then applies the new updates of the cell. */
   *#catchUp(): Steps<void> {
+    while (this.#live.isBusy) yield LATER;
+    // A transaction cannot wait for the builds of other documents.
+    if (!this.#live.isUnbuilt || this.access.guard.isInTransaction) return yield* this.#applyNewUpdates();
+    const { slots, docBuilds } = this.access.replica;
+    yield* docBuilds.run(type.size(slots, this.head), this.#applyWhenIdle());
+  }
+
+  *#applyWhenIdle(): Steps<void> {
     while (this.#live.isBusy) yield LATER;
     yield* this.#applyNewUpdates();
   }

@@ -18,7 +18,7 @@ export class DocCopies {
   readonly #store: Store;
   /** By key, in the order of their last use: the most recent copy is last. */
   readonly #copies = new Map<string, Copy>();
-  /** Copies that were used since they were measured. */
+  /** Copies that were used or have grown since they were measured. */
   readonly #unmeasured = new Set<Copy>();
   #bytes = 0;
 
@@ -28,12 +28,21 @@ export class DocCopies {
 
   /** Returns the shared copy of a document, and counts it as used. Errors: BAD_KEY, KEY_TOO_LONG. */
   open(key: string): Doc {
-    const copy = this.#copies.get(key) ?? { doc: this.#store.doc(key), bytes: 0, isUsed: true };
+    const copy = this.#copies.get(key) ?? this.#newCopy(key);
     copy.isUsed = true;
     this.#copies.delete(key);
     this.#copies.set(key, copy);
     this.#unmeasured.add(copy);
     return copy.doc;
+  }
+
+  #newCopy(key: string): Copy {
+    const copy = { doc: this.#store.doc(key), bytes: 0, isUsed: true };
+    // An operation can pause between `open` and its effect, and the copy can be measured during that pause.
+    copy.doc.onGrowth = () => {
+      if (this.#copies.get(key) === copy) this.#unmeasured.add(copy);
+    };
+    return copy;
   }
 
   /** Estimated memory of all copies, in bytes. */

@@ -69,6 +69,8 @@ export class LiveDoc {
   readonly onUpdate: Set<(update: NewUpdate) => void> = new Set();
   /** Observers of resets: the document was deleted, or a transaction was rolled back. */
   readonly onReset: Set<() => void> = new Set();
+  /** Called whenever the document takes more memory because of an update. */
+  onGrowth: (() => void) | undefined;
 
   /** @param nextClient returns a 32-bit number that no Yjs client has used */
   constructor(nextClient: () => number) {
@@ -84,6 +86,11 @@ export class LiveDoc {
   /** Whether updates are being integrated in steps. Until that ends, the document differs from the cell. */
   get isBusy(): boolean {
     return this.#busyCount > 0;
+  }
+
+  /** Whether the document has none of the cell's updates yet. */
+  get isUnbuilt(): boolean {
+    return this.#applied.size === 0;
   }
 
   /** The document, for the application, which may observe its types. */
@@ -173,6 +180,7 @@ export class LiveDoc {
   #add(decoded: SortedUpdate): void {
     this.#addedBytes += decoded.valueBytes;
     this.#integration.add(decoded);
+    this.onGrowth?.();
   }
 
   *#decode(bytes: Uint8Array): Steps<SortedUpdate> {
