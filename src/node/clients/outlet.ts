@@ -11,6 +11,7 @@ import type { WebSocket } from 'ws';
 import { isErrorCode, type MerganserError } from '../../base/error.js';
 import { joinBytes } from '../../base/byte-array.js';
 import { AnswerWriter, fragmentsOf } from '../../protocol/answer.js';
+import { UnsentMessages } from '../memory/unsent-messages.js';
 
 /** A socket with more unsent data is full; below half of it, it has drained. */
 const FULL_BYTES = 1024 * 1024;
@@ -51,6 +52,8 @@ export class Outlet {
   readonly #socket: WebSocket;
   readonly #events: OutletEvents;
   readonly #turns: Turns;
+  /** The messages that wait in the socket. */
+  readonly #messages: UnsentMessages;
   /** The fragments of a large message that were not sent yet. Later answers wait behind them. */
   #unsentFragments: Iterator<Uint8Array, void> | undefined;
   /** The size of the unsent fragments. */
@@ -69,6 +72,7 @@ export class Outlet {
     this.#turns = turns;
     this.#socket = socket;
     this.#events = events;
+    this.#messages = new UnsentMessages(socket, () => this.#noteSent());
   }
 
   /** Whether other clients are served first. `ready` is called after that. */
@@ -81,9 +85,9 @@ export class Outlet {
     return this.#isStopping;
   }
 
-  /** Bytes that have not reached the socket. */
+  /** The memory of answers, besides the bytes in the socket. */
   get usedBytes(): number {
-    return this.#unsentBytes + this.answers.size;
+    return this.#unsentBytes + this.answers.size + this.#messages.overheadBytes;
   }
 
   /** Whether no request may be executed now. `ready` is called when that ends, unless the node stops. */
@@ -150,8 +154,8 @@ export class Outlet {
   }
 
   #transmit(message: Uint8Array): void {
-    this.#socket.send(message, this.#noteSent);
-    if (this.#isFull || this.#socket.bufferedAmount < FULL_BYTES) return;
+    this.#messages.send(message);
+    if (this.#isFull || this.#messages.usedBytes < FULL_BYTES) return;
     this.#isFull = true;
     this.#socket.pause();
   }
@@ -182,16 +186,16 @@ export class Outlet {
     this.#socket.terminate();
   }
 
-  /** Called after each `send`. A single function, to avoid a closure for each message. */
-  readonly #noteSent = (): void => {
+  /** Called after each message. */
+  #noteSent(): void {
     // The callback also runs when the connection closes.
     if (!this.#isFull || this.#socket.readyState !== this.#socket.OPEN) return;
     this.#events.progressed();
-    if (this.#socket.bufferedAmount > FULL_BYTES / 2) return;
+    if (this.#messages.usedBytes > FULL_BYTES / 2) return;
     this.#isFull = false;
     this.send();
     this.#resume();
-  };
+  }
 
   #resume(): void {
     if (!this.#isPaused) this.#events.ready();

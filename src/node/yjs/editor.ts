@@ -5,6 +5,7 @@
  */
 import type { WebSocket } from 'ws';
 import type { TcpConnection } from '../memory/connection-memory.js';
+import { UnsentMessages } from '../memory/unsent-messages.js';
 
 /** An editor with this much unread data receives nothing more until half of it is read. */
 const FULL_BYTES = 1 << 20;
@@ -13,6 +14,7 @@ export class Editor {
   readonly socket: WebSocket;
   readonly #tcp: TcpConnection;
   readonly #onWritable: () => void;
+  readonly #unsent: UnsentMessages;
   /** Whether it has received the awareness states of the other editors (awareness.ts). */
   isGreeted = false;
   /** Whether the doc was deleted while it was connected. Its updates that are still on their way are then dropped. */
@@ -30,6 +32,12 @@ export class Editor {
     this.socket = socket;
     this.#tcp = tcp;
     this.#onWritable = onWritable;
+    this.#unsent = new UnsentMessages(socket, () => this.#noteSent());
+  }
+
+  /** Memory of its messages beyond the socket's buffers, in bytes. */
+  get usedBytes(): number {
+    return this.unprocessedBytes + this.#unsent.overheadBytes;
   }
 
   /** Whether messages are dropped at the moment. `onWritable` is called when that ends. */
@@ -45,8 +53,8 @@ export class Editor {
     const { socket } = this;
     if (this.#isFull) return false;
     if (socket.readyState !== socket.OPEN) return true;
-    for (const [i, part] of parts.entries()) socket.send(part, { fin: i === parts.length - 1 }, this.#noteSent);
-    this.#isFull = socket.bufferedAmount > FULL_BYTES;
+    for (const [i, part] of parts.entries()) this.#unsent.send(part, i === parts.length - 1);
+    this.#isFull = this.#unsent.usedBytes > FULL_BYTES;
     return true;
   }
 
@@ -63,9 +71,9 @@ export class Editor {
     else this.socket.ping();
   }
 
-  readonly #noteSent = (): void => {
-    if (!this.#isFull || this.socket.bufferedAmount > FULL_BYTES / 2) return;
+  #noteSent(): void {
+    if (!this.#isFull || this.#unsent.usedBytes > FULL_BYTES / 2) return;
     this.#isFull = false;
     this.#onWritable();
-  };
+  }
 }

@@ -176,9 +176,7 @@ export class Room {
       editor.send(...syncMessage(STEP_1, yield* this.#doc.stateVectorInSteps()));
     });
     return () =>
-      editor.unprocessedBytes +
-      (this.#stateRequests.get(editor)?.length ?? 0) +
-      this.#awareness.publishedLength(editor);
+      editor.usedBytes + (this.#stateRequests.get(editor)?.length ?? 0) + this.#awareness.publishedLength(editor);
   }
 
   /** Queues work on the doc after all earlier work. */

@@ -116,6 +116,21 @@ it('confirms no write when it closes a connection and drops the message with the
   expect(received).toEqual(['closingError']);
 });
 
+it('stops reading from a client that leaves some thousand answers unread, however short they are', () => {
+  const callbacks: (() => void)[] = [];
+  const ignore = (): void => undefined;
+  const send = (_bytes: unknown, _options: unknown, onSent: () => void): number => callbacks.push(onSent);
+  const socket = { readyState: 1, OPEN: 1, bufferedAmount: 0, send, pause: ignore, resume: ignore };
+  const outlet = new Outlet(socket as never, { add: ignore }, { progressed: ignore, ready: ignore, finishing: ignore });
+  for (let i = 0; i < 5000; i++) {
+    outlet.answers.pong();
+    outlet.send();
+  }
+  expect([outlet.isBusy, outlet.usedBytes > 1e6]).toEqual([true, true]);
+  for (const onSent of callbacks) onSent();
+  expect([outlet.isBusy, outlet.usedBytes]).toEqual([false, 0]);
+});
+
 it('disconnects a client that answers pings but never introduces itself', async () => {
   const { timers, url } = await aGateway();
   const client = await RawClient.to(url);

@@ -165,3 +165,16 @@ describe('a large document', () => {
     expect(doc.read((page: Y.Doc) => page.getText('body').length)).toBe(7 * part.length);
   });
 });
+
+it('an editor that reads nothing is full after some thousand messages, however short they are', () => {
+  const callbacks: (() => void)[] = [];
+  const send = (_bytes: unknown, _options: unknown, onSent: () => void): number => callbacks.push(onSent);
+  const socket = { OPEN: 1, readyState: 1, bufferedAmount: 0, send };
+  const onWritable = vi.fn<() => void>();
+  const editor = new Connection(socket as unknown as WebSocket, { bytesRead: 0 }, onWritable);
+  for (let i = 0; i < 10_000; i++) editor.send(Uint8Array.of(0));
+  expect(callbacks.length).toBeLessThan(5000);
+  expect(editor.usedBytes).toBeGreaterThan(1e6);
+  for (const onSent of callbacks) onSent();
+  expect([editor.isFull, editor.usedBytes, onWritable.mock.calls.length]).toEqual([false, 0, 1]);
+});
