@@ -62,6 +62,8 @@ const FULL_PAUSE_FACTOR = 50;
 
 /** Garbage is collected before a frame is postponed, but only after a pause of this many times the last duration. */
 const FRAME_PAUSE_FACTOR = 2;
+/** After a command was refused, commands cause no collection for this many times the last duration. */
+const COMMAND_PAUSE_FACTOR = 10;
 
 /** How an operator raises each limit. */
 const REMEDIES: Readonly<Record<MemoryUse['kind'], string>> = {
@@ -112,6 +114,10 @@ export class MemoryLimit {
   #collection = { leftShare: 0, inUseBytes: 0, at: Number.NEGATIVE_INFINITY, ms: 0 };
   /** `MemorySource.inUse` when there last was room for a command. */
   #inUseWithCommand = 0;
+  /** The end of the pause in which commands are refused without a collection. */
+  #commandPauseEnd = Number.NEGATIVE_INFINITY;
+  /** When the memory of a refused command is collected, so that writes are not refused for that garbage. */
+  #cleanupAt = Number.POSITIVE_INFINITY;
   /** The limit of the heap or of the process at the start, whichever is lower. */
   readonly #lowerLimitBytes: number;
 
@@ -180,22 +186,30 @@ export class MemoryLimit {
     const withNeeded = (use: MemoryUse): MemoryUse => ({ ...use, usedBytes: use.usedBytes + neededBytes });
     const exhausted = (heapShare: number, processShare: number): MemoryUse | undefined =>
       reaching(source.measureHeap(), heapShare) ?? reaching(withNeeded(source.measureProcess()), processShare);
-    if (exhausted(HEAP_MAY_BE_EXHAUSTED, COMMAND_MAY_EXHAUST) !== undefined) {
+    let use = exhausted(HEAP_MAY_BE_EXHAUSTED, COMMAND_MAY_EXHAUST);
+    // Without the pause, a client that repeats a refused command would keep the node collecting.
+    const isPaused = this.#now() < this.#commandPauseEnd;
+    if (use !== undefined && !isPaused) {
       this.#measureWithoutGarbage();
-      const use = exhausted(HEAP_EXHAUSTED, COMMAND_EXHAUSTS);
-      if (use !== undefined) {
-        // The memory of the command is garbage now. The next check collects it, so that writes are not refused for it.
-        this.#collection.at = Number.NEGATIVE_INFINITY;
-        this.#last = { ...this.#last, at: Number.NEGATIVE_INFINITY };
-        const remedy = `request less at once, or ${REMEDIES[use.kind]}`;
-        throw new MerganserError('OUT_OF_MEMORY', `with this command, the node needs ${describeUse(use)}: ${remedy}`);
-      }
+      use = exhausted(HEAP_EXHAUSTED, COMMAND_EXHAUSTS);
     }
-    this.#inUseWithCommand = source.inUse();
+    if (use === undefined) {
+      this.#inUseWithCommand = source.inUse();
+      return;
+    }
+    // The cleanup is due at once, or at the end of a pause that has already begun.
+    this.#cleanupAt = Math.min(this.#cleanupAt, this.#commandPauseEnd);
+    if (!isPaused) this.#commandPauseEnd = this.#now() + COMMAND_PAUSE_FACTOR * this.#collection.ms;
+    const remedy = `request less at once, or ${REMEDIES[use.kind]}`;
+    throw new MerganserError('OUT_OF_MEMORY', `with this command, the node needs ${describeUse(use)}: ${remedy}`);
   }
 
   /** Updates the decision. Called regularly, and when a peer reports its memory. */
   check(): void {
+    if (this.#now() >= this.#cleanupAt) {
+      this.#cleanupAt = Number.POSITIVE_INFINITY;
+      this.#acceptMeasurement(this.#measureWithoutGarbage());
+    }
     if (this.#now() - this.#last.at >= MEASURE_MS) this.#measure();
     else this.#measureAfterGrowth();
     const refusal = this.#refusal();

@@ -102,6 +102,8 @@ export class Client {
   isInScript = false;
   /** Whether that script has the flag `allow-oom`. */
   ignoresMaxMemory = false;
+  /** Whether the current command continues even if its memory takes the node beyond its limit (large-reads.ts). */
+  ignoresFreeMemory = false;
   /** Whether a request since MULTI was refused. EXEC then refuses the whole transaction. */
   hasQueueFailed = false;
   /** The keys of WATCH. */

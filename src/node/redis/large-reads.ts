@@ -2,7 +2,7 @@
  * Limits the memory of commands that read many elements, from the store or from a payload of RESTORE. Such a command
  * holds all its elements, and the parts of its reply, until it ends.
  *
- * Only one command at a time, that of the *large reader*, may hold more than some megabytes; the others wait for its
+ * Only one command at a time, that of the *large reader*, may hold much memory (`isLarge`); the others wait for its
  * end. The memory of all others counts towards the budget of connections (memory/connection-memory.ts). Example: twenty
  * clients send LRANGE for a list of 50 MB. The node holds the whole list once, and a small part of it 19 times.
  *
@@ -11,19 +11,20 @@
  * counters, so they are reset before each step and read after it. Commands report other memory with `countMemory`.
  *
  * The estimate only shows which commands are large, because SORT, for example, takes several times as much. After each
- * step of a large command, the node measures its real memory, and refuses the command before that runs out. Once a
- * command has begun to write, only the store refuses it, like any other write.
+ * step of a large command, the node measures its real memory, and refuses the command before that runs out. It does
+ * not if the refusal could lose data: once the command or its script has written, and in a transaction that may change
+ * data, such as LRANGE followed by DEL. Only the fixed limit MAX_BYTES applies to these commands.
  */
 import { getHeapStatistics } from 'node:v8';
 import { MerganserError } from '../../base/error.js';
-import { finish, LATER, type Steps } from '../../base/steps.js';
+import { type Batches, finish, LATER, type Steps } from '../../base/steps.js';
 import type { Client } from './client.js';
 import type { Context } from './command.js';
 
 /** The elements of the store that one command may hold, in bytes. */
 const MAX_BYTES = getHeapStatistics().heap_size_limit / 4;
-/** So many commands that are just not large fit into the budget of connections. */
-const COMMANDS_PER_BUDGET = 32;
+/** A command that holds more is large, however much memory is free. */
+const LARGE_BYTES = MAX_BYTES / 64;
 /** `countMemory` measures the memory again after this many bytes. */
 const UNCHECKED_BYTES = 256 << 10;
 
@@ -51,7 +52,7 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
       }
       // The replacement of a key is completed even if the command ends before its first write.
       hasWritten ||= store.dot !== dot || replica.replacements.size > replacements;
-      if (!hasWritten) replica.checkRoomForCommand(client.commandBytes);
+      if (!hasWritten) checkRoom(context, client.commandBytes);
       if (client.commandBytes > bytesBefore && isLarge(context, client.commandBytes)) yield* becomeLargeReader(context);
       yield step.value;
     }
@@ -66,7 +67,8 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
 }
 
 /** Like `finish`, for steps that list elements and must not pause. Errors: OUT_OF_MEMORY, unless they have written. */
-export function finishWithinMemory<T>({ store }: Context, steps: Steps<T>): T {
+export function finishWithinMemory<T>(context: Context, steps: Steps<T>): T {
+  const { store } = context;
   const { replica, dot } = store;
   const { listedBytes } = replica;
   let result: T | undefined;
@@ -75,7 +77,7 @@ export function finishWithinMemory<T>({ store }: Context, steps: Steps<T>): T {
   }
   function* checked(): Steps<void> {
     for (const step of run()) {
-      if (store.dot === dot) replica.checkRoomForCommand(replica.listedBytes - listedBytes);
+      if (store.dot === dot) checkRoom(context, replica.listedBytes - listedBytes);
       yield step;
     }
   }
@@ -83,9 +85,40 @@ export function finishWithinMemory<T>({ store }: Context, steps: Steps<T>): T {
   return result as T;
 }
 
-/** Whether only the large reader may hold so many bytes. */
+/** Errors: OUT_OF_MEMORY if the node has no room for a command that holds so many bytes, and may refuse it. */
+export function checkRoom(context: Context, heldBytes: number): void {
+  if (mayRefuse(context)) context.store.replica.checkRoomForCommand(heldBytes);
+}
+
+function mayRefuse({ client, server }: Context): boolean {
+  return !client.ignoresFreeMemory && !server.scripts.hasWritten;
+}
+
+/** Runs steps whose commands `checkRoom` does not refuse. */
+export function* withoutRefusal<T>({ client }: Context, steps: Steps<T>): Steps<T> {
+  const before = client.ignoresFreeMemory;
+  client.ignoresFreeMemory = true;
+  try {
+    return yield* steps;
+  } finally {
+    client.ignoresFreeMemory = before;
+  }
+}
+
+/** The same batches, for a command that holds only one at a time. They do not count as its memory. */
+export function* uncounted<T>({ store }: Context, batches: Batches<T>): Batches<T> {
+  for (const batch of batches) {
+    store.replica.listedBytes = 0;
+    yield batch;
+  }
+}
+
+/**
+ * Whether only the large reader may hold so many bytes. While memory is short, a command would otherwise exceed the
+ * budget of connections, and lose its connection, before it is large.
+ */
 export function isLarge({ server }: Context, bytes: number): boolean {
-  return bytes > Math.min(MAX_BYTES / 2, server.connectionMemory.budgetBytes) / COMMANDS_PER_BUDGET;
+  return bytes > Math.min(LARGE_BYTES, server.connectionMemory.budgetBytes / 2);
 }
 
 /** Waits for the end of the present large reader, if the client can wait. Must run within `withLimitedMemory`. */
@@ -104,7 +137,10 @@ export function* becomeLargeReader({ server, client }: Context): Steps<void> {
  * Counts memory that a command holds besides listed elements and its reply. Must be called within `withLimitedMemory`,
  * and before the command writes. Errors: OUT_OF_MEMORY.
  */
-export function countMemory({ store, client }: Context, bytes: number): void {
+export function countMemory(context: Context, bytes: number): void {
+  // The budget of connections could otherwise close the connection, which loses the replies of a transaction.
+  if (!mayRefuse(context)) return;
+  const { store, client } = context;
   const uncheckedBytes = client.commandBytes % UNCHECKED_BYTES;
   client.commandBytes += bytes;
   if (uncheckedBytes + bytes >= UNCHECKED_BYTES) store.replica.checkRoomForCommand(client.commandBytes);

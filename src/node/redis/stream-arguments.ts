@@ -250,21 +250,28 @@ export interface Found {
   readonly key: string;
   /** The value is undefined for an entry that was removed. */
   readonly entries: readonly StreamEntry[];
+  /** Is called when the reply is complete, and can no longer fail. */
+  readonly noteSent?: () => void;
 }
 
 /** Reads entries and replies with them, or with null if there are none. For reads that do not block. */
 export function* replyFound(context: Context, read: Steps<Found[]>): Steps<void> {
   const found = yield* read;
   if (found.length === 0) context.reply.nullArray();
-  else yield* writeInParts(context.reply, writeFound(context, found));
+  else yield* sendFound(context, found);
 }
 
 /** One attempt of a blocking read (`Blocked.attempt`). It finds the entries without a pause, as others may want them. */
 export function replyIfFound(context: Context, read: Steps<Found[]>): boolean | Steps<void> {
   const found = finishWithinMemory(context, read);
   if (found.length === 0) return false;
-  const steps = writeInParts(context.reply, writeFound(context, found));
+  const steps = sendFound(context, found);
   return steps.next().done === true || steps;
+}
+
+function* sendFound(context: Context, found: readonly Found[]): Steps<void> {
+  yield* writeInParts(context.reply, writeFound(context, found));
+  for (const { noteSent } of found) noteSent?.();
 }
 
 function* writeFound({ reply }: Context, found: readonly Found[]): Steps<void> {

@@ -13,9 +13,17 @@ import { MAX_OPENED_KEYS } from '../../base/limits.js';
 import type { Stream } from '../../store/handles/stream.js';
 import type { StreamReader } from '../../store/handles/stream-reader.js';
 
+interface Position {
+  readonly reader: StreamReader;
+  /** The last ID that the client has received. */
+  readonly last: string;
+  /** Undoes the reads since `open`. Undefined once their reply is complete. */
+  readonly rewind?: () => void;
+}
+
 export class StreamReaders {
-  /** By the key of the stream. `last` is the last ID that the client has received. */
-  readonly #readers = new Map<string, { readonly reader: StreamReader; readonly last: string | undefined }>();
+  /** By the key of the stream. */
+  readonly #readers = new Map<string, Position>();
 
   get size(): number {
     return this.#readers.size;
@@ -24,27 +32,29 @@ export class StreamReaders {
   /** The reader that continues after this ID. */
   open(stream: Stream, id: string): StreamReader {
     const known = this.#readers.get(stream.key);
+    // If the last reply has failed, for example for lack of memory, the client has not received its entries.
+    if (known?.last === id) known.rewind?.();
     const reader = known?.last === id ? known.reader : stream.readAfter(id);
-    // No ID matches until `noteSent`. If the reply fails, the client's next read therefore gets a new reader.
-    this.#set(reader, undefined);
+    this.#set({ reader, last: id, rewind: reader.markPosition() });
     return reader;
   }
 
   /** @param last the last ID that the client now receives */
   noteSent(reader: StreamReader, last: string): void {
-    this.#set(reader, last);
+    this.#set({ reader, last });
   }
 
   end(): void {
     for (const key of this.#readers.keys()) this.#endReader(key);
   }
 
-  #set(reader: StreamReader, last: string | undefined): void {
+  #set(position: Position): void {
+    const { reader } = position;
     const { key } = reader;
     if (this.#readers.get(key)?.reader !== reader) this.#endReader(key);
     // Deleting first moves the entry to the end of the map, so the first entry is the least recently used.
     this.#readers.delete(key);
-    this.#readers.set(key, { reader, last });
+    this.#readers.set(key, position);
     const [oldest] = this.#readers.keys();
     if (this.#readers.size > MAX_OPENED_KEYS) this.#endReader(oldest as string);
   }

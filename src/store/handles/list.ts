@@ -98,11 +98,12 @@ export class List<T = unknown> extends OrderedValues {
   }
 
   rangeInSteps(from: number, to: number): Batches<ListElement<LazyValue>> {
-    const { cells } = this.access.replica;
-    return this.listInSteps(this.cellsIn(checkWhole('from', from, 0), checkWhole('to', to, 0)), (cell) => {
-      const value = this.valueIn(cell);
-      return value === undefined ? undefined : { id: cells.name(cell), value };
-    });
+    return this.#elementsIn(this.cellsIn(checkWhole('from', from, 0), checkWhole('to', to, 0)));
+  }
+
+  /** Like `rangeInSteps`, but the last element comes first. */
+  reversedInSteps(from: number, to: number): Batches<ListElement<LazyValue>> {
+    return this.#elementsIn(new Int32Array(this.cellsIn(from, to)).reverse());
   }
 
   /** Removes the elements outside the indexes [from, to). Elements that are added meanwhile stay. */
@@ -113,6 +114,14 @@ export class List<T = unknown> extends OrderedValues {
     cells.set(before);
     cells.set(after, before.length);
     yield* listInSteps(this.listInSteps(cells, (cell) => this.removeElement(cell)));
+  }
+
+  #elementsIn(listed: ArrayLike<number>): Batches<ListElement<LazyValue>> {
+    const { cells } = this.access.replica;
+    return this.listInSteps(listed, (cell) => {
+      const value = this.valueIn(cell);
+      return value === undefined ? undefined : { id: cells.name(cell), value };
+    });
   }
 
   /** The cell of an element. Errors: BAD_ARGUMENT if the element does not exist. */

@@ -13,7 +13,7 @@ import { listedBytesOf } from './container.js';
 import { type Received, StreamCells, type StreamEntry } from './stream-cells.js';
 
 export class StreamReader extends StreamCells {
-  readonly #received: Received;
+  #received: Received;
 
   /** @param start the identifier after which the reader begins */
   constructor(access: Access, key: string, start: string) {
@@ -42,6 +42,17 @@ export class StreamReader extends StreamCells {
       if (!isAtEnd) yield;
     }
     return entries;
+  }
+
+  /** Returns a function that undoes all later reads, so that the reader returns their entries again. */
+  markPosition(): () => void {
+    const { start, covered } = this.#received;
+    const received = { start, covered: covered.clone() };
+    return () => {
+      this.#received = received;
+      // Without a bookmark, the next read examines all entries after `start`.
+      this.end();
+    };
   }
 
   end(): void {

@@ -109,6 +109,23 @@ describe('the memory limit', () => {
     expect(heap.limit.isFull).toBe(false);
   });
 
+  it('pauses its collections while a client repeats a refused command, and then collects the garbage of that', () => {
+    const heap = Object.assign(new Heap(), { collectionMs: 1000, live: 760 * MB });
+    const attempt = (): void => {
+      heap.live += 70 * MB;
+      expect(code(() => heap.limit.checkRoomForCommand(70 * MB))).toBe('OUT_OF_MEMORY');
+      heap.live -= 70 * MB;
+      heap.garbage += 70 * MB;
+      heap.pass(1);
+    };
+    attempt();
+    const { collections } = heap;
+    for (let i = 0; i < 3; i++) attempt();
+    expect(heap.collections).toBe(collections);
+    heap.pass(10_000);
+    expect([heap.collections, heap.garbage]).toEqual([collections + 1, 0]);
+  });
+
   it('accepts writes again after data was deleted, even before V8 has collected it', () => {
     const heap = new Heap();
     heap.live = 760 * MB;

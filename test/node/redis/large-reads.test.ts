@@ -2,12 +2,16 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
+import type { Client } from '../../../src/node/redis/client.js';
+import type { Command, Context } from '../../../src/node/redis/command.js';
+import { STRINGS } from '../../../src/node/redis/commands/strings.js';
 import { crc64 } from '../../../src/node/redis/dump/crc64.js';
 import { lengthBytes } from '../../../src/node/redis/dump/payload-reader.js';
 import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
+import { twoRegions } from './regions.js';
 
 const NO_ROOM = new Error('OOM no room');
 const TEXT = 'x'.repeat(100_000);
@@ -28,6 +32,17 @@ function refuseIf(isRefused: (heldBytes: number) => boolean): () => number {
     if (isRefused(heldBytes)) throw new MerganserError('OUT_OF_MEMORY', 'no room');
   };
   return () => mostBytes;
+}
+
+async function transaction(...commands: readonly string[]): Promise<Reply[]> {
+  for (const command of ['MULTI', ...commands]) await call(command);
+  return (await call('EXEC')) as Reply[];
+}
+
+async function serverOfClient(): Promise<Context['server']> {
+  const run = vi.spyOn(STRINGS.mget as Command, 'run');
+  await call('MGET absent');
+  return (run.mock.calls[0] as unknown as [Context])[0].server;
 }
 
 function payloadWith(...parts: readonly Buffer[]): Buffer {
@@ -101,28 +116,122 @@ it('a payload is refused while it is decoded', async () => {
   expect(await call('LRANGE target 0 -1')).toEqual(['old']);
 });
 
-it.each(['RENAME numbers target', 'SORT numbers STORE target', 'LPOP numbers 1500'])(
-  '%s is completed once it has begun to write',
-  async (command) => {
-    for (let i = 0; i < 1500; i++) engine.list('numbers').append(`${i}`);
-    const { dot, replica } = engine;
-    refuseIf(() => engine.dot !== dot || replica.replacements.size > 0);
-    expect(await call(command)).not.toBeInstanceOf(Error);
-  },
-);
-
-it('a transaction whose replies exhaust the memory refuses its remaining reads, and completes its writes', async () => {
-  refuseIf((bytes) => bytes > 1_000_000);
-  for (const command of ['MULTI', ...times(15, 'GET text'), 'INCR count']) await call(command);
-  const replies = (await call('EXEC')) as Reply[];
-  expect([replies.length, replies[0], ...replies.slice(-2)]).toEqual([16, TEXT, NO_ROOM, 1]);
+it.each([
+  ['RENAME numbers target', 0, 1500],
+  ['SORT numbers STORE target', 1500, 1500],
+  ['LPOP numbers 1500', 0, 1],
+])('%s is completed once it has begun to write', async (command, ...sizes) => {
+  for (let i = 0; i < 1500; i++) engine.list('numbers').append(`${i}`);
+  const { dot, replica } = engine;
+  refuseIf(() => engine.dot !== dot || replica.replacements.size > 0);
+  expect(await call(command)).not.toBeInstanceOf(Error);
+  expect([engine.list('numbers').size(), engine.list('target').size()]).toEqual(sizes);
 });
 
-it('large MGET of several clients are complete, although they wait for each other', async () => {
+it('a transaction that only reads refuses its remaining reads once its replies exhaust the memory', async () => {
+  refuseIf((bytes) => bytes > 1_000_000);
+  const replies = await transaction(...times(15, 'GET text'));
+  expect([replies.length, replies[0], replies.at(-1)]).toEqual([15, TEXT, NO_ROOM]);
+});
+
+it.each([
+  ['LRANGE', ['LRANGE list 0 -1'], [times(12, TEXT)]],
+  ['many GET', times(15, 'GET text'), times(15, TEXT)],
+  ['COPY', ['COPY list copy'], [1]],
+  ['SORT', [`SORT target ALPHA${' GET #'.repeat(9000)} STORE copy`], [9000]],
+  ['BLMPOP', ['BLMPOP 0 1 list LEFT COUNT 11'], [['list', times(11, TEXT)]]],
+])('a transaction that removes data does not refuse %s before the removal', async (_, commands, replies) => {
+  refuseIf((bytes) => bytes > 500_000);
+  expect(await transaction(...commands, 'DEL list text')).toEqual([...replies, 2]);
+  expect(await call(`SORT target ALPHA${' GET #'.repeat(9000)}`)).toEqual(NO_ROOM);
+});
+
+it('the read of a script is refused only until the script has written', async () => {
+  refuseIf((bytes) => bytes > 500_000);
+  const read = "return #redis.call('LRANGE', 'list', 0, -1)";
+  expect(String(await client.call('EVAL', read, '0'))).toContain('no room');
+  expect(await client.call('EVAL', `redis.call('LPOP', 'target') ${read}`, '0')).toBe(12);
+});
+
+it('removals are not refused for the number of elements that they examine', async () => {
+  for (let i = 0; i < 3000; i++) engine.sorted('sorted').set(`${i}`.padStart(4, '0'), i);
+  for (let i = 0; i < 1000; i++) engine.list('list').append(i % 2 === 0 ? 'even' : `${i}`);
+  for (let i = 1; i <= 1000; i++) engine.stream('stream').add('entry', { id: `${i}-0` });
+  await call('XGROUP CREATE stream group 0');
+  await call('XREADGROUP GROUP group ann STREAMS stream >');
+  refuseIf((bytes) => bytes > 20_000);
+  for (const [command, count] of [
+    ['ZREMRANGEBYSCORE sorted -inf 999', 1000],
+    ['ZREMRANGEBYLEX sorted - (2000', 1000],
+    ['ZREMRANGEBYRANK sorted 0 -2', 999],
+    ['LREM list -100 even', 100],
+    ['LREM list 100 even', 100],
+    ['XGROUP DELCONSUMER stream group ann', 1000],
+  ] as const)
+    expect.soft(await call(command), command).toBe(count);
+  expect([await call('LRANGE list 12 13'), await call('LRANGE list -2 -1')]).toEqual([
+    ['1', '3'],
+    ['997', '999'],
+  ]);
+  expect([await call('LREM list 0 even'), await call('ZRANGE sorted 0 -1')]).toEqual([300, ['2999']]);
+});
+
+it('LPOP checks the memory after each long element that it converts to a text', async () => {
+  let checks = 0;
+  // All elements are listed once the command holds this much.
+  refuseIf((bytes) => bytes > 1_200_000 && ++checks === 12);
+  expect([await call('LPOP list 12'), engine.list('list').size()]).toEqual([NO_ROOM, 12]);
+});
+
+it.each(['LEFT', 'RIGHT'])('BLMPOP %s reads few more long JSON values than it pops', async (end) => {
+  for (let i = 0; i < 12; i++) engine.list('values').append({ text: TEXT.repeat(4) });
+  refuseIf((bytes) => bytes > 2_000_000);
+  expect(await call(`BLMPOP 0 1 values ${end} COUNT 12`)).not.toEqual(NO_ROOM);
+  expect(engine.list('values').size()).toBe(10);
+});
+
+it.each([
+  ['XREAD', 'read'],
+  ['XREAD', 'written'],
+  ['XREAD BLOCK 0', 'read'],
+  ['XREAD BLOCK 0', 'written'],
+])('%s returns a late entry after it was refused while its entries were %s', async (xread, phase) => {
+  const { us, eu, link, synchronised } = await twoRegions();
+  [client, engine] = [await RawClient.open(urlOf(us)), engineOf(us.store)];
+  link.cut();
+  eu.store.stream('stream').add('late', { id: '7-0' });
+  engine.stream('stream').add('first', { id: '9-0' });
+  await call('XREAD STREAMS stream 0');
+  for (let i = 10; i < 22; i++) engine.stream('stream').add(TEXT, { id: `${i}-0` });
+  link.heal();
+  await synchronised();
+  const beginArray = vi.spyOn(ReplyWriter.prototype, 'array');
+  refuseIf((bytes) => bytes > 500_000 && (phase === 'read' || beginArray.mock.calls.length > 0));
+  expect(await call(`${xread} STREAMS stream 9-0`)).toEqual(NO_ROOM);
+  expect(await call('XREAD COUNT 1 STREAMS stream 9-0')).toEqual([['stream', [['7-0', expect.anything()]]]]);
+  expect(await call('XREAD COUNT 1 STREAMS stream 7-0')).toEqual([['stream', [['10-0', expect.anything()]]]]);
+});
+
+it('a read of a megabyte does not wait for the large reader, even if the budget of connections is small', async () => {
   vi.spyOn(ConnectionMemory.prototype, 'budgetBytes', 'get').mockReturnValue(8 << 20);
-  const clients = await Promise.all(times(3, url).map((address) => RawClient.open(address)));
-  const replies = await Promise.all(clients.map((each) => each.call('MGET', 'absent', ...times(12, 'text'))));
-  expect(replies).toEqual(times(3, [null, ...times(12, TEXT)]));
+  const server = await serverOfClient();
+  refuseIf(() => server.largeReader !== undefined);
+  expect(await call(`MGET${' text'.repeat(12)}`)).toEqual(times(12, TEXT));
+  expect(await call('LRANGE list 0 -1')).toEqual(times(12, TEXT));
+});
+
+it('a large MGET waits for the large reader, and then reads its values anew', async () => {
+  vi.spyOn(ConnectionMemory.prototype, 'budgetBytes', 'get').mockReturnValue(2 << 20);
+  const server = await serverOfClient();
+  engine.register('text').set(new Uint8Array(TEXT.length));
+  server.largeReader = {} as Client;
+  // The node checks the memory after the step in which the command begins to wait.
+  refuseIf(() => {
+    engine.register('text').set('new');
+    server.largeReader = undefined;
+    return false;
+  });
+  expect(await call(`MGET${' text'.repeat(12)}`)).toEqual(times(12, 'new'));
 });
 
 it('the writer releases the buffer of a very long reply, and does not overwrite that reply', () => {

@@ -4,10 +4,10 @@
  */
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
-import { forEachInSteps, LATER, listAll, listInSteps, type Steps } from '../../../base/steps.js';
+import { LATER, listAll, listInSteps, type Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
-import { finishWithinMemory } from '../large-reads.js';
+import { finishWithinMemory, uncounted } from '../large-reads.js';
 import { ITEMS_AT_ONCE, popInParts, type Popped, replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import {
@@ -66,19 +66,7 @@ export const LISTS: Commands = {
     list.set(item.id, storedValueOf(request.bytesAt(3)));
     reply.ok();
   }),
-  lrem: searchAndWrite(4, REMOVAL, function* (list, request, { reply }) {
-    const count = request.clamped(2);
-    const found = (yield* itemsIn(list, 0, list.size())).filter(hasBytes(request.bytesAt(3)));
-    // A count of 2 removes the first two matches, -2 the last two, and 0 all.
-    const limit = count === 0 ? found.length : Math.abs(count);
-    let removed = 0;
-    yield* forEachInSteps(count < 0 ? found.reverse() : found, (item) => {
-      if (removed === limit || !isUnchanged(list, item)) return;
-      list.delete(item.id);
-      removed++;
-    });
-    reply.integer(removed);
-  }),
+  lrem: searchAndWrite(4, REMOVAL, removeMatches),
   ltrim: write(4, REMOVAL, function* (list, request, { reply }) {
     const [from, to] = rangeIn(request, list.size());
     yield* from < to ? list.trimInSteps(from, to) : list.trimInSteps(0, 0);
@@ -186,6 +174,22 @@ function hasBytes(bytes: Buffer): (item: Item) => boolean {
     typeof wanted === 'string' ? text === wanted : typeof text !== 'string' && bytesOf(text).equals(wanted);
 }
 
+/** LREM KEY COUNT ELEMENT. A count of 2 removes the first two matches, -2 the last two, and 0 all. */
+function* removeMatches(list: List, request: Request, context: Context): Steps<void> {
+  const count = request.clamped(2);
+  const limit = count === 0 ? Infinity : Math.abs(count);
+  const matches = hasBytes(request.bytesAt(3));
+  let removed = 0;
+  for (const batch of uncounted(context, elementsAtEnd(list, list.size(), count < 0 ? 'right' : 'left'))) {
+    for (const item of yield* withTexts([batch])) {
+      if (!matches(item) || !isUnchanged(list, item)) continue;
+      list.delete(item.id);
+      if (++removed === limit) return context.reply.integer(removed);
+    }
+  }
+  return context.reply.integer(removed);
+}
+
 interface PositionOptions {
   /** The first match to report: 2 is the second one, and -1 the last one, from which the search runs backwards. */
   readonly rank: number;
@@ -246,26 +250,36 @@ function* outermost(
   end: End,
 ): Steps<Pick<Popped<Item>, 'items' | 'hasPaused'>> {
   const elements = elementsAtEnd(list, length, end);
-  let few: Omit<Item, 'text'>[] | undefined;
+  /** A batch for each element, so that the node checks its memory while it converts long ones. */
+  let few: Omit<Item, 'text'>[][] | undefined;
   function* readFew(): Steps<Item[] | undefined> {
-    few = yield* listInSteps(elements);
-    return countFitting(few) < few.length ? undefined : yield* withTexts([few]);
+    const listed = yield* listInSteps(elements);
+    few = listed.map((element) => [element]);
+    return countFitting(listed) < listed.length ? undefined : yield* withTexts(few);
   }
   const atOnce = length <= ITEMS_AT_ONCE ? finishWithinMemory(context, readFew()) : undefined;
   const hasPaused = atOnce === undefined;
-  const items = atOnce ?? (yield* withTexts(few === undefined ? elements : [few]));
-  return { items: end === 'right' ? items.reverse() : items, hasPaused };
+  const items = atOnce ?? (yield* withTexts(few ?? elements));
+  return { items, hasPaused };
 }
 
-/** Up to `length` elements at one end, in the order of the list. */
+/** Up to `length` elements at one end, the outermost first. */
 function elementsAtEnd(list: List, length: number, end: End): ReturnType<List['rangeInSteps']> {
   const size = list.size();
-  return end === 'right' ? list.rangeInSteps(Math.max(0, size - length), size) : list.rangeInSteps(0, length);
+  return end === 'right' ? list.reversedInSteps(Math.max(0, size - length), size) : list.rangeInSteps(0, length);
 }
 
 function countAtOnce(context: Context, key: string, end: End, count: number): number {
-  const elements = finishWithinMemory(context, listInSteps(elementsAtEnd(context.store.list(key), count, end)));
-  return countFitting(end === 'right' ? elements.reverse() : elements);
+  function* countInSteps(): Steps<number> {
+    const elements: Omit<Item, 'text'>[] = [];
+    for (const batch of elementsAtEnd(context.store.list(key), count, end)) {
+      if (typeof batch === 'object') elements.push(...batch);
+      if (countFitting(elements) < elements.length) break;
+      yield;
+    }
+    return countFitting(elements);
+  }
+  return finishWithinMemory(context, countInSteps());
 }
 
 /** The number of leading elements that are together no longer than one value may be; at least one. */

@@ -1,8 +1,9 @@
 /** Commands for one sorted set. sorted-set-algebra.ts has those that combine several. */
-import { finish, forEachInSteps, type Steps } from '../../../base/steps.js';
+import { finish, forEachInSteps, LATER, type Steps } from '../../../base/steps.js';
 import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
+import { uncounted } from '../large-reads.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { BY_NAMES, checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';
@@ -281,17 +282,21 @@ function removeRange(by: Selection): Command {
     keys: ONE_KEY,
     effects: ['write'],
     mergeNote: REMOVAL,
-    *run({ store, reply }, request): Steps<void> {
-      const sorted = store.sorted(request.key(1));
-      const members = yield* membersIn(sorted, ranksIn(sorted, request, by, [2, 3]));
+    *run(context, request): Steps<void> {
+      const sorted = context.store.sorted(request.key(1));
+      const [from, to] = ranksIn(sorted, request, by, [2, 3]);
       let removed = 0;
-      yield* forEachInSteps(members, ({ member, score }) => {
-        // Another client may have changed the member's score during a pause.
-        if (scoreOf(sorted, member) !== score) return;
-        sorted.delete(member);
-        removed++;
-      });
-      reply.integer(removed);
+      for (const batch of from < to ? uncounted(context, sorted.rangeInSteps(from, to)) : []) {
+        yield batch === LATER ? LATER : undefined;
+        if (typeof batch !== 'object') continue;
+        for (const { member, score } of batch) {
+          // Another client may have changed the member's score during a pause.
+          if (sorted.score(member) !== score) continue;
+          sorted.delete(member);
+          removed++;
+        }
+      }
+      context.reply.integer(removed);
     },
   };
 }

@@ -22,6 +22,7 @@ import {
   ONE_KEY,
   withSubcommands,
 } from '../command.js';
+import { withoutRefusal } from '../large-reads.js';
 import { ITEMS_AT_ONCE, replyInParts, writeInParts, writeItems } from '../long-replies.js';
 import { bytesOfName, compareAsBytes } from '../names.js';
 import { blockOnKeys } from '../pops.js';
@@ -133,7 +134,9 @@ const XGROUP: Commands = {
     context.reply.oneOrZero(isNew);
   }),
   delconsumer: ofStream(5, function* (context, stream, request) {
-    context.reply.integer(yield* groupOf(context, stream, request).deleteConsumerInSteps(request.name(4)));
+    const removal = groupOf(context, stream, request).deleteConsumerInSteps(request.name(4));
+    // A full node must accept the removal, although it first lists all pending entries.
+    context.reply.integer(yield* withoutRefusal(context, removal));
   }),
 };
 

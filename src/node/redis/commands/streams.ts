@@ -313,8 +313,9 @@ function* readStreams(
     const start = starts[i] as string;
     const reader = streamReaders.open(store.stream(key), start);
     const entries = yield* reader.readInSteps(limit);
-    if (entries.length > 0) found.push({ key, entries });
-    streamReaders.noteSent(reader, entries.at(-1)?.id ?? start);
+    const noteSent = (): void => streamReaders.noteSent(reader, entries.at(-1)?.id ?? start);
+    if (entries.length > 0) found.push({ key, entries, noteSent });
+    else noteSent();
   }
   return found;
 }

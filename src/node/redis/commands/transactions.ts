@@ -10,6 +10,7 @@ import { checkKey } from '../../../base/key.js';
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
 import { atLeast, type Commands, type Context } from '../command.js';
 import { checkMemoryFor } from '../full-memory.js';
+import { withoutRefusal } from '../large-reads.js';
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
@@ -92,7 +93,10 @@ function* exec(context: Context): Steps<void> {
   // `endTransaction` has reset this count, but the requests stay in memory until they are executed.
   client.queuedBytes = queuedBytes;
   try {
-    yield* executeAll(context, queue);
+    // After a refused read or copy, a removal would lose the data.
+    const mayChangeData = !queue.every((request) => onlyReads(request.word(0), context.commands));
+    const steps = executeAll(context, queue);
+    yield* mayChangeData ? withoutRefusal(context, steps) : steps;
   } finally {
     client.mustFinishCommand = false;
     client.lastCommand = 'exec';
@@ -120,7 +124,7 @@ function* executeAll({ store, client, reply, commands, call }: Context, queue: r
   const parts: Buffer[] = [];
   let start = reply.size;
   let keptBytes = 0;
-  /** The reply to all further reads, once the replies so far have exhausted the memory. Writes continue. */
+  /** The reply to all further requests of a transaction that only reads, once its replies have exhausted the memory. */
   let refusal: string | undefined;
   /** Moves the replies so far to `parts`. */
   function keepReplies(): void {
@@ -131,9 +135,10 @@ function* executeAll({ store, client, reply, commands, call }: Context, queue: r
       keptBytes += part.length;
     }
     reply.keptBytes = keptBytes;
+    if (refusal !== undefined || client.ignoresFreeMemory) return;
     try {
-      // Joining the parts will take as much again.
-      if (refusal === undefined) store.replica.checkRoomForCommand(keptBytes, keptBytes);
+      // Joining the parts will fill as much again. The buffer for that is twice as large, but its rest stays untouched.
+      store.replica.checkRoomForCommand(keptBytes, keptBytes);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       refusal = textOfError(error);
@@ -152,9 +157,8 @@ function* executeAll({ store, client, reply, commands, call }: Context, queue: r
   for (const request of queue) {
     const isUseless = (): boolean => !client.connection.isReachable && onlyReads(request.word(0), commands);
     if (isUseless()) continue;
-    const error = refusal !== undefined && onlyReads(request.word(0), commands) ? refusal : undefined;
-    if (error !== undefined) reply.error(error);
-    const rest = error === undefined ? call(request) : undefined;
+    if (refusal !== undefined) reply.error(refusal);
+    const rest = refusal === undefined ? call(request) : undefined;
     // Steps run without pauses while the transaction is short. A blocked command times out at once.
     if (isSteps(rest)) {
       for (const step of rest) {
