@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { WorkQueue } from '../../src/objects/work-queue.js';
 
-it('lets light work pass heavy work that waits, forgets aborted work, and continues after a failure', async () => {
+it('begins work in order, forgets aborted work, and continues after a failure', async () => {
   const queue = new WorkQueue(10);
   const begun: string[] = [];
   const run = (name: string, weight: number, signal?: AbortSignal): Promise<unknown> =>
@@ -11,12 +11,18 @@ it('lets light work pass heavy work that waits, forgets aborted work, and contin
   const aborter = new AbortController();
   const aborted = run('aborted', 8, aborter.signal);
   const heavy = run('heavier than the capacity', 20);
-  await run('light', 2);
+  const light = run('light', 2);
   aborter.abort(new Error('closed'));
   await expect(aborted).rejects.toThrow('closed');
-  expect(begun).toEqual(['light']);
+  expect(begun).toEqual([]);
   fail?.(new Error('failed'));
   await expect(first).rejects.toThrow('failed');
-  await heavy;
-  expect(begun).toEqual(['light', 'heavier than the capacity']);
+  await Promise.all([heavy, light]);
+  expect(begun).toEqual(['heavier than the capacity', 'light']);
+});
+
+it('does not wait beyond the lease for work that stalls', async () => {
+  const queue = new WorkQueue(1, 1);
+  void queue.run(1, undefined, () => new Promise(() => undefined));
+  expect(await queue.run(1, undefined, async () => 'done')).toBe('done');
 });

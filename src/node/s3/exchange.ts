@@ -23,7 +23,7 @@ const XML_BYTES_PER_TURN = 16 << 10;
 
 export interface Exchange {
   readonly store: ObjectStore;
-  /** The copies of objects and parts that run at this node, weighted by their memory in bytes. */
+  /** The copies of objects and parts that run at this node, weighted by their size in bytes. */
   readonly copying: WorkQueue;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;

@@ -137,9 +137,12 @@ export async function copyObject(exchange: Exchange): Promise<void> {
   await sendXml(response, 'CopyObjectResult', copyResult(info));
 }
 
+/** Such a copy takes no more memory than its connection, and does not wait. */
+const SMALL_COPY_BYTES = 64 << 10;
+
 /** Copies `size` bytes once the other copies leave memory for it. Unlike an upload, a copy takes that memory at once. */
 export function copyInTurn<T>({ copying, signal }: Exchange, size: number, copy: () => Promise<T>): Promise<T> {
-  return copying.run(Math.min(size, 2 * SLICE_BYTES), signal, copy);
+  return size <= SMALL_COPY_BYTES ? copy() : copying.run(Math.min(size, 2 * SLICE_BYTES), signal, copy);
 }
 
 export function copyResult({ etag, modified }: Pick<ObjectInfo, 'etag' | 'modified'>): Xml {

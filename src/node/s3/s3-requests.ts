@@ -115,6 +115,9 @@ export interface S3Sender {
 /** The signature of a request is missing, incomplete, too old or wrong. */
 class RefusedCredentials extends S3Error {}
 
+/** After this time, the budget for transfers has noticed the memory of a copy, so further ones may begin. */
+const COPY_LEASE_MS = 2000;
+
 export class S3Requests {
   readonly #store: ObjectStore;
   readonly #gateway: Gateway;
@@ -122,7 +125,7 @@ export class S3Requests {
 
   /** @param transferBytes the memory for all uploads and downloads. A copy is both */
   constructor(store: ObjectStore, gateway: Gateway, transferBytes: number) {
-    this.#copying = new WorkQueue(transferBytes / 2);
+    this.#copying = new WorkQueue(transferBytes / 2, COPY_LEASE_MS);
     this.#store = store;
     this.#gateway = gateway;
   }

@@ -225,14 +225,14 @@ describe('an S3 client', () => {
   it('queues copies of objects and parts by their size', async () => {
     const s3 = anS3Client(await aNode());
     await s3.send(new CreateBucketCommand({ Bucket }));
-    await put(s3, 'source');
+    await s3.send(new PutObjectCommand({ Bucket, Key: 'source', Body: new Uint8Array(100_000) }));
     const { UploadId } = await s3.send(new CreateMultipartUploadCommand({ Bucket, Key: 'parts' }));
     const queued = vi.spyOn(WorkQueue.prototype, 'run');
     onTestFinished(() => queued.mockRestore());
     const CopySource = `${Bucket}/source`;
     await s3.send(new CopyObjectCommand({ Bucket, Key: 'copy', CopySource }));
     await s3.send(new UploadPartCopyCommand({ Bucket, Key: 'parts', CopySource, UploadId, PartNumber: 1 }));
-    expect(queued.mock.calls.map(([weight]) => weight)).toEqual(['source'.length, 'source'.length]);
+    expect(queued.mock.calls.map(([weight]) => weight)).toEqual([100_000, 100_000]);
   });
 
   it('serves others while it deletes many objects', async () => {
