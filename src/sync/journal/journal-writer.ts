@@ -232,12 +232,13 @@ export class JournalWriter {
   /**
    * Encodes all remaining cells and COMMIT, and returns the first of these messages. The cells go into chunks, because
    * a reader needs memory for a whole message. Stops before COMMIT if the cells are longer than a frame, because a few
-   * cells can hold most of the data. After the last round it cannot stop, or steady writes would keep the frame open.
+   * cells can hold most of the data. It stops only in the first round, or cells that change often would be written
+   * again and again.
    */
   #encodeRest(transfer: BulkSend, now: number): Uint8Array {
     const messages: Uint8Array[] = [];
     const queued = { messages, top: this.#top, isComplete: this.isComplete };
-    for (let bytes = 0; transfer.remaining > 0 && (bytes <= this.#frameBytes || transfer.isOutOfRounds);) {
+    for (let bytes = 0; transfer.remaining > 0 && (bytes <= this.#frameBytes || transfer.isRepeating);) {
       const chunk = this.#encodeChunk(transfer, now);
       bytes += chunk.length;
       messages.push(chunk);
