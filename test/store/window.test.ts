@@ -98,9 +98,10 @@ describe('several days', () => {
 
   it('are refused if the result would be wrong', () => {
     const { db } = at('2026-06-15T12:00Z');
+    db.window('usual').add(1);
     const refused = [
       () => db.window('a', { keep: 12 * HOUR_MS }).today('UTC'),
-      () => db.window('a').days('UTC', 2),
+      () => db.window('usual').days('UTC', 2),
       () => db.window('a', { bucket: HOUR_MS }).today('Asia/Kolkata'),
       () => db.window('a').today('Berlin'),
       () => db.window('a').days('UTC', 0),
