@@ -50,7 +50,13 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
   for (const path of ['/backup', '/export', '/import']) app.use(path, sameOrigin);
   app.on('GET', ['/backup', '/export'], requireAllData);
   app.on('POST', '/import', requireAllData);
-  app.get('/backup', refuseOtherParameters({}), () => answerDownload(source.backup(), 'application/octet-stream'));
+  app.get('/backup', refuseOtherParameters({}), () => {
+    try {
+      return answerDownload(source.backup(), 'application/octet-stream');
+    } catch (error) {
+      return answerRefusal(error);
+    }
+  });
   app.post('/backup', refuseOtherParameters({ unsigned: true }), (c) =>
     answerUpload(c, (body) => source.restore(body, { unsigned: hasOption(c, 'unsigned') })),
   );
@@ -75,9 +81,13 @@ async function answerUpload(c: Context, read: (body: AsyncIterable<Uint8Array>) 
   try {
     return c.json(await read(detectDisconnect(body)));
   } catch (error) {
-    if (!(error instanceof MerganserError)) throw error;
-    return problem(error.code, UNAVAILABLE.has(error.code) ? 503 : 400, error.message);
+    return answerRefusal(error);
   }
+}
+
+function answerRefusal(error: unknown): Response {
+  if (!(error instanceof MerganserError)) throw error;
+  return problem(error.code, UNAVAILABLE.has(error.code) ? 503 : 400, error.message);
 }
 
 /** Passes a body on. If the client disconnects, throws DISCONNECTED, so that it does not count as an internal error. */

@@ -86,7 +86,7 @@ export function finishWithinMemory<T>(context: Context, steps: Steps<T>): T {
 }
 
 /** Errors: OUT_OF_MEMORY if the node has no room for a command that holds so many bytes, and may refuse it. */
-export function checkRoom(context: Context, heldBytes: number): void {
+function checkRoom(context: Context, heldBytes: number): void {
   if (mayRefuse(context)) context.store.replica.checkRoomForCommand(heldBytes);
 }
 
@@ -144,4 +144,18 @@ export function countMemory(context: Context, bytes: number): void {
   const uncheckedBytes = client.commandBytes % UNCHECKED_BYTES;
   client.commandBytes += bytes;
   if (uncheckedBytes + bytes >= UNCHECKED_BYTES) store.replica.checkRoomForCommand(client.commandBytes);
+}
+
+/**
+ * Like `countMemory`, for the content of a payload. It is refused in transactions and scripts too: a payload can unpack
+ * to a hundred times its length, and a refusal loses nothing, because the client has it.
+ */
+export function payloadCounter(context: Context): (bytes: number) => void {
+  let [heldBytes, checkedBytes] = [0, 0];
+  return (bytes) => {
+    if (mayRefuse(context)) return countMemory(context, bytes);
+    heldBytes += bytes;
+    if (heldBytes - checkedBytes >= UNCHECKED_BYTES)
+      context.store.replica.checkRoomForCommand((checkedBytes = heldBytes));
+  };
 }

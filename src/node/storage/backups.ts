@@ -1,4 +1,5 @@
 /** Writes backups of a running node, and merges them into it. backup.ts has their format. */
+import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
 import type { ClusterSecret } from '../access/secret.js';
 import type { NodeLog } from '../log.js';
@@ -6,6 +7,9 @@ import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { restoreBackup, writeBackup } from './backup.js';
 import type { BackupSummary, RestoreOptions } from './backup-summary.js';
 import { StreamedFile } from './streamed-file.js';
+
+/** Each backup holds some megabytes while it waits for its reader. */
+const MAX_WRITING = 8;
 
 export interface BackupsOptions {
   readonly store: Engine;
@@ -32,8 +36,20 @@ export class Backups {
     return this.#writing > 0;
   }
 
-  async *write(): AsyncGenerator<Uint8Array, void, undefined> {
+  /** Errors: OVER_BUDGET, at once or when the first part is read. */
+  write(): AsyncGenerator<Uint8Array, void, undefined> {
+    this.#checkRoom();
+    return this.#write();
+  }
+
+  #checkRoom(): void {
+    if (this.#writing === MAX_WRITING)
+      throw new MerganserError('OVER_BUDGET', `the node is writing ${MAX_WRITING} backups; wait until one is complete`);
+  }
+
+  async *#write(): AsyncGenerator<Uint8Array, void, undefined> {
     const { store, cluster, secret } = this.#options;
+    this.#checkRoom();
     this.#writing++;
     try {
       yield* writeBackup(store.replica, cluster, secret);

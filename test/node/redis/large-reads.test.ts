@@ -112,6 +112,9 @@ it('a payload is refused while it is decoded', async () => {
   for (const payload of [compressed, manyItems])
     expect(await client.call('RESTORE', 'target', '0', payload, 'REPLACE')).toEqual(NO_ROOM);
   expect(await client.call('FUNCTION', 'RESTORE', libraries)).toEqual(NO_ROOM);
+  await call('MULTI');
+  await client.call('RESTORE', 'target', '0', compressed, 'REPLACE');
+  expect(await call('EXEC')).toEqual([NO_ROOM]);
   expect(mostBytes()).toBeLessThan(1_000_000);
   expect(await call('LRANGE target 0 -1')).toEqual(['old']);
 });

@@ -315,3 +315,14 @@ describe('a restore whose data arrives late', () => {
     expect(node.store.counter('calls').value()).toBe(0);
   });
 });
+
+it('a node writes only a few backups at a time', async () => {
+  const node = await aNode();
+  const unread = Array.from({ length: 8 }, () => node.backup());
+  for (const backup of unread) await backup.next();
+  await expect(backupOf(node)).rejects.toEqual(code('OVER_BUDGET'));
+  const answer = await fetch(`${urlOf(node).replace('ws', 'http')}/v1/backup`);
+  expect([answer.status, await answer.json()]).toMatchObject([503, { code: 'OVER_BUDGET' }]);
+  for (const backup of unread) await backup.return();
+  await expect(backupOf(node)).resolves.toBeInstanceOf(Uint8Array);
+});

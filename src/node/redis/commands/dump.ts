@@ -3,7 +3,7 @@ import { atLeast, type Commands, ONE_KEY } from '../command.js';
 import { refuseKeyInImport, writeContent } from '../copy-key.js';
 import { contentIn, payloadOf } from '../dump/payload.js';
 import { plainPartsOf, readContent } from '../dump/stored-content.js';
-import { countMemory } from '../large-reads.js';
+import { payloadCounter } from '../large-reads.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -38,7 +38,7 @@ export const DUMP: Commands = {
       };
       checkFree();
       const payload = Buffer.from(request.bytesAt(3));
-      const count = (bytes: number): void => countMemory(context, bytes);
+      const count = payloadCounter(context);
       const parts = yield* plainPartsOf(key, yield* contentIn(payload, count), count);
       yield* store.completeDeletions([key]);
       // Another client may have created the key while the payload was read.

@@ -2,7 +2,6 @@
 import { atLeast, type Command, type Commands, type Context, withSubcommands } from '../command.js';
 import { librariesIn, payloadOfLibraries } from '../dump/payload.js';
 import { Glob } from '../glob.js';
-import { checkRoom } from '../large-reads.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import type { Library } from '../scripts/functions.js';
@@ -35,13 +34,12 @@ const SUBCOMMANDS: Commands = {
     server.functions.clear();
     reply.ok();
   }),
-  restore: changeLibraries(atLeast(3), (context, request) => {
-    const { server, reply } = context;
+  restore: changeLibraries(atLeast(3), ({ store, server, reply }, request) => {
     const policy = request.word(3);
     if (!request.endsWithOptional(3, 'flush', 'append', 'replace'))
       throw new RedisError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
     let heldBytes = 0;
-    const count = (bytes: number): void => checkRoom(context, (heldBytes += bytes));
+    const count = (bytes: number): void => store.replica.checkRoomForCommand((heldBytes += bytes));
     const sources = librariesIn(Buffer.from(request.bytesAt(2)), count);
     server.functions.add(sources, { replaces: policy === 'replace', removesOthers: policy === 'flush' });
     reply.ok();
