@@ -9,6 +9,7 @@
 import { assert } from './assert.js';
 import { isBytes } from './byte-array.js';
 import { MerganserError } from './error.js';
+import { addField } from './numbered-fields.js';
 import { charCodeAt, fromUtf8, utf8 } from './text.js';
 
 /** The first byte of a JSON-like value. */
@@ -425,14 +426,8 @@ export class Reader {
       }
       case ANY_OBJECT: {
         const fields: Record<string, unknown> = {};
-        for (let left = this.count(2); left > 0; left--) {
-          const name = this.string(this.left);
-          const value = this.#any();
-          // An assignment would replace the prototype. A map of a Yjs document can have such a field.
-          if (name === '__proto__')
-            Object.defineProperty(fields, name, { value, enumerable: true, writable: true, configurable: true });
-          else fields[name] = value;
-        }
+        const count = this.count(2);
+        for (let i = 0; i < count; i++) addField(fields, this.string(this.left), this.#any(), count);
         return fields;
       }
       case ANY_UNDEFINED:

@@ -67,6 +67,8 @@ export class ByteArena {
    * new string raises this number by its length.
    */
   excessBytes = 0;
+  /** The length of all long strings that `copy` has ever shared. They count in `bytes`, but took no new memory. */
+  sharedBytes = 0;
   /** Depends on all blocks that `prefetch` reads, so that the compiler does not remove the reads. */
   prefetched = 0;
   readonly #isTemporary: boolean;
@@ -167,7 +169,10 @@ export class ByteArena {
       return bytes.length > MAX_BLOCK_BYTES ? this.#keepLong(bytes, owner) : this.store(bytes, 0, bytes.length, owner);
     }
     // Both arenas can share the buffer of a long string, because strings never change.
-    if (!isBlock(reference)) return this.#keepLong(from.#long.get(reference), owner);
+    if (!isBlock(reference)) {
+      this.sharedBytes += from.lengthOf(reference);
+      return this.#keepLong(from.#long.get(reference), owner);
+    }
     return this.store(from.bufferOf(reference), from.startOf(reference), from.lengthOf(reference), owner);
   }
 

@@ -115,7 +115,7 @@ function decode(slots: Slots, slot: number, reference: number): Value {
   const decoded = readCheckedValue(r);
   const owner = slots.arena.owner(reference);
   // Only the current state of a cell has an owner and may use the cache.
-  if (owner !== NO_OWNER)
+  if (owner !== NO_OWNER && slots.cachesReads)
     slots.setValue(slot, slots.storeRecent(new RecentWrite(owner, header, decoded, valueBytes, reference)));
   return decoded;
 }

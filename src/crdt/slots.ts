@@ -122,6 +122,8 @@ export class Slots {
   readonly objects: ObjectPool = new ObjectPool();
   readonly pairs: PairPool = new PairPool();
   readonly #recents = new RecentValues();
+  /** Whether values that are read enter `#recents`. */
+  cachesReads = true;
   #records: CellRecords;
   /** The segments of the pool. */
   #values: Float64Array[] = [];

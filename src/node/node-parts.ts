@@ -135,7 +135,8 @@ export class NodeParts {
       log,
       fullMember: () => this.replicator.fullMember,
     });
-    const budget = (): number => connectionBudget(maxMemory, this.memory.releasableBytes);
+    const budget = (): number =>
+      connectionBudget(maxMemory, this.memory.releasableBytes + this.engine.replica.snapshotCopies.bytes);
     const clientLimit = connectionLimit(maxMemory, credentials.certificates?.isRequired === true);
     this.connectionMemory = new ConnectionMemory(budget, log, clientLimit);
     this.transferMemory = new ConnectionMemory(() => transferBudget(maxMemory), log);

@@ -124,8 +124,9 @@ function cachesOf({ caches }: Engine['replica']): CachesStatus | undefined {
   return { values: size, bytes, evicted, hits, misses };
 }
 
-function snapshotsOf({ beforeImages, clock }: Engine['replica']): SnapshotsStatus {
-  const { open, bytes } = beforeImages;
+function snapshotsOf({ beforeImages, snapshotCopies, clock }: Engine['replica']): SnapshotsStatus {
+  const { open } = beforeImages;
+  const bytes = beforeImages.bytes + snapshotCopies.bytes;
   const [oldest] = open;
   const ageMs = oldest === undefined ? 0 : clock.wall - oldest.time;
   return { open: open.length, bytes, oldestSeconds: Math.max(0, Math.round(ageMs / 1000)) };

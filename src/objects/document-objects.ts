@@ -9,7 +9,9 @@ import { documentPrefix, readDocumentKey } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
 import { AS_COPY } from '../store/collections/collection.js';
 import type { Engine } from '../store/engine.js';
-import { fromJson, stringify, toJson } from '../store/export/json-value.js';
+import { stringify } from '../store/export/json-text.js';
+import { fromJson, toJson } from '../store/export/json-value.js';
+import { makeRoomForJson } from '../store/export/parsed-size.js';
 import type { StoredObject } from './backing/whole-object.js';
 import type { StoredHeaders } from './object-store.js';
 
@@ -70,7 +72,7 @@ export function objectAt(store: Engine, key: string): DocumentObject | undefined
 export function writeFrom(store: Engine, key: string, { bytes, headers }: StoredObject): void {
   const [name = '', id = ''] = readDocumentKey(key) ?? [];
   const collection = store.collection(name);
-  const value = fromJson(parse(key, bytes));
+  const value = fromJson(parse(store, key, bytes));
   const type = isPlainObject(value) && headers[TYPE_HEADER] !== 'register' ? 'map' : 'register';
   const otherType = type === 'map' ? 'register' : 'map';
   if (store.type(key) === otherType) store.delete(key);
@@ -92,10 +94,14 @@ function deleteChangedCounters(store: Engine, key: string, fields: Readonly<Reco
     if (map.type(field) === 'counter' && map.get(field) !== fields[field]) map.delete(field);
 }
 
-function parse(key: string, bytes: Buffer): unknown {
+/** Errors: BAD_VALUE, OUT_OF_MEMORY. */
+function parse(store: Engine, key: string, bytes: Buffer): unknown {
   try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-  } catch {
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    makeRoomForJson(store.replica, text);
+    return JSON.parse(text);
+  } catch (error) {
+    if (error instanceof MerganserError) throw error;
     throw new MerganserError('BAD_VALUE', `the object ${objectKeyOf(key)} is not JSON; correct or delete it`);
   }
 }

@@ -585,8 +585,7 @@ export class Engine extends Store {
 
   /** Bytes of cells, keys and slots, which are outside the JavaScript heap. */
   get bytes(): number {
-    const { cells, slots, changes, containers, expiryIndex, orderTrees } = this.replica;
-    return cells.bytes + slots.bytes + changes.bytes + containers.bytes + expiryIndex.bytes + orderTrees.bytes;
+    return this.replica.bytes;
   }
 
   /** The part of `bytes` that belongs to deleted keys, elements and values and will be reused. */

@@ -34,6 +34,7 @@ import type { SpilledBytes } from '../crdt/spilled-bytes.js';
 import { VersionVector } from '../crdt/version-vector.js';
 import { Cells, CHILD, CONTESTED, EXPIRED, EXPIRES, GHOST, INTERNAL, LIVE, NO_CELL, NO_PARENT } from './cells.js';
 import { BeforeImages } from './snapshots/before-images.js';
+import { SnapshotCopies } from './snapshots/snapshot-copies.js';
 import type { Caches } from './caches.js';
 import { DocBuilds } from './yjs/doc-builds.js';
 import { DocMemory } from './yjs/doc-memory.js';
@@ -64,6 +65,8 @@ export interface ReplicaOptions {
   readonly maxCells?: number;
   /** The actors of another replica, for a copy of its states. */
   readonly actors?: ActorTable;
+  /** The kind of memory for the records of cells (cells.ts). */
+  readonly recordMemory?: ArrayBufferConstructor;
 }
 
 export class Replica {
@@ -137,6 +140,8 @@ export class Replica {
 
   /** The states that open snapshots need. `save` must be called before a cell's state changes. */
   readonly beforeImages: BeforeImages;
+  /** The copies that snapshots have made of the keys that they read. */
+  readonly snapshotCopies: SnapshotCopies = new SnapshotCopies();
   /** Cells of bounded counters whose rights are rebalanced in the next step (escrow/rights.ts). */
   readonly countersToRebalance: Set<number> = new Set();
   /** Called with cells that are about to be released: their state is gone, their names still exist. */
@@ -182,6 +187,8 @@ export class Replica {
   exhaustsProcess: (grownBytes: number) => boolean = () => false;
   /** Called while a command holds much memory (node/memory/memory-limit.ts). Errors: OUT_OF_MEMORY. */
   checkRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
+  /** Must be called before so many bytes of the heap are allocated in one step. Errors: OUT_OF_MEMORY. */
+  makeRoomFor: (bytes: number) => void = () => undefined;
   /** The heap for documents that were read (collections/document-cache.ts). A node with little memory lowers it. */
   documentCacheBytes: number = 32 << 20;
   /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */
@@ -193,7 +200,7 @@ export class Replica {
   constructor(options: ReplicaOptions) {
     this.node = options.node;
     this.actors = options.actors ?? new ActorTable();
-    this.cells = new Cells(options.maxCells);
+    this.cells = new Cells(options.maxCells, options.recordMemory);
     this.slots = new Slots(this.actors, this.cells.records);
     this.changes = new Changes(this.cells);
     this.orderTrees = new OrderTrees(this.cells);
@@ -211,6 +218,12 @@ export class Replica {
     const self = this.actors.intern(options.node, options.incarnation);
     assert(self === this.self, 'the first actor is the one that this process began');
     this.vv.set(this.self, 0);
+  }
+
+  /** Bytes of cells, keys and slots, which are outside the JavaScript heap. */
+  get bytes(): number {
+    const { cells, slots, changes, containers, expiryIndex, orderTrees } = this;
+    return cells.bytes + slots.bytes + changes.bytes + containers.bytes + expiryIndex.bytes + orderTrees.bytes;
   }
 
   /** The incarnation of this process. */

@@ -5,7 +5,7 @@
 import { MerganserError } from '../../base/error.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import { methodsOf } from '../../protocol/methods.js';
-import { stringify } from '../../store/export/json-value.js';
+import { stringify } from '../../store/export/json-text.js';
 import { timeOf } from '../duration.js';
 import { DEFAULT_ADDRESS, requestWhole } from '../request.js';
 import {

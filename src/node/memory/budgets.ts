@@ -4,7 +4,7 @@
  *
  *   connections of clients and peers   an eighth of the heap; less while memory is short
  *   uploads and downloads of objects   a quarter of the process
- *   snapshots                          an eighth of the process
+ *   snapshots                          an eighth of the process; 1/32 while writes are refused
  *   documents as JavaScript objects    1/64 of the lower limit, up to 32 MB
  *   one log, top or shared text (Yjs)  a sixteenth of the lower limit
  *
@@ -47,6 +47,14 @@ export function transferBudget(maxMemory: number): number {
 /** The memory that open snapshots may use for the earlier states of changed data. */
 export function snapshotBudget(maxMemory: number): number {
   return processLimit(maxMemory) / 8;
+}
+
+/**
+ * The memory that snapshots may keep however short memory is, so that exports and small reads continue: once for
+ * earlier states, and once for copies of keys. Larger copies borrow free memory (store/snapshots/snapshot-copies.ts).
+ */
+export function leastSnapshotBudget(maxMemory: number): number {
+  return processLimit(maxMemory) / 32;
 }
 
 /**

@@ -3,16 +3,17 @@
  *
  *   1. moves values of registers to the data folder, if there is one (spill.ts)
  *   2. evicts values of caches (cache-eviction.ts)
- *   3. refuses writes, and closes the largest snapshot (memory-limit.ts)
+ *   3. refuses writes, and closes snapshots that keep much memory (memory-limit.ts)
  *
  * Two events start this work: a write of this node that needs memory (`#admit`), and each step of the driver (`check`).
  *
- * The memory for connections has a budget of its own (connection-memory.ts).
+ * The memory for connections has a budget of its own (connection-memory.ts). The copies that snapshots make cause none
+ * of the above: they borrow free memory, and are released when it is needed (store/snapshots/snapshot-copies.ts).
  */
 import type { Engine } from '../../store/engine.js';
 import type { NodeLog } from '../log.js';
 import { DiskSpillFile } from '../storage/spill-file.js';
-import { documentCacheBudget, snapshotBudget } from './budgets.js';
+import { documentCacheBudget, leastSnapshotBudget, snapshotBudget } from './budgets.js';
 import { CacheEviction } from './cache-eviction.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
@@ -43,6 +44,7 @@ export class MemoryControl {
     const storeMemory = {
       reusable: () => engine.reusableBytes,
       uncounted: () => engine.replica.cells.recordBytes,
+      borrowed: () => engine.replica.snapshotCopies.bytes,
     };
     this.limit = new MemoryLimit({
       source: new ProcessMemory(storeMemory, maxBytes),
@@ -61,7 +63,11 @@ export class MemoryControl {
     engine.admitWrites = this.#admit;
     engine.replica.isMemoryFull = () => this.limit.isFullNow();
     engine.replica.isHeapExhausted = () => this.limit.isHeapExhausted();
-    engine.replica.exhaustsProcess = (grownBytes) => this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
+    engine.replica.exhaustsProcess = (grownBytes) => {
+      engine.replica.snapshotCopies.makeRoom();
+      return this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
+    };
+    engine.replica.makeRoomFor = (bytes) => this.#makeRoomFor(bytes);
     engine.replica.checkRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed);
     engine.replica.documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#limitSnapshots(maxBytes);
@@ -77,10 +83,14 @@ export class MemoryControl {
 
   /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
   check(): void {
+    const { beforeImages, snapshotCopies } = this.#engine.replica;
+    snapshotCopies.makeRoom();
     this.limit.check();
     this.#spill?.step();
     this.#eviction.step();
-    if (this.limit.isFull) this.#engine.replica.beforeImages.closeLargest();
+    if (!this.limit.isFull) return;
+    beforeImages.limitKeptBytes(snapshotCopies.harmlessBytes);
+    snapshotCopies.shrink();
   }
 
   /** Problems for the operator. */
@@ -102,9 +112,27 @@ export class MemoryControl {
     return this.limit.admit();
   };
 
-  /** Open snapshots use memory for the earlier states of changed data, the before-images. */
+  /** Errors: OUT_OF_MEMORY. */
+  #makeRoomFor(bytes: number): void {
+    const { snapshotCopies } = this.#engine.replica;
+    // First, so that no copy is released in vain.
+    this.limit.checkRoomFor(bytes);
+    const borrowedBytes = snapshotCopies.bytes;
+    snapshotCopies.makeRoom(bytes);
+    // Collects the released copies.
+    if (snapshotCopies.bytes < borrowedBytes) this.limit.checkRoomFor(bytes);
+  }
+
+  /** Open snapshots use memory for the earlier states of changed data, and for copies of the keys that they read. */
   #limitSnapshots(maxBytes: number): void {
-    const { beforeImages } = this.#engine.replica;
+    const { beforeImages, snapshotCopies } = this.#engine.replica;
+    snapshotCopies.harmlessBytes = leastSnapshotBudget(maxBytes);
+    snapshotCopies.missingBytes = (bytes) => this.limit.missingBytes(bytes);
+    // An export that has begun cannot tell its reader the reason.
+    snapshotCopies.onFailedRead = (bytes) => {
+      const message = `memory is short: ended an export or read whose copy of a key took ${Math.round(bytes / 1e6)} MB`;
+      this.#log.warn({ code: 'OUT_OF_MEMORY' }, message);
+    };
     beforeImages.limitBytes = snapshotBudget(maxBytes);
     beforeImages.onForcedClose = ({ bytes }) => {
       const message = `memory is short: closed a snapshot that took ${Math.round(bytes / 1e6)} MB`;

@@ -38,6 +38,9 @@ const COMMAND_EXHAUSTS = 0.95;
 const COMMAND_MAY_EXHAUST = 1;
 /** While a command holds much memory, that is measured again after a change of this many bytes. */
 const COMMAND_STEP_BYTES = 1 << 20;
+/** The same two shares for memory that is needed only for a while, such as the copy of a key that is exported. */
+const BORROWED_UP_TO = 0.95;
+const MAY_BE_BORROWED_UP_TO = 0.98;
 /** Growth below this share is not the cause of an exhausted process: frames of peers can fill it too. */
 const HARMLESS_GROWTH_SHARE = 0.03;
 /** At most this share counts as free because it can be released. Releasing takes time. */
@@ -202,6 +205,28 @@ export class MemoryLimit {
     if (!isPaused) this.#commandPauseEnd = this.#now() + COMMAND_PAUSE_FACTOR * this.#collection.ms;
     const remedy = `request less at once, or ${REMEDIES[use.kind]}`;
     throw new MerganserError('OUT_OF_MEMORY', `with this command, the node needs ${describeUse(use)}: ${remedy}`);
+  }
+
+  /** How many bytes the process lacks if it needs so many more for a while; 0 if they fit. May collect garbage. */
+  missingBytes(bytes: number): number {
+    const excessOver = (share: number): number => {
+      const { usedBytes, limitBytes } = this.#source.measureProcess();
+      return Math.max(0, usedBytes + bytes - share * limitBytes);
+    };
+    if (excessOver(MAY_BE_BORROWED_UP_TO) === 0) return 0;
+    this.#acceptMeasurement(this.#measureWithoutGarbage());
+    return excessOver(BORROWED_UP_TO);
+  }
+
+  /** Checks that heap and process have room for so many bytes of objects for a while. Errors: OUT_OF_MEMORY. */
+  checkRoomFor(bytes: number): void {
+    const fitsHeap = (): boolean => bytes <= this.#source.measureHeap().roomBytes;
+    if (!fitsHeap()) this.#acceptMeasurement(this.#measureWithoutGarbage());
+    const isHeapShort = !fitsHeap();
+    if (!isHeapShort && this.missingBytes(bytes) === 0) return;
+    const use = isHeapShort ? this.#source.measureHeap() : this.#source.measureProcess();
+    const cause = `about ${Math.round(bytes / 1e6)} MB are needed at once, and this node uses ${describeUse(use)}`;
+    throw new MerganserError('OUT_OF_MEMORY', `${cause}: send the data in smaller parts, or ${REMEDIES[use.kind]}`);
   }
 
   /** Updates the decision. Called regularly, and when a peer reports its memory. */

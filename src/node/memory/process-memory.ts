@@ -49,6 +49,8 @@ interface StoreMemory {
   reusable(): number;
   /** Bytes outside the heap that V8 does not count. */
   uncounted(): number;
+  /** Bytes outside the heap that are released as soon as they are needed. They count neither as used nor as holes. */
+  borrowed?(): number;
 }
 
 export class ProcessMemory implements MemorySource {
@@ -64,7 +66,7 @@ export class ProcessMemory implements MemorySource {
 
   inUse(): number {
     const { used_heap_size: heap, external_memory: external } = getHeapStatistics();
-    return heap + external + this.#store.uncounted();
+    return heap + external + this.#store.uncounted() - this.#borrowedBytes;
   }
 
   measure(): MemoryUse {
@@ -94,9 +96,13 @@ export class ProcessMemory implements MemorySource {
     const needed = this.inUse() + PROGRAM_BYTES - this.#store.reusable();
     const isOwnLimit = this.#maxBytes < available;
     const limit = isOwnLimit ? this.#maxBytes : available;
-    const holes = Math.max(0, processBytes - needed);
+    const holes = Math.max(0, processBytes - this.#borrowedBytes - needed);
     const usedBytes = needed + holes / 4;
     return { kind: isOwnLimit ? 'maxMemory' : 'process', usedBytes, limitBytes: limit, roomBytes: limit - usedBytes };
+  }
+
+  get #borrowedBytes(): number {
+    return this.#store.borrowed?.() ?? 0;
   }
 }
 

@@ -7,8 +7,9 @@ import { MerganserError } from '../../base/error.js';
 import { LATER } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { checkIntegers } from '../../store/export/json-encoder.js';
-import { stringify } from '../../store/export/json-value.js';
+import { stringify } from '../../store/export/json-text.js';
 import type { ImportSummary } from '../../store/export/key-import.js';
+import { makeRoomForJson } from '../../store/export/parsed-size.js';
 import { readPlainKey } from '../../store/export/plain-key.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 import { linesIn } from './lines.js';
@@ -25,7 +26,7 @@ export interface ImportOptions {
   readonly dryRun: boolean;
 }
 
-/** The memory of parsed JSON, as a multiple of the length of its text. */
+/** The usual memory of parsed JSON, as a multiple of the length of its text. */
 const PARSED_FACTOR = 4;
 
 /** The memory of an import, in bytes. */
@@ -44,7 +45,7 @@ export class ImportMemory {
 
 /**
  * Returns the keys that begin with `prefix`, without the new keys that this node is still importing. Errors:
- * SNAPSHOT_CLOSED if the node runs out of memory meanwhile.
+ * SNAPSHOT_CLOSED or OUT_OF_MEMORY if the node needs the memory for the earlier states, or for the copy of a key.
  */
 export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
@@ -61,8 +62,7 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
       keys = await turn.run(view.keysInSteps(prefix, lastKey, KEYS_AT_ONCE));
       for (const key of keys) {
         if (incomplete.has(key)) continue;
-        const access = await turn.run(view.accessInSteps(key));
-        for (const parts of readPlainKey(access, key)) {
+        for (const parts of view.listInSteps(key, readPlainKey)) {
           if (parts === LATER) await turn.pause();
           else for (const part of parts ?? []) text += `${stringify(part)}\n`;
           if (text.length >= CHUNK_CHARACTERS) {
@@ -80,8 +80,8 @@ export async function* exportKeys(store: Engine, prefix: string): AsyncGenerator
 }
 
 /**
- * Creates the keys that the lines describe. Errors: BAD_ARGUMENT for a wrong line, and those of writes. The message
- * names the line, and the keys before it are imported.
+ * Creates the keys that the lines describe. Errors: BAD_ARGUMENT for a wrong line, OUT_OF_MEMORY for one that does not
+ * fit, and those of writes. The message names the line, and the keys before it are imported.
  */
 export async function importKeys(
   store: Engine,
@@ -96,6 +96,7 @@ export async function importKeys(
   try {
     for await (const line of linesIn(chunks, memory.unfinished, signal)) {
       signal.throwIfAborted();
+      makeRoomForJson(store.replica, line);
       if (line.trim() !== '') await turn.run(importer.add(plainKeyIn(line)));
       memory.heldBackBytes = importer.isHolding ? memory.heldBackBytes + PARSED_FACTOR * line.length : 0;
       lineNumber++;

@@ -18,14 +18,13 @@ export async function* linesIn(
   signal?: AbortSignal,
 ): AsyncGenerator<string, void, undefined> {
   // The beginning of the present line, from earlier chunks.
-  let pieces: Uint8Array[] = [];
+  const pieces: Uint8Array[] = [];
   for await (const chunk of chunks) {
     signal?.throwIfAborted();
     let from = 0;
     for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, from)) {
       const last = chunk.subarray(from, end);
-      yield textOf(pieces.length === 0 ? last : joinBytes([...pieces, last]));
-      pieces = [];
+      yield pieces.length === 0 ? textOf(last) : takeText(pieces, last);
       unfinished.bytes = 0;
       from = end + 1;
     }
@@ -34,7 +33,12 @@ export async function* linesIn(
     if (unfinished.bytes > MAX_LINE_BYTES)
       throw new MerganserError('BAD_ARGUMENT', `the line is longer than ${MAX_LINE_BYTES >> 20} MB`);
   }
-  if (unfinished.bytes > 0) yield textOf(joinBytes(pieces));
+  if (unfinished.bytes > 0) yield takeText(pieces);
+}
+
+/** Decodes the pieces, and removes them, so that they take no memory while the line is used. */
+function takeText(pieces: Uint8Array[], last: Uint8Array = new Uint8Array()): string {
+  return textOf(joinBytes([...pieces.splice(0), last]));
 }
 
 /** Decodes a line, without a byte order mark. Errors: BAD_ARGUMENT. */

@@ -227,7 +227,7 @@ function isExact(integer: string, number: number): boolean {
 }
 
 /** The position after the string that begins at `start`, or after the text if the string does not end. */
-function endOfString(text: string, start: number): number {
+export function endOfString(text: string, start: number): number {
   for (let end = text.indexOf('"', start + 1); end !== -1; end = text.indexOf('"', end + 1)) {
     // The quote is escaped if an odd number of backslashes precedes it.
     let first = end;

@@ -1,15 +1,17 @@
 /**
  * Translates an encoded value (base/encoded-value.ts) to a JSON text, piece by piece and without creating its arrays and
  * objects: the reverse of json-encoder.ts. Bytes get the form that json-value.ts describes. Fields keep the order in
- * which they were written.
+ * which they were written. `stringify` writes plain data, which can contain such values.
  *
  * Cost: 5 to 30 ms for a megabyte, most for fractions. Through JavaScript objects it would take up to 300 ms.
  */
+import { withoutUndefined } from '../../base/argument.js';
 import { toBase64url } from '../../base/base64url.js';
+import { joinBytes } from '../../base/byte-array.js';
 import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING, ANY_UNDEFINED, Reader, Writer } from '../../base/bytes.js';
 import type { EncodedValue } from '../../base/encoded-value.js';
-import { charCodeAt } from '../../base/text.js';
-import { BYTES, isAmbiguous, OBJECT } from './json-value.js';
+import { charCodeAt, fromUtf8 } from '../../base/text.js';
+import { BYTES, EncodedJson, isAmbiguous, OBJECT } from './json-value.js';
 
 /** Encoded bytes that are translated to one piece. A multiple of three, because base64 encodes three bytes together. */
 const STEP_BYTES = 3 << 10;
@@ -23,6 +25,23 @@ const ESCAPES = Array.from({ length: BACKSLASH + 1 }, (_, code) =>
 export function* jsonPieces({ encoded }: EncodedValue): Generator<Uint8Array, void> {
   const text = new JsonText(encoded);
   while (!text.isDone) yield text.nextPiece();
+}
+
+/** Writes a result of `toJson` or `toLazyJson` as text. Unlike `JSON.stringify`, it keeps the sign of −0. */
+export function stringify(json: unknown): string {
+  // The arrays and objects of a value can take a hundred times the memory of its text.
+  if (json instanceof EncodedJson)
+    return json.value.isNested ? fromUtf8(joinBytes([...jsonPieces(json.value)])) : stringify(json.toJSON());
+  if (!mayHaveNegativeZero(json)) return JSON.stringify(json);
+  if (typeof json === 'number') return '-0';
+  if (Array.isArray(json)) return `[${json.map((item) => stringify(item ?? null)).join(',')}]`;
+  const fields = Object.entries(withoutUndefined(json as object));
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringify(field)}`).join(',')}}`;
+}
+
+function mayHaveNegativeZero(json: unknown): boolean {
+  if (typeof json !== 'object' || json === null) return Object.is(json, -0);
+  return json instanceof EncodedJson || (Array.isArray(json) ? json : Object.values(json)).some(mayHaveNegativeZero);
 }
 
 /** An array, an object, a text or a byte array that has begun. */

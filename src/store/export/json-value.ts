@@ -4,11 +4,12 @@
  *   {"$bytes": "AQI"}             bytes in base64url, because JSON has no type for bytes
  *   {"$object": {"$bytes": 1}}    an escaped object, which would otherwise be mistaken for a special form
  */
-import { isPlainObject, withoutUndefined, wrongArgument } from '../../base/argument.js';
+import { isPlainObject, wrongArgument } from '../../base/argument.js';
 import { fromBase64url, toBase64url } from '../../base/base64url.js';
 import { isBytes } from '../../base/byte-array.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MAX_VALUE_DEPTH } from '../../base/limits.js';
+import { objectWith } from '../../base/numbered-fields.js';
 
 export const BYTES = '$bytes';
 export const OBJECT = '$object';
@@ -18,12 +19,12 @@ export function toJson(value: unknown): unknown {
   if (EncodedValue.is(value)) return toJson(value.decode());
   if (isBytes(value)) return { [BYTES]: toBase64url(value) };
   if (Array.isArray(value)) return value.map(toJson);
-  const copy = Object.fromEntries(Object.entries(value).map(([name, field]) => [name, toJson(field)]));
+  const copy = objectWith(Object.entries(value).map(([name, field]) => [name, toJson(field)]));
   return isAmbiguous(Object.keys(copy)) ? { [OBJECT]: copy } : copy;
 }
 
 /**
- * Wraps a large encoded value in an export, and decodes it only for JSON text. Copying a key exports and imports its
+ * Wraps a large encoded value in an export, which json-text.ts translates to text. Copying a key exports and imports its
  * values, and so never decodes them.
  */
 export class EncodedJson {
@@ -43,21 +44,6 @@ export function toLazyJson(value: unknown): unknown {
   return EncodedValue.is(value) ? new EncodedJson(value) : toJson(value);
 }
 
-/** Writes a result of `toJson` or `toLazyJson` as text. Unlike `JSON.stringify`, it keeps the sign of −0. */
-export function stringify(json: unknown): string {
-  if (json instanceof EncodedJson) return stringify(json.toJSON());
-  if (!mayHaveNegativeZero(json)) return JSON.stringify(json);
-  if (typeof json === 'number') return '-0';
-  if (Array.isArray(json)) return `[${json.map((item) => stringify(item ?? null)).join(',')}]`;
-  const fields = Object.entries(withoutUndefined(json as object));
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringify(field)}`).join(',')}}`;
-}
-
-function mayHaveNegativeZero(json: unknown): boolean {
-  if (typeof json !== 'object' || json === null) return Object.is(json, -0);
-  return json instanceof EncodedJson || (Array.isArray(json) ? json : Object.values(json)).some(mayHaveNegativeZero);
-}
-
 /** Whether an object with these field names looks like a special form, and so must be escaped. */
 export function isAmbiguous(names: readonly string[]): boolean {
   return names.length === 1 && (names[0] === BYTES || names[0] === OBJECT);
@@ -74,7 +60,7 @@ export function fromJson(value: unknown, depth = 0): unknown {
   if (name === BYTES) return bytesIn(content);
   if (name === OBJECT && !isPlainObject(content)) throw wrongArgument('$object must be an object', content);
   const plainFields = name === OBJECT ? Object.entries(content as object) : fields;
-  return Object.fromEntries(plainFields.map(([field, item]) => [field, fromJson(item, depth + 1)]));
+  return objectWith(plainFields.map(([field, item]) => [field, fromJson(item, depth + 1)]));
 }
 
 /** Decodes a base64url text. Errors: BAD_ARGUMENT. */

@@ -118,6 +118,8 @@ function* splitKey(plain: PlainKey, elements: ElementFormat | undefined): Genera
 const CHARACTERS_PER_WRITE = 1024;
 /** The assumed length of a number, a boolean or null in JSON. */
 const NUMBER_CHARACTERS = 8;
+/** The assumed length of an array or object without its items. It takes much more memory than its two characters. */
+const CONTAINER_CHARACTERS = 32;
 
 /** Splits a key into parts that can be written in one step each. */
 class KeySplitter {
@@ -155,5 +157,5 @@ function charactersIn(value: unknown): number {
   if (typeof value === 'string') return value.length;
   if (value instanceof EncodedJson) return value.value.encoded.length;
   if (typeof value !== 'object' || value === null) return NUMBER_CHARACTERS;
-  return Object.values(value).reduce((sum: number, item) => sum + charactersIn(item), 0);
+  return Object.values(value).reduce((sum: number, item) => sum + charactersIn(item), CONTAINER_CHARACTERS);
 }

@@ -1,6 +1,6 @@
 /**
  * Lists the elements of a set, or the fields of a map, in the order of their names. The names of a large key may not
- * fit into the heap together. So the cells are sorted in *runs* of some thousands, and the runs are then merged.
+ * fit into the heap together. So the cells are sorted in *runs* of up to some thousands, and the runs are then merged.
  *
  * Source: external merge sort (Knuth, The Art of Computer Programming, volume 3, section 5.4).
  * Cost: 8 bytes per element, the names of one run, and one name of each other run.
@@ -11,7 +11,9 @@ import { type Cells, LIVE } from '../cells.js';
 import type { CellNumbers } from '../indexes/containers.js';
 import type { Replica } from '../replica.js';
 
+/** A run ends after so many cells, or so many bytes of their names. */
 const RUN_CELLS = 8192;
+const RUN_BYTES = 1 << 20;
 
 /** Sorted cells. The merge has reached the one at the position `at`, which has this name. */
 interface Run {
@@ -24,8 +26,10 @@ interface Run {
 export function* sortedNames({ cells, containers }: Replica, container: number): Batches<string> {
   const children = containers.children(container);
   const runs: Run[] = [];
-  for (let from = 0; from < children.length; from += RUN_CELLS) {
-    const sorted = yield* sortedLiveCells(cells, children.slice(from, from + RUN_CELLS));
+  for (let from = 0, to = 0; from < children.length; from = to) {
+    const end = Math.min(from + RUN_CELLS, children.length);
+    for (let length = 0; to < end && length < RUN_BYTES; to++) length += cells.keyLength(children[to] as number);
+    const sorted = yield* sortedLiveCells(cells, children.slice(from, to));
     advance(cells, { cells: sorted, at: -1, name: '' }, runs);
   }
   let batch: string[] = [];

@@ -74,13 +74,23 @@ export class BeforeImages {
   }
 
   /** Closes the unpinned snapshot that takes the most memory, because memory is short. */
-  closeLargest(): void {
+  closeLargest(sizeOf = ({ bytes }: SnapshotImages): number => bytes): void {
     const [first, ...others] = this.#open.filter(({ isPinned }) => !isPinned);
     if (first === undefined) return;
-    const largest = others.reduce((max, images) => (images.bytes > max.bytes ? images : max), first);
+    const largest = others.reduce((max, images) => (sizeOf(images) > sizeOf(max) ? images : max), first);
     largest.isForcedClosed = true;
     this.closeSnapshot(largest);
     this.onForcedClose(largest);
+  }
+
+  /**
+   * Closes the largest snapshot if all of them, with the deleted data that they may keep, take more than so much.
+   * Spares those that are copying a key, which takes only a moment.
+   */
+  limitKeptBytes(limitBytes: number): void {
+    const sizeOf = ({ bytes, keptBytes, isPinned, copyingReads }: SnapshotImages): number =>
+      isPinned || copyingReads > 0 ? 0 : bytes + keptBytes;
+    if (this.#open.reduce((sum, images) => sum + sizeOf(images), 0) > limitBytes) this.closeLargest(sizeOf);
   }
 
   /** Must be called before the state of a cell changes. */

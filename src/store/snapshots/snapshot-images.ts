@@ -9,6 +9,7 @@
 import { MerganserError } from '../../base/error.js';
 import { copyChain } from '../../crdt/chain.js';
 import type { Crdt } from '../../crdt/crdt.js';
+import { RECORD_WORDS } from '../../crdt/slot-layout.js';
 import { NO_SLOT, Slots } from '../../crdt/slots.js';
 import type { Cells } from '../cells.js';
 
@@ -61,12 +62,16 @@ export class SnapshotImages {
   #changed: number[] = [];
   /** Estimated memory in bytes. */
   bytes = 0;
+  /** The most memory that would be free without this snapshot, besides `bytes`: that of cells which may be deleted. */
+  keptBytes = 0;
   /** Whether the images are released. */
   isClosed = false;
   /** Whether they were released because they took too much memory. */
   isForcedClosed = false;
   /** Whether the snapshot stays open although memory is short. */
   isPinned = false;
+  /** The number of reads that are copying a key. They would fail if the snapshot were closed. */
+  copyingReads = 0;
   /** Called when a cell is dropped, after which its number may be reused. */
   onDrop: (cell: number) => void = () => undefined;
 
@@ -116,14 +121,19 @@ export class SnapshotImages {
       return;
     }
     const type = this.#replica.type(cell);
+    this.keptBytes += RECORD_WORDS * 4 + cells.keyLength(cell);
     if (type.content === undefined) {
       segment[cell & MASK] = copyChain(slots, head, this.#slots) + EMPTY;
       this.bytes += SLOT_BYTES;
     } else {
       // The copy outlives the present state of the cell, so it must not take the slot in a cell's record.
       slots.home = NO_SLOT;
-      segment[cell & MASK] = -type.clone(slots, head);
+      const image = type.clone(slots, head);
+      segment[cell & MASK] = -image;
       this.bytes += OBJECT_BYTES;
+      if (type.content === 'bytes per slot') this.keptBytes += slots.valueBytes(image);
+      // The size of objects is unknown, and can be that of a whole log.
+      else if (type.content !== 'pair per BASE') this.keptBytes = Number.POSITIVE_INFINITY;
     }
   }
 

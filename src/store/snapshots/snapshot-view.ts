@@ -6,7 +6,8 @@
  *
  *   `present`   the live replica, which continues to change
  *   `#images`   the before-images: the earlier states of the cells that have changed since (before-images.ts)
- *   `#copy`     a small read-only replica, at first empty: a cache of the keys that were read through the view
+ *   `#copy`     a small read-only replica, at first empty: a cache of the keys that were read through the view.
+ *               The node releases it when it needs the memory (snapshot-copies.ts)
  *
  * A read calls `accessTo`, which copies the key into `#copy`: each cell from its before-image if it has one, and
  * otherwise from the live replica. The handles of the store (`counter`, `map` and so on) then read `#copy` like any
@@ -24,10 +25,11 @@
 import { MerganserError } from '../../base/error.js';
 import type { ActorTable } from '../../base/actor.js';
 import { checkKey } from '../../base/key.js';
-import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { type Batches, finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { Access } from '../access.js';
+import { SnapshotCopy } from './snapshot-copies.js';
 import type { SnapshotImages } from './snapshot-images.js';
 import { SnapshotKeys } from './snapshot-keys.js';
 import { homeOf, NO_PARENT } from '../cells.js';
@@ -44,6 +46,11 @@ import { versionOf } from '../key-version.js';
 const NOTHING = new VersionVector();
 /** Bounds the cache: above this many cells or keys, an empty replica replaces it. Open handles keep the earlier one. */
 const MAX_COPIED_CELLS = 65_536;
+/** Copying pauses after so many bytes of values, which may come from the disk. */
+const VALUE_BYTES_PER_STEP = 1 << 20;
+
+/** Makes a list from a key. */
+type List<T> = (access: Access, key: string) => Batches<T>;
 
 export class SnapshotView {
   /** Gives access to the replica as it is now. */
@@ -55,9 +62,9 @@ export class SnapshotView {
    * Set if the wall clock had just jumped when the view was created (expiry-index.ts). It decides which keys expire.
    */
   readonly #unadoptedTime: UnadoptedTime | undefined;
-  /** The view's own replica, and the keys that were copied into it. */
-  #copy: Access | undefined;
-  #copied = new Set<string>();
+  /** The view's own replica, and the one before it, so that reads can alternate between a large key and others. */
+  #copy: SnapshotCopy<Access> | undefined;
+  #previousCopy: SnapshotCopy<Access> | undefined;
   readonly #keys: SnapshotKeys;
 
   constructor(access: Access) {
@@ -84,8 +91,8 @@ export class SnapshotView {
   /** Releases the memory. Copied keys remain readable through `Access` objects that were handed out. */
   close(): void {
     this.present.guard.closeSnapshot(this.#images);
-    this.#copy = undefined;
-    this.#copied.clear();
+    this.#copy?.retire();
+    this.#previousCopy?.retire();
   }
 
   /** A session token that covers everything in the view. */
@@ -108,7 +115,7 @@ export class SnapshotView {
 
   /**
    * Copies a key into the view's replica, and returns that replica's `Access`. Errors: BAD_KEY, KEY_TOO_LONG,
-   * SNAPSHOT_CLOSED.
+   * SNAPSHOT_CLOSED; OUT_OF_MEMORY if the copy does not fit.
    */
   accessTo(key: string): Access {
     return finish(this.accessInSteps(checkKey(key)));
@@ -116,18 +123,20 @@ export class SnapshotView {
 
   /** Like `accessTo`, in steps, for a key that is known to be valid. */
   *accessInSteps(key: string): Steps<Access> {
-    this.#images.checkOpen();
-    let copy = this.#copy;
-    if (copy === undefined || Math.max(copy.replica.cells.end, this.#copied.size) > MAX_COPIED_CELLS) {
-      copy = this.#copy = this.#newCopy();
-      this.#copied = new Set();
-    }
-    if (this.#copied.has(key)) return copy;
-    // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
-    for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copyKey(copy.replica, name);
-    // While this generator was paused, another read may have replaced `#copy`.
-    if (this.#copy === copy) this.#copied.add(key);
-    return copy;
+    const copy = this.#copyFor(key);
+    if (copy.keys.has(key)) return copy.content as Access;
+    return yield* copy.use((access) => this.#fill(access, copy.keys, key));
+  }
+
+  /**
+   * Copies a valid key, and makes a list from it. For a caller that may pause for long: unlike an `Access` that it
+   * keeps, the node can release this copy. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY, and those of `list`.
+   */
+  *listInSteps<T>(key: string, list: List<T>): Batches<T> {
+    const copy = this.#copyFor(key);
+    yield* copy.use((access) => this.#fillAndList(access, copy.keys, key, list));
+    // Such a caller reads each key once.
+    if (this.present.replica.snapshotCopies.isLarge(copy)) copy.retire();
   }
 
   /** Up to `limit` keys with a prefix, in order, after the key `after`. Errors: SNAPSHOT_CLOSED. */
@@ -178,12 +187,50 @@ export class SnapshotView {
     return copy.typeOf(key) !== undefined;
   }
 
+  /** The copy that has the key, or that will receive it. Errors: SNAPSHOT_CLOSED. */
+  #copyFor(key: string): SnapshotCopy<Access> {
+    this.#images.checkOpen();
+    const { snapshotCopies } = this.present.replica;
+    if (this.#previousCopy?.content !== undefined && this.#previousCopy.keys.has(key)) return this.#previousCopy;
+    const copy = this.#copy;
+    if (copy?.content !== undefined) {
+      if (copy.keys.has(key)) return copy;
+      const hasManyCells = Math.max(copy.content.replica.cells.end, copy.keys.size) > MAX_COPIED_CELLS;
+      if (!hasManyCells && !snapshotCopies.isLarge(copy)) return copy;
+      this.#previousCopy?.retire();
+      this.#previousCopy = copy;
+    }
+    return (this.#copy = new SnapshotCopy(snapshotCopies, this.#images, this.#newCopy(), ownBytesOf));
+  }
+
+  /** Copies a key, unless it is among the `copied` ones. Errors: SNAPSHOT_CLOSED. */
+  *#fill(copy: Access, copied: Set<string>, key: string): Steps<Access> {
+    if (copied.has(key)) return copy;
+    this.#images.copyingReads++;
+    try {
+      // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
+      for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copyKey(copy.replica, name);
+    } finally {
+      this.#images.copyingReads--;
+    }
+    copied.add(key);
+    return copy;
+  }
+
+  *#fillAndList<T>(copy: Access, copied: Set<string>, key: string, list: List<T>): Batches<T> {
+    yield* list(yield* this.#fill(copy, copied, key), key);
+  }
+
   /** Creates an empty read-only replica, with the identity of the live replica and the time of the view. */
   #newCopy(): Access {
     const { node, incarnation, cluster, self, slots } = this.present.replica;
-    const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors });
+    // In ordinary memory, which V8 counts, so that the memory limit sees it.
+    const recordMemory = ArrayBuffer;
+    const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors, recordMemory });
     Object.assign(replica, { cluster, self });
     replica.slots.mayExpire = slots.mayExpire;
+    // Decoded values would take memory that `ownBytesOf` does not count, in each of many snapshots.
+    replica.slots.cachesReads = false;
     replica.expiryIndex.unadoptedTime = this.#unadoptedTime;
     const copy = new Access(replica);
     copy.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), true);
@@ -199,10 +246,18 @@ export class SnapshotView {
   *#copyTrees(to: Replica, cells: CellNumbers, parent: number): Steps<void> {
     if (cells.length === 0) return;
     const dropped = this.present.replica.watchDrops();
+    const { arena } = to.slots;
+    let pausedAt = arena.bytes - arena.sharedBytes;
     try {
       for (let i = 0; i < cells.length; i++) {
         const cell = cells[i] as number;
-        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
+        const valueBytes = arena.bytes - arena.sharedBytes;
+        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || valueBytes - pausedAt > VALUE_BYTES_PER_STEP) {
+          pausedAt = valueBytes;
+          yield;
+          // Without its before-images, the rest of the key would be copied as it is now.
+          this.#images.checkOpen();
+        }
         // A cell can be dropped during a pause, and its number reused. Such a cell was empty when the view was created.
         if (!dropped.cells.has(cell)) yield* this.#copyTree(to, cell, parent);
       }
@@ -244,4 +299,9 @@ export class SnapshotView {
     const { cells } = this.present.replica;
     return to.findOrCreate(cells.tag(cell), to.cells.encodeBytes(cells.keyBytes(cell), parent), parent);
   }
+}
+
+/** The memory that the release of a copy frees. */
+function ownBytesOf({ replica }: Access): number {
+  return Math.max(0, replica.bytes - replica.slots.arena.sharedBytes);
 }

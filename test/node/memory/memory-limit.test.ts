@@ -56,6 +56,16 @@ describe('the memory limit', () => {
     expect(code(() => heap.limit.admit())).toBe('OUT_OF_MEMORY');
   });
 
+  it('lends the memory up to 95 % for a while, also if writes are refused or garbage takes it', () => {
+    const heap = Object.assign(new Heap(), { outsideHeap: 3000 * MB, garbage: 800 * MB });
+    expect(heap.limit.missingBytes(700 * MB)).toBe(0);
+    expect(heap.limit.missingBytes(900 * MB)).toBe(200 * MB);
+    heap.limit.checkRoomFor(700 * MB);
+    expect(() => heap.limit.checkRoomFor(850 * MB)).toThrow('larger --max-memory');
+    heap.outsideHeap = 0;
+    expect(() => heap.limit.checkRoomFor(950 * MB)).toThrow('larger --max-old-space-size');
+  });
+
   it('counts the heap as exhausted neither for garbage nor for memory outside it', () => {
     const isExhausted = (content: Partial<Pick<Heap, 'live' | 'garbage' | 'outsideHeap'>>): boolean =>
       Object.assign(new Heap(), content).limit.isHeapExhausted();

@@ -1,4 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { EncodedValue } from '../../../src/base/encoded-value.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
 import { TYPE_NAMES } from '../../../src/crdt/schema.js';
@@ -749,4 +750,17 @@ it('a doc on which Yjs fails is exported as its stored updates, and the export c
   onTestFinished(() => failing.mockRestore());
   await importKeys(copy, bytesOf(await exported(db)), MERGE);
   expect([copy.doc('a').toJSON(), copy.counter('b').value()]).toEqual([{ t: 'ba' }, 1]);
+});
+
+it('an export writes a large nested value without decoding it', async () => {
+  const db = store();
+  const value = { list: Array.from({ length: 50_000 }, () => ({})), zero: -0, bytes: Uint8Array.of(1), text: 'ä"\n' };
+  db.register('k').set(value);
+  const decode = vi.spyOn(EncodedValue.prototype, 'decode');
+  onTestFinished(() => decode.mockRestore());
+  const text = await exported(db);
+  expect(decode).not.toHaveBeenCalled();
+  const other = store();
+  await importKeys(other, bytesOf(text), MERGE);
+  expect(other.register('k').get()).toEqual(value);
 });

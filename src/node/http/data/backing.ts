@@ -9,7 +9,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type BackingRequest, checkCollectionName } from '../../../base/collection-name.js';
 import { MerganserError } from '../../../base/error.js';
-import { stringify, toJson } from '../../../store/export/json-value.js';
+import { stringify } from '../../../store/export/json-text.js';
+import { toJson } from '../../../store/export/json-value.js';
 import { checkBackingRequest } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Gateway } from '../../clients/gateway.js';

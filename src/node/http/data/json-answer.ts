@@ -10,8 +10,8 @@ import { isSteps, LATER, type Batches, type Steps } from '../../../base/steps.js
 import { namesOf } from '../../../base/wide-objects.js';
 import { type Pieces, PIECE_BYTES, PieceWriter } from '../../../protocol/pieces.js';
 import { checkAnswer } from '../../../protocol/value-encoder.js';
-import { jsonPieces } from '../../../store/export/json-text.js';
-import { isAmbiguous, OBJECT, stringify, toJson } from '../../../store/export/json-value.js';
+import { jsonPieces, stringify } from '../../../store/export/json-text.js';
+import { isAmbiguous, OBJECT, toJson } from '../../../store/export/json-value.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 
 /** Approximate characters that are encoded in one step, and how many of them a value counts at least. */

@@ -1,0 +1,35 @@
+/**
+ * Creates objects whose memory is proportional to the number of their fields, whatever names a client has chosen.
+ *
+ * V8 keeps fields whose names are small integers in an array: an assignment to the field `1000` of an empty object
+ * allocates 12 kB. A value of 1 MB that consists of such objects would take more than a gigabyte.
+ */
+import { charCodeAt } from './text.js';
+
+/** From this number on, V8 itself checks that the array is not mostly empty. */
+const CHECKED_INDEX = 8192;
+/** V8 gives every such array room for so many fields. */
+const LEAST_ARRAY_LENGTH = 16;
+/** An object that has ever had this field keeps its numbered fields in a hash table. */
+const HUGE_INDEX = 2 ** 30;
+const NINE = 0x39;
+
+/** Adds a field to an object. @param count the number of fields that the object will have */
+export function addField(fields: Record<string, unknown>, name: string, value: unknown, count: number): void {
+  const index = charCodeAt.call(name, 0) <= NINE ? Number(name) : 0;
+  if (index > count + LEAST_ARRAY_LENGTH && index < CHECKED_INDEX && !(HUGE_INDEX in fields)) {
+    fields[HUGE_INDEX] = undefined;
+    delete fields[HUGE_INDEX];
+  }
+  // An assignment would replace the prototype. A map of a Yjs document can have such a field.
+  if (name === '__proto__')
+    Object.defineProperty(fields, name, { value, enumerable: true, writable: true, configurable: true });
+  else fields[name] = value;
+}
+
+/** Like `Object.fromEntries`. */
+export function objectWith<T>(entries: readonly (readonly [string, T])[]): Record<string, T> {
+  const fields: Record<string, T> = {};
+  for (const [name, value] of entries) addField(fields, name, value, entries.length);
+  return fields;
+}

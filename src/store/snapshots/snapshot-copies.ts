@@ -1,0 +1,180 @@
+/**
+ * Counts and limits the copies that snapshots make of the keys that they read (snapshot-view.ts).
+ *
+ * Copies only borrow free memory: a node does not count them when it decides whether to refuse writes. When copies and
+ * data together no longer fit, copies are released, in this order:
+ *
+ *   1. those that no read is using. Their snapshots copy a key again when they need it
+ *   2. the one that is growing, unless it is small
+ *   3. the largest others
+ *
+ * A read whose copy is released fails with OUT_OF_MEMORY. Example: 150 MB are free, and two clients export a set of
+ * 100 MB, one after the other. The second export fails when its copy has 50 MB, unless the first has ended by then.
+ *
+ * Invariant: this file and the snapshot keep no reference to a released copy, not even in a read that has paused.
+ */
+import { MerganserError } from '../../base/error.js';
+
+/** The free memory is checked after copies have grown by so many bytes. */
+const BYTES_PER_CHECK = 1 << 20;
+
+export class SnapshotCopies {
+  /** The memory of all copies. */
+  bytes = 0;
+  /** Copies of this size together are never released for lack of memory, so that small reads always succeed. */
+  harmlessBytes: number = Number.POSITIVE_INFINITY;
+  /** Returns how many bytes are missing if the node needs so many besides its data. May collect garbage. */
+  missingBytes: (bytes: number) => number = () => 0;
+  /** Called with the size of a copy that is released although a read is using it. */
+  onFailedRead: (bytes: number) => void = () => undefined;
+  /** The copies, with their sizes. */
+  readonly #sizes = new Map<Releasable, number>();
+  #grownSinceCheck = 0;
+
+  /** Releases copies until the others fit. @param neededBytes further memory that must be free */
+  makeRoom(neededBytes = 0, growing?: Releasable): void {
+    if (this.bytes <= this.harmlessBytes) return;
+    const missingBytes = this.missingBytes(this.bytes + neededBytes);
+    if (missingBytes === 0) return;
+    const allowedBytes = Math.max(this.bytes - missingBytes, this.harmlessBytes);
+    const rank = ([copy, bytes]: [Releasable, number]): number => {
+      if (!copy.isInUse) return 0;
+      return copy === growing && bytes > this.harmlessBytes ? 1 : 2;
+    };
+    for (const [copy, bytes] of [...this.#sizes].sort((a, b) => rank(a) - rank(b) || b[1] - a[1])) {
+      if (this.bytes <= allowedBytes) return;
+
+      if (copy.isInUse) this.onFailedRead(bytes);
+      copy.release();
+    }
+  }
+
+  /**
+   * Must be called while the node refuses writes. Copies share long values and objects with the replica, and so can
+   * keep deleted data in memory, which `bytes` does not show.
+   */
+  shrink(): void {
+    for (const copy of this.#sizes.keys()) {
+      if (copy.owner.isClosed) copy.release();
+      else copy.retire();
+    }
+  }
+
+  /** Records the size of a copy. May release it, or others. */
+  measure(copy: Releasable, bytes: number): void {
+    const growth = bytes - (this.#sizes.get(copy) ?? 0);
+    this.#sizes.set(copy, bytes);
+    this.bytes += growth;
+    this.#grownSinceCheck += growth;
+    if (this.#grownSinceCheck < BYTES_PER_CHECK) return;
+    this.#grownSinceCheck = 0;
+    this.makeRoom(0, copy);
+  }
+
+  /** Whether a copy is too large to receive further keys. */
+  isLarge(copy: Releasable): boolean {
+    return (this.#sizes.get(copy) ?? 0) > this.harmlessBytes / 2;
+  }
+
+  remove(copy: Releasable): void {
+    this.bytes -= this.#sizes.get(copy) ?? 0;
+    this.#sizes.delete(copy);
+  }
+}
+
+/** The snapshot to which a copy belongs. */
+interface Owner {
+  readonly isClosed: boolean;
+  readonly isPinned: boolean;
+}
+
+type Releasable = Pick<SnapshotCopy<object>, 'owner' | 'isInUse' | 'release' | 'retire'>;
+
+/** A read that has begun. Its steps are removed when the copy is released, because they refer to the content. */
+interface Read<Yield = unknown, Result = unknown> {
+  steps: Generator<Yield, Result, undefined> | undefined;
+}
+
+/** The copy of one or more keys. */
+export class SnapshotCopy<Content extends object> {
+  readonly owner: Owner;
+  /** The keys that were copied completely. */
+  readonly keys: Set<string> = new Set();
+  readonly #copies: SnapshotCopies;
+  readonly #bytesOf: (content: Content) => number;
+  readonly #reads = new Set<Read>();
+  #content: Content | undefined;
+  #isRetired = false;
+
+  constructor(copies: SnapshotCopies, owner: Owner, content: Content, bytesOf: (content: Content) => number) {
+    this.#copies = copies;
+    this.owner = owner;
+    this.#content = content;
+    this.#bytesOf = bytesOf;
+  }
+
+  /** Undefined if no further read may begin. */
+  get content(): Content | undefined {
+    return this.#isRetired ? undefined : this.#content;
+  }
+
+  get isInUse(): boolean {
+    return this.#reads.size > 0;
+  }
+
+  /** Runs steps that fill or read the copy. Errors: OUT_OF_MEMORY if it is released meanwhile; those of the steps. */
+  *use<Yield, Result>(
+    begin: (content: Content) => Generator<Yield, Result, undefined>,
+  ): Generator<Yield, Result, undefined> {
+    const read = this.#begin(begin);
+    try {
+      for (;;) {
+        const step = this.#continue(read);
+        if (step.done === true) return step.value;
+        yield step.value;
+      }
+    } finally {
+      end(read);
+      this.#reads.delete(read);
+      if (this.#isRetired) this.retire();
+    }
+  }
+
+  /** Releases the copy as soon as no read is using it. */
+  retire(): void {
+    this.#isRetired = true;
+    if (!this.isInUse) this.release();
+  }
+
+  /** Releases the copy now. Must not be called within a step of its reads. */
+  release(): void {
+    this.#content = undefined;
+    this.keys.clear();
+    for (const read of this.#reads) end(read);
+    this.#copies.remove(this);
+  }
+
+  // These two methods are not part of `use`, because a paused generator keeps its intermediate values in memory.
+
+  #begin<Yield, Result>(begin: (content: Content) => Generator<Yield, Result, undefined>): Read<Yield, Result> {
+    const read = { steps: this.#content && begin(this.#content) };
+    this.#reads.add(read);
+    return read;
+  }
+
+  #continue<Yield, Result>({ steps }: Read<Yield, Result>): IteratorResult<Yield, Result> {
+    if (steps === undefined) {
+      const remedy = 'try again when fewer exports and snapshots are open, or give the node more memory';
+      throw new MerganserError('OUT_OF_MEMORY', `the node has no memory for a copy of the key that is read; ${remedy}`);
+    }
+    const step = steps.next();
+    // The copy of a pinned snapshot is never released, so it counts like data.
+    if (!this.owner.isPinned) this.#copies.measure(this, this.#bytesOf(this.#content as Content));
+    return step;
+  }
+}
+
+function end(read: Read): void {
+  read.steps?.return(undefined);
+  read.steps = undefined;
+}
