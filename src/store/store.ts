@@ -180,7 +180,8 @@ export class Store extends HandleSource {
     this.#access.guard.checkReadable();
     if (this.#access.guard.isInTransaction)
       throw new MerganserError('TRANSACTION_NESTED', 'a snapshot cannot be taken within a transaction');
-    return new Snapshot(new SnapshotView(this.#access));
+    const cachesValues = true;
+    return new Snapshot(new SnapshotView(this.#access, cachesValues));
   }
 
   /** The number of keys. */

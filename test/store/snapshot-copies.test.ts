@@ -1,7 +1,16 @@
 import { expect, it } from 'vitest';
 import { finish, listAll } from '../../src/base/steps.js';
+import { ClientSnapshots } from '../../src/node/clients/snapshots.js';
+import type { Context } from '../../src/node/redis/command.js';
+import { moveKey } from '../../src/node/redis/copy-key.js';
+import { HeldKeys } from '../../src/node/redis/held-keys.js';
+import { Op } from '../../src/protocol/methods.js';
+import { blankOperation } from '../../src/protocol/operands.js';
+import { writeSnapshotRead } from '../../src/protocol/snapshot-read.js';
+import { ValueEncoder } from '../../src/protocol/value-encoder.js';
 import type { Engine } from '../../src/store/engine.js';
 import { readPlainKey } from '../../src/store/export/plain-key.js';
+import { Register } from '../../src/store/handles/register.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
 
@@ -60,11 +69,72 @@ it('many small keys and shared long values need no room', () => {
   for (const key of view.keys('key', '', 3000)) expect(listAll(view.listInSteps(key, readPlainKey))[0]?.key).toBe(key);
 });
 
-it('reads that alternate between a large key and others copy it once', () => {
-  const view = storeWithRoom(10 * MB).snapshotView();
-  const first = view.accessTo('large');
-  view.accessTo('small');
-  expect(view.accessTo('large') === first).toBe(true);
+it('reads that alternate between large keys and others copy each once', () => {
+  const db = storeWithRoom(10 * MB);
+  for (const key of ['a', 'b']) for (let i = 0; i < 200; i++) db.set(key).add(`${i}`.padEnd(4000));
+  const view = db.snapshotView();
+  const keys = ['large', 'a', 'b', 'small'];
+  const copies = keys.map((key) => view.accessTo(key));
+  expect(keys.filter((key, i) => view.accessTo(key) !== copies[i])).toEqual([]);
+});
+
+it('an idle copy is released without a garbage collection', () => {
+  const db = storeWithRoom(10 * MB);
+  const { snapshotCopies } = db.replica;
+  db.snapshotView().accessTo('large');
+  snapshotCopies.missingBytesWithGarbage = () => MB;
+  snapshotCopies.missingBytes = () => expect.unreachable('collects garbage');
+  snapshotCopies.makeRoom();
+  expect(snapshotCopies.bytes).toBe(0);
+});
+
+it('a full node keeps a copy that fits, unless it shares values that could move to disk', () => {
+  const db = storeWithRoom(10 * MB);
+  db.register('long').set('x'.repeat(100_000));
+  const view = db.snapshotView();
+  const [large, long] = [view.accessTo('large'), view.accessTo('long')];
+  db.replica.snapshotCopies.shrink();
+  expect([view.accessTo('large') === large, view.accessTo('long') === long]).toEqual([true, false]);
+});
+
+it('the node can free the copy of a paused read of a client', () => {
+  const db = storeWithRoom(6 * MB);
+  const snapshots = new ClientSnapshots(db, { after: () => () => undefined }, 'process');
+  const { id } = snapshots.perform({ ...blankOperation(), code: Op.store.snapshot }) as { id: string };
+  const operation = { ...blankOperation(), code: Op.set.values };
+  const value = writeSnapshotRead({ id, target: { type: 'set', key: 'large', options: {} }, operation });
+  const read = snapshots.perform({ ...blankOperation(), code: Op.store.snapshotRead, value });
+  const encoder = new ValueEncoder();
+  const steps = encoder.encode(read);
+  while (encoder.size < 1000) steps.next();
+  db.replica.snapshotCopies.makeRoom(5 * MB);
+  expect(code(() => finish(steps))).toBe('OUT_OF_MEMORY');
+});
+
+it('the copy of a key that is renamed borrows its memory until the end', () => {
+  const db = storeWithRoom(10 * MB);
+  const { snapshotCopies, beforeImages } = db.replica;
+  let borrowedBytes = 0;
+  const strings = {
+    deleteInSteps: (key: string) => {
+      borrowedBytes = snapshotCopies.bytes;
+      expect(beforeImages.open).toEqual([]);
+      return db.deleteInSteps(key);
+    },
+  };
+  const context = { store: db, strings, server: { heldKeys: new HeldKeys() } } as unknown as Context;
+  finish(moveKey(context, 'large', 'renamed', false));
+  expect(borrowedBytes).toBeGreaterThan(3 * MB);
+  expect([snapshotCopies.bytes, db.set('renamed').size()]).toEqual([0, ELEMENTS]);
+});
+
+it('a full node closes a snapshot that keeps deleted data, even while it copies a key', () => {
+  const db = storeWithRoom(10 * MB);
+  const steps = db.snapshotView().accessInSteps('large');
+  steps.next();
+  db.delete('large');
+  db.replica.beforeImages.limitKeptBytes(MB / 2);
+  expect(code(() => finish(steps))).toBe('SNAPSHOT_CLOSED');
 });
 
 it('a pinned snapshot copies a key however short memory is', () => {
@@ -86,17 +156,18 @@ it.each<[string, (db: Engine) => void, number]>([
   ['the deletion of long names', (db) => db.delete('large'), 0],
   ['the deletion of a long value', (db) => db.delete('long'), 0],
   ['the deletion of a log', (db) => db.delete('log'), 0],
-])('after %s, a full node keeps only a snapshot that is small or is copying', (_, change, open) => {
+])('after %s, a full node keeps only a snapshot that is small or brief', (_, change, open) => {
   const db = storeWithRoom(10 * MB);
   const { beforeImages } = db.replica;
   db.register('long').set('x'.repeat(900_000));
   db.log('log').append(1);
-  const steps = db.snapshotView().accessInSteps('large');
+  db.snapshotView();
+  const steps = db.snapshotView().copyOnlyKey('large');
   steps.next();
   change(db);
   beforeImages.limitKeptBytes(MB / 2);
-  finish(steps);
   beforeImages.limitKeptBytes(MB / 2);
+  expect(finish(steps).typeOf('large')).toBe('set');
   expect(beforeImages.open).toHaveLength(open);
 });
 
@@ -107,6 +178,13 @@ it('a list from a copy holds few decoded objects at a time', () => {
   db.register('register').set(value);
   const view = db.snapshotView();
   expect(listAll(view.listInSteps('list', readPlainKey)).length).toBeGreaterThan(1);
-  const register = db.snapshot().register('register');
+  const register = new Register(view.accessTo('register'), 'register');
   expect(register.get()).not.toBe(register.get());
+});
+
+it('the snapshot of an embedded program decodes a value once', () => {
+  const db = store();
+  db.register('register').set([{}]);
+  const snapshot = db.snapshot();
+  expect(snapshot.register('register').get()).toBe(snapshot.register('register').get());
 });

@@ -5,7 +5,7 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_CLIENT_SNAPSHOTS, MAX_SNAPSHOT_MS } from '../../base/limits.js';
-import type { Steps } from '../../base/steps.js';
+import { isSteps } from '../../base/steps.js';
 import { Op } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
@@ -33,7 +33,7 @@ export class ClientSnapshots {
     this.#processId = processId;
   }
 
-  /** Executes an operation on snapshots. Errors: SNAPSHOT_CLOSED, and those of the read. */
+  /** Executes an operation on snapshots. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY, and those of the read. */
   perform({ code, value }: Operation): unknown {
     if (code === Op.store.snapshot) return this.#take();
     if (code === Op.store.snapshotRead) return this.#read(value as Uint8Array | undefined);
@@ -56,7 +56,7 @@ export class ClientSnapshots {
   }
 
   /** Executes a read in a snapshot. @param bytes the id of the snapshot, the key and the operation, encoded */
-  *#read(bytes: Uint8Array = new Uint8Array()): Steps<unknown> {
+  *#read(bytes: Uint8Array = new Uint8Array()): Generator<unknown, unknown, undefined> {
     const { id, target: key, operation } = readSnapshotRead(bytes);
     const view = this.#open.get(id)?.view;
     if (view === undefined) {
@@ -67,8 +67,10 @@ export class ClientSnapshots {
     if (STORE_READS.includes(operation.code)) return perform(view, operation);
     if (COLLECTION_READS.includes(operation.code)) return yield* readSnapshotCollection(view, operation);
     const target = new Target(key.type, key.key, key.options);
-    const copyOfKey = yield* view.accessInSteps(target.name);
-    return perform(target.open(copyOfKey), operation);
+    return yield* view.readInSteps(target.name, function* (copyOfKey): Generator<unknown, unknown, undefined> {
+      const result = perform(target.open(copyOfKey), operation);
+      return isSteps(result) ? yield* result : result;
+    });
   }
 
   #close(id: string): void {

@@ -7,8 +7,9 @@
  *
  * Two events start this work: a write of this node that needs memory (`#admit`), and each step of the driver (`check`).
  *
- * The memory for connections has a budget of its own (connection-memory.ts). The copies that snapshots make cause none
- * of the above: they borrow free memory, and are released when it is needed (store/snapshots/snapshot-copies.ts).
+ * The memory for connections has a budget of its own (connection-memory.ts). The copies that snapshots make do not
+ * count for the above while they borrow free memory. They are released when that is needed
+ * (store/snapshots/snapshot-copies.ts).
  */
 import type { Engine } from '../../store/engine.js';
 import type { NodeLog } from '../log.js';
@@ -18,6 +19,9 @@ import { CacheEviction } from './cache-eviction.js';
 import { type FullMember, MemoryLimit } from './memory-limit.js';
 import { ProcessMemory } from './process-memory.js';
 import { Spill } from './spill.js';
+
+/** A regular check of the copies can collect garbage. The pause after it is this many times its duration. */
+const COPIES_PAUSE_FACTOR = 20;
 
 export interface MemoryControlOptions {
   /** `maxMemory` of the node. */
@@ -36,6 +40,7 @@ export class MemoryControl {
   readonly #log: NodeLog;
   readonly #spill: Spill | undefined;
   readonly #eviction: CacheEviction;
+  #nextCheckOfCopies = 0;
 
   constructor(engine: Engine, { maxBytes, folder, log, fullMember }: MemoryControlOptions) {
     this.#engine = engine;
@@ -84,7 +89,7 @@ export class MemoryControl {
   /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
   check(): void {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
-    snapshotCopies.makeRoom();
+    this.#checkCopies();
     this.limit.check();
     this.#spill?.step();
     this.#eviction.step();
@@ -112,6 +117,15 @@ export class MemoryControl {
     return this.limit.admit();
   };
 
+  /** Releases copies of snapshots if data needs their memory. */
+  #checkCopies(): void {
+    const began = performance.now();
+    if (began < this.#nextCheckOfCopies) return;
+    this.#engine.replica.snapshotCopies.makeRoom();
+    const now = performance.now();
+    this.#nextCheckOfCopies = now + COPIES_PAUSE_FACTOR * (now - began);
+  }
+
   /** Errors: OUT_OF_MEMORY. */
   #makeRoomFor(bytes: number): void {
     const { snapshotCopies } = this.#engine.replica;
@@ -128,6 +142,7 @@ export class MemoryControl {
     const { beforeImages, snapshotCopies } = this.#engine.replica;
     snapshotCopies.harmlessBytes = leastSnapshotBudget(maxBytes);
     snapshotCopies.missingBytes = (bytes) => this.limit.missingBytes(bytes);
+    snapshotCopies.missingBytesWithGarbage = (bytes) => this.limit.missingBytesWithGarbage(bytes);
     // An export that has begun cannot tell its reader the reason.
     snapshotCopies.onFailedRead = (bytes) => {
       const message = `memory is short: ended an export or read whose copy of a key took ${Math.round(bytes / 1e6)} MB`;

@@ -209,13 +209,14 @@ export class MemoryLimit {
 
   /** How many bytes the process lacks if it needs so many more for a while; 0 if they fit. May collect garbage. */
   missingBytes(bytes: number): number {
-    const excessOver = (share: number): number => {
-      const { usedBytes, limitBytes } = this.#source.measureProcess();
-      return Math.max(0, usedBytes + bytes - share * limitBytes);
-    };
-    if (excessOver(MAY_BE_BORROWED_UP_TO) === 0) return 0;
+    if (this.missingBytesWithGarbage(bytes) === 0) return 0;
     this.#acceptMeasurement(this.#measureWithoutGarbage());
-    return excessOver(BORROWED_UP_TO);
+    return this.#excessOver(BORROWED_UP_TO, bytes);
+  }
+
+  /** Like `missingBytes`, but collects no garbage, which therefore counts as used. */
+  missingBytesWithGarbage(bytes: number): number {
+    return this.#excessOver(MAY_BE_BORROWED_UP_TO, bytes) === 0 ? 0 : this.#excessOver(BORROWED_UP_TO, bytes);
   }
 
   /** Checks that heap and process have room for so many bytes of objects for a while. Errors: OUT_OF_MEMORY. */
@@ -296,6 +297,12 @@ export class MemoryLimit {
     if (member === undefined) return undefined;
     const message = `${member.node} in ${member.region} uses ${formatPercent(member.share)} of its memory and has to hold every write: delete data, or give that node more memory`;
     return new MerganserError('OUT_OF_MEMORY', message);
+  }
+
+  /** By how much the process would exceed this share of its limit with so many more bytes. */
+  #excessOver(share: number, bytes: number): number {
+    const { usedBytes, limitBytes } = this.#source.measureProcess();
+    return Math.max(0, usedBytes + bytes - share * limitBytes);
   }
 
   /** Growth since the last reliable measurement. */

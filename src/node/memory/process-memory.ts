@@ -8,7 +8,8 @@
  *
  *   in the heap    half of the holes count as used. A large allocation, such as the changes from a peer, can rely on
  *                  only a quarter of the holes (`roomBytes`)
- *   outside it     new data fits into most holes, so only a quarter of them counts as used
+ *   outside it     new data fits into most holes, so only a quarter of them counts as used. The holes that the
+ *                  copies of snapshots have left do not count, so that a read does not leave the node full
  *
  * Example: a heap with a limit of 1,000 MB has 400 MB of objects and 200 MB of holes. 500 MB count as used, and there
  * is room for an allocation of 450 MB.
@@ -43,6 +44,12 @@ const YOUNG_BYTES = 48 << 20;
 /** Code, stacks and native libraries. */
 const PROGRAM_BYTES = 40 << 20;
 
+/**
+ * Holes up to this share of the limit can be those of released copies. A node that had room for larger copies is far
+ * from full, even with their holes.
+ */
+const MAX_LENT_SHARE = 0.25;
+
 /** The memory of the store that V8's statistics do not show. */
 interface StoreMemory {
   /** Bytes outside the heap that the store reuses for new data. */
@@ -56,6 +63,8 @@ interface StoreMemory {
 export class ProcessMemory implements MemorySource {
   readonly #store: StoreMemory;
   readonly #maxBytes: number;
+  /** The memory that was borrowed and may still be with the process. */
+  #lentBytes = 0;
   #gc: ((options?: { readonly type: 'minor' }) => void) | undefined;
 
   /** @param maxBytes the limit that the operator has set, or infinity */
@@ -89,16 +98,23 @@ export class ProcessMemory implements MemorySource {
     this.#gc();
     // V8 counts released buffers as used until the next collection begins. A small one is enough.
     this.#gc({ type: 'minor' });
+    // Data may have filled the holes, or the system has taken them back. Only now no garbage hides them.
+    this.#lentBytes = Math.max(0, Math.min(this.#lentBytes, systemMemory().processBytes - this.#neededBytes));
   }
 
   measureProcess(): MemoryUse {
     const { processBytes, availableBytes: available } = systemMemory();
-    const needed = this.inUse() + PROGRAM_BYTES - this.#store.reusable();
+    const needed = this.#neededBytes;
     const isOwnLimit = this.#maxBytes < available;
     const limit = isOwnLimit ? this.#maxBytes : available;
-    const holes = Math.max(0, processBytes - this.#borrowedBytes - needed);
+    this.#lentBytes = Math.max(Math.min(this.#lentBytes, MAX_LENT_SHARE * limit), this.#borrowedBytes);
+    const holes = Math.max(0, processBytes - this.#lentBytes - needed);
     const usedBytes = needed + holes / 4;
     return { kind: isOwnLimit ? 'maxMemory' : 'process', usedBytes, limitBytes: limit, roomBytes: limit - usedBytes };
+  }
+
+  get #neededBytes(): number {
+    return this.inUse() + PROGRAM_BYTES - this.#store.reusable();
   }
 
   get #borrowedBytes(): number {

@@ -12,6 +12,7 @@ import type { Access } from '../../store/access.js';
 import type { Engine } from '../../store/engine.js';
 import { isImportable, readPlainKey } from '../../store/export/plain-key.js';
 import type { Move } from '../../store/moved-key.js';
+import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import type { Context } from './command.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
@@ -32,10 +33,11 @@ export function copyKey(
 /** Like `copyKey`, and then deletes the source. */
 export function moveKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
   const { store, strings, server, client } = context;
+  const views: SnapshotView[] = [];
   function* copy(replacesTarget: boolean): Steps<Move | undefined> {
     yield* waitUntilWhole(store, from);
     const copied = store.replica.vv.clone();
-    const snapshot = yield* snapshotOf(store, from);
+    const snapshot = yield* snapshotOf(store, from, views);
     const content = yield* listInSteps(readCopy(store, snapshot, from));
     if (!(yield* writeContent(store, to, content, replacesTarget))) return undefined;
     return { from, to, snapshot, copied, written: store.replica.vv.clone() };
@@ -50,7 +52,7 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
     yield* strings.deleteInSteps(from, move);
     return true;
   }
-  return server.heldKeys.hold(client, (key) => key === from || key === to, copyAndDelete());
+  return server.heldKeys.hold(client, (key) => key === from || key === to, closeAfter(copyAndDelete(), views));
 }
 
 /**
@@ -92,21 +94,35 @@ function* waitUntilWhole(store: Engine, key: string): Steps<void> {
 
 /**
  * The content of a key as plain data, in several parts if it is large; no parts if the key does not exist. Reads a
- * snapshot, so writes during the pauses do not affect the result. Errors: ERR for a type that cannot be copied.
+ * snapshot, so writes during the pauses do not affect the result. Errors: ERR for a type that cannot be copied;
+ * OUT_OF_MEMORY or SNAPSHOT_CLOSED if memory is short.
  */
-export function* contentOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
-  return yield* listInSteps(readCopy(store, yield* snapshotOf(store, key), key));
+export function contentOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
+  const views: SnapshotView[] = [];
+  function* list(): Steps<readonly PlainKey[]> {
+    return yield* listInSteps(readCopy(store, yield* snapshotOf(store, key, views), key));
+  }
+  return closeAfter(list(), views);
 }
 
-/** A private replica with the key as it is now. Errors: as `contentOf`. */
-function* snapshotOf(store: Engine, key: string): Steps<Access> {
+/**
+ * A private replica with the key as it is now. Errors: as `contentOf`.
+ * @param views receives the view of the replica. While that is open, the replica does not count as data of the node
+ */
+function snapshotOf(store: Engine, key: string, views: SnapshotView[]): Steps<Access> {
   const type = store.type(key);
   if (type !== undefined && !isImportable(type)) throw notCopyable(type);
   const view = store.snapshotView();
+  views.push(view);
+  return view.copyOnlyKey(key);
+}
+
+/** Runs the steps, and then closes the views that they have added. */
+function* closeAfter<T>(steps: Steps<T>, views: readonly SnapshotView[]): Steps<T> {
   try {
-    return yield* view.accessInSteps(key);
+    return yield* steps;
   } finally {
-    view.close();
+    for (const view of views) view.close();
   }
 }
 

@@ -85,11 +85,11 @@ export class BeforeImages {
 
   /**
    * Closes the largest snapshot if all of them, with the deleted data that they may keep, take more than so much.
-   * Spares those that are copying a key, which takes only a moment.
+   * Spares those that end after copying one key, so that commands such as DUMP work on a full node.
    */
   limitKeptBytes(limitBytes: number): void {
-    const sizeOf = ({ bytes, keptBytes, isPinned, copyingReads }: SnapshotImages): number =>
-      isPinned || copyingReads > 0 ? 0 : bytes + keptBytes;
+    const sizeOf = ({ bytes, keptBytes, isPinned, isBrief }: SnapshotImages): number =>
+      isPinned || isBrief ? 0 : bytes + keptBytes;
     if (this.#open.reduce((sum, images) => sum + sizeOf(images), 0) > limitBytes) this.closeLargest(sizeOf);
   }
 

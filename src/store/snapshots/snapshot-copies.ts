@@ -4,14 +4,16 @@
  * Copies only borrow free memory: a node does not count them when it decides whether to refuse writes. When copies and
  * data together no longer fit, copies are released, in this order:
  *
- *   1. those that no read is using. Their snapshots copy a key again when they need it
+ *   1. idle ones, in which no read is running (`use`). Their snapshots copy a key again when they need it
  *   2. the one that is growing, unless it is small
  *   3. the largest others
  *
  * A read whose copy is released fails with OUT_OF_MEMORY. Example: 150 MB are free, and two clients export a set of
  * 100 MB, one after the other. The second export fails when its copy has 50 MB, unless the first has ended by then.
  *
- * Invariant: this file and the snapshot keep no reference to a released copy, not even in a read that has paused.
+ * Invariant: this file and the snapshot keep no reference to a released copy, not even in a read that has paused. Code
+ * that keeps the content outside of `use`, such as a handle of an embedded program, can still read it. Such a copy
+ * counts like data from its release on.
  */
 import { MerganserError } from '../../base/error.js';
 
@@ -25,6 +27,8 @@ export class SnapshotCopies {
   harmlessBytes: number = Number.POSITIVE_INFINITY;
   /** Returns how many bytes are missing if the node needs so many besides its data. May collect garbage. */
   missingBytes: (bytes: number) => number = () => 0;
+  /** Like `missingBytes`, but collects no garbage, which therefore counts as used. */
+  missingBytesWithGarbage: (bytes: number) => number = (bytes) => this.missingBytes(bytes);
   /** Called with the size of a copy that is released although a read is using it. */
   onFailedRead: (bytes: number) => void = () => undefined;
   /** The copies, with their sizes. */
@@ -34,35 +38,34 @@ export class SnapshotCopies {
   /** Releases copies until the others fit. @param neededBytes further memory that must be free */
   makeRoom(neededBytes = 0, growing?: Releasable): void {
     if (this.bytes <= this.harmlessBytes) return;
-    const missingBytes = this.missingBytes(this.bytes + neededBytes);
-    if (missingBytes === 0) return;
-    const allowedBytes = Math.max(this.bytes - missingBytes, this.harmlessBytes);
-    const rank = ([copy, bytes]: [Releasable, number]): number => {
+    const missingWithGarbage = this.missingBytesWithGarbage(this.bytes + neededBytes);
+    if (missingWithGarbage === 0) return;
+    // An idle copy is not worth a garbage collection: the next garbage would require another one.
+    const idle = this.#largestFirst().filter(({ isInUse }) => !isInUse);
+    this.#release(idle, missingWithGarbage);
+    if (this.bytes <= this.harmlessBytes) return;
+    const rank = (copy: Releasable): number => {
       if (!copy.isInUse) return 0;
-      return copy === growing && bytes > this.harmlessBytes ? 1 : 2;
+      return copy === growing && this.#sizeOf(copy) > this.harmlessBytes ? 1 : 2;
     };
-    for (const [copy, bytes] of [...this.#sizes].sort((a, b) => rank(a) - rank(b) || b[1] - a[1])) {
-      if (this.bytes <= allowedBytes) return;
-
-      if (copy.isInUse) this.onFailedRead(bytes);
-      copy.release();
-    }
+    const all = this.#largestFirst().sort((a, b) => rank(a) - rank(b));
+    this.#release(all, this.missingBytes(this.bytes + neededBytes));
   }
 
   /**
-   * Must be called while the node refuses writes. Copies share long values and objects with the replica, and so can
-   * keep deleted data in memory, which `bytes` does not show.
+   * Must be called while the node refuses writes. Copies share long values and objects with the replica. So they can
+   * keep data in memory that was deleted or has moved to disk, which `bytes` does not show.
    */
   shrink(): void {
     for (const copy of this.#sizes.keys()) {
       if (copy.owner.isClosed) copy.release();
-      else copy.retire();
+      else if (copy.sharesValues) copy.retire();
     }
   }
 
   /** Records the size of a copy. May release it, or others. */
   measure(copy: Releasable, bytes: number): void {
-    const growth = bytes - (this.#sizes.get(copy) ?? 0);
+    const growth = bytes - this.#sizeOf(copy);
     this.#sizes.set(copy, bytes);
     this.bytes += growth;
     this.#grownSinceCheck += growth;
@@ -73,12 +76,30 @@ export class SnapshotCopies {
 
   /** Whether a copy is too large to receive further keys. */
   isLarge(copy: Releasable): boolean {
-    return (this.#sizes.get(copy) ?? 0) > this.harmlessBytes / 2;
+    return this.#sizeOf(copy) > this.harmlessBytes / 2;
   }
 
   remove(copy: Releasable): void {
-    this.bytes -= this.#sizes.get(copy) ?? 0;
+    this.bytes -= this.#sizeOf(copy);
     this.#sizes.delete(copy);
+  }
+
+  /** Releases the first of these copies, until so many bytes are free or the rest is harmless. */
+  #release(copies: readonly Releasable[], bytes: number): void {
+    const allowedBytes = Math.max(this.bytes - bytes, this.harmlessBytes);
+    for (const copy of copies) {
+      if (this.bytes <= allowedBytes) return;
+      if (copy.isInUse) this.onFailedRead(this.#sizeOf(copy));
+      copy.release();
+    }
+  }
+
+  #largestFirst(): Releasable[] {
+    return [...this.#sizes.keys()].sort((a, b) => this.#sizeOf(b) - this.#sizeOf(a));
+  }
+
+  #sizeOf(copy: Releasable): number {
+    return this.#sizes.get(copy) ?? 0;
   }
 }
 
@@ -88,7 +109,7 @@ interface Owner {
   readonly isPinned: boolean;
 }
 
-type Releasable = Pick<SnapshotCopy<object>, 'owner' | 'isInUse' | 'release' | 'retire'>;
+type Releasable = Pick<SnapshotCopy<object>, 'owner' | 'sharesValues' | 'isInUse' | 'release' | 'retire'>;
 
 /** A read that has begun. Its steps are removed when the copy is released, because they refer to the content. */
 interface Read<Yield = unknown, Result = unknown> {
@@ -100,6 +121,8 @@ export class SnapshotCopy<Content extends object> {
   readonly owner: Owner;
   /** The keys that were copied completely. */
   readonly keys: Set<string> = new Set();
+  /** Whether the copy shares long values with the replica. */
+  sharesValues = false;
   readonly #copies: SnapshotCopies;
   readonly #bytesOf: (content: Content) => number;
   readonly #reads = new Set<Read>();

@@ -70,8 +70,8 @@ export class SnapshotImages {
   isForcedClosed = false;
   /** Whether the snapshot stays open although memory is short. */
   isPinned = false;
-  /** The number of reads that are copying a key. They would fail if the snapshot were closed. */
-  copyingReads = 0;
+  /** Whether the snapshot ends as soon as it has copied one key. */
+  isBrief = false;
   /** Called when a cell is dropped, after which its number may be reused. */
   onDrop: (cell: number) => void = () => undefined;
 

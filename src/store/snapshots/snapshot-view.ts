@@ -6,11 +6,11 @@
  *
  *   `present`   the live replica, which continues to change
  *   `#images`   the before-images: the earlier states of the cells that have changed since (before-images.ts)
- *   `#copy`     a small read-only replica, at first empty: a cache of the keys that were read through the view.
- *               The node releases it when it needs the memory (snapshot-copies.ts)
+ *   `#copies`   small read-only replicas, at first none: a cache of the keys that were read through the view.
+ *               The node releases them when it needs the memory (snapshot-copies.ts)
  *
- * A read calls `accessTo`, which copies the key into `#copy`: each cell from its before-image if it has one, and
- * otherwise from the live replica. The handles of the store (`counter`, `map` and so on) then read `#copy` like any
+ * A read calls `accessTo`, which copies the key into one of them: each cell from its before-image if it has one, and
+ * otherwise from the live replica. The handles of the store (`counter`, `map` and so on) then read the copy like any
  * replica, and a handle can still read its key after `close`. Listings of keys are in snapshot-keys.ts.
  *
  * In the view, the clock stands still and no node goes down or returns, because the values of windows, gauges and
@@ -19,13 +19,13 @@
  * Example: the counter `calls` is 5 when a view is created. The next increment first saves the state of the cell. A
  * later read of `calls` in the view copies this saved state, and returns 5.
  *
- * Cost: opening copies the version vector and the list of actors. The first read of a key costs about a microsecond for
- * each of its cells.
+ * Cost: opening copies the version vector and the list of actors. A read of a key that is not in the cache costs about
+ * a microsecond for each of its cells.
  */
 import { MerganserError } from '../../base/error.js';
 import type { ActorTable } from '../../base/actor.js';
 import { checkKey } from '../../base/key.js';
-import { type Batches, finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { type Batches, finish, ITEMS_PER_STEP, type LATER, type Steps } from '../../base/steps.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { Access } from '../access.js';
@@ -44,13 +44,13 @@ import { versionOf } from '../key-version.js';
 
 /** An empty causal context. With it, `merge` treats no write as removed, so a merge into an empty cell is a copy. */
 const NOTHING = new VersionVector();
-/** Bounds the cache: above this many cells or keys, an empty replica replaces it. Open handles keep the earlier one. */
+/** Bounds the cache: above this many cells or keys, it drops its oldest copies. Open handles keep theirs. */
 const MAX_COPIED_CELLS = 65_536;
 /** Copying pauses after so many bytes of values, which may come from the disk. */
 const VALUE_BYTES_PER_STEP = 1 << 20;
 
-/** Makes a list from a key. */
-type List<T> = (access: Access, key: string) => Batches<T>;
+/** Reads a key in steps. */
+type Reader<Yield, Result> = (access: Access, key: string) => Generator<Yield, Result, undefined>;
 
 export class SnapshotView {
   /** Gives access to the replica as it is now. */
@@ -62,13 +62,18 @@ export class SnapshotView {
    * Set if the wall clock had just jumped when the view was created (expiry-index.ts). It decides which keys expire.
    */
   readonly #unadoptedTime: UnadoptedTime | undefined;
-  /** The view's own replica, and the one before it, so that reads can alternate between a large key and others. */
-  #copy: SnapshotCopy<Access> | undefined;
-  #previousCopy: SnapshotCopy<Access> | undefined;
+  /** Oldest first. Only the last one receives further keys. */
+  #copies: SnapshotCopy<Access>[] = [];
+  readonly #cachesValues: boolean;
   readonly #keys: SnapshotKeys;
 
-  constructor(access: Access) {
+  /**
+   * @param cachesValues whether the copies keep the values that they have decoded. `ownBytesOf` does not count these,
+   *   so clients must not be able to fill such caches
+   */
+  constructor(access: Access, cachesValues = false) {
     const { replica } = access;
+    this.#cachesValues = cachesValues;
     this.present = access;
     this.#actors = replica.actors.frozen();
     this.#vv = replica.vv.clone();
@@ -91,8 +96,18 @@ export class SnapshotView {
   /** Releases the memory. Copied keys remain readable through `Access` objects that were handed out. */
   close(): void {
     this.present.guard.closeSnapshot(this.#images);
-    this.#copy?.retire();
-    this.#previousCopy?.retire();
+    for (const copy of this.#copies.splice(0)) copy.retire();
+  }
+
+  /**
+   * Copies the only key that the view will read, so that it needs before-images only for a moment, and a full node does
+   * not close it. The copy borrows its memory until `close`. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY.
+   */
+  *copyOnlyKey(key: string): Steps<Access> {
+    this.#images.isBrief = true;
+    const copy = yield* this.accessInSteps(key);
+    this.present.guard.closeSnapshot(this.#images);
+    return copy;
   }
 
   /** A session token that covers everything in the view. */
@@ -100,14 +115,14 @@ export class SnapshotView {
     return writeToken(this.#vv, this.#actors);
   }
 
-  /** The version of a key at the time of the snapshot. Errors: those of `Store.version`, and SNAPSHOT_CLOSED. */
+  /** The version of a key at the time of the snapshot. Errors: those of `Store.version` and of `accessTo`. */
   version(key: string): string {
     return versionOf(this.accessTo(key).replica, key);
   }
 
   /**
-   * Milliseconds from the creation of the snapshot until a key expires; otherwise as `Store.ttl`. Errors: BAD_KEY,
-   * KEY_TOO_LONG, SNAPSHOT_CLOSED.
+   * Milliseconds from the creation of the snapshot until a key expires; otherwise as `Store.ttl`. Errors: those
+   * of `accessTo`.
    */
   ttl(key: string): number | undefined {
     return timeLeft(this.accessTo(key), key);
@@ -125,21 +140,29 @@ export class SnapshotView {
   *accessInSteps(key: string): Steps<Access> {
     const copy = this.#copyFor(key);
     if (copy.keys.has(key)) return copy.content as Access;
-    return yield* copy.use((access) => this.#fill(access, copy.keys, key));
+    return yield* copy.use((access) => this.#fill(access, copy, key));
   }
 
   /**
-   * Copies a valid key, and makes a list from it. For a caller that may pause for long: unlike an `Access` that it
-   * keeps, the node can release this copy. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY, and those of `list`.
+   * Copies a valid key, and reads it. For a caller that may pause for long: unlike an `Access` that it keeps, the node
+   * can free this copy. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY, and those of `read`.
    */
-  *listInSteps<T>(key: string, list: List<T>): Batches<T> {
+  *readInSteps<Yield, Result>(
+    key: string,
+    read: Reader<Yield, Result>,
+  ): Generator<Yield | typeof LATER | undefined, Result, undefined> {
     const copy = this.#copyFor(key);
-    yield* copy.use((access) => this.#fillAndList(access, copy.keys, key, list));
-    // Such a caller reads each key once.
+    return yield* copy.use((access) => this.#fillAndRead(access, copy, key, read));
+  }
+
+  /** Like `readInSteps`, for a caller that reads each key once: a large copy is released afterwards. */
+  *listInSteps<T>(key: string, list: (access: Access, key: string) => Batches<T>): Batches<T> {
+    const copy = this.#copyFor(key);
+    yield* copy.use((access) => this.#fillAndRead(access, copy, key, list));
     if (this.present.replica.snapshotCopies.isLarge(copy)) copy.retire();
   }
 
-  /** Up to `limit` keys with a prefix, in order, after the key `after`. Errors: SNAPSHOT_CLOSED. */
+  /** Up to `limit` keys with a prefix, in order, after the key `after`. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY. */
   keys(prefix: string, after: string, limit: number): string[] {
     this.present.replica.finishMerging();
     return finish(this.keysInSteps(prefix, after, limit));
@@ -191,34 +214,36 @@ export class SnapshotView {
   #copyFor(key: string): SnapshotCopy<Access> {
     this.#images.checkOpen();
     const { snapshotCopies } = this.present.replica;
-    if (this.#previousCopy?.content !== undefined && this.#previousCopy.keys.has(key)) return this.#previousCopy;
-    const copy = this.#copy;
-    if (copy?.content !== undefined) {
-      if (copy.keys.has(key)) return copy;
-      const hasManyCells = Math.max(copy.content.replica.cells.end, copy.keys.size) > MAX_COPIED_CELLS;
-      if (!hasManyCells && !snapshotCopies.isLarge(copy)) return copy;
-      this.#previousCopy?.retire();
-      this.#previousCopy = copy;
-    }
-    return (this.#copy = new SnapshotCopy(snapshotCopies, this.#images, this.#newCopy(), ownBytesOf));
-  }
-
-  /** Copies a key, unless it is among the `copied` ones. Errors: SNAPSHOT_CLOSED. */
-  *#fill(copy: Access, copied: Set<string>, key: string): Steps<Access> {
-    if (copied.has(key)) return copy;
-    this.#images.copyingReads++;
-    try {
-      // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
-      for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copyKey(copy.replica, name);
-    } finally {
-      this.#images.copyingReads--;
-    }
-    copied.add(key);
+    const cached = this.#copies.find((copy) => copy.content !== undefined && copy.keys.has(key));
+    if (cached !== undefined) return cached;
+    const last = this.#copies.at(-1);
+    if (last?.content !== undefined && cellsIn(last) <= MAX_COPIED_CELLS && !snapshotCopies.isLarge(last)) return last;
+    const copies = (this.#copies = this.#copies.filter(({ content }) => content !== undefined));
+    // One copy stays, so that reads can alternate between a key of any size and others.
+    while (copies.length > 1 && copies.reduce((sum, copy) => sum + cellsIn(copy), 0) > MAX_COPIED_CELLS)
+      copies.shift()?.retire();
+    const copy = new SnapshotCopy(snapshotCopies, this.#images, this.#newCopy(), ownBytesOf);
+    copies.push(copy);
     return copy;
   }
 
-  *#fillAndList<T>(copy: Access, copied: Set<string>, key: string, list: List<T>): Batches<T> {
-    yield* list(yield* this.#fill(copy, copied, key), key);
+  /** Copies a key into `access`, the content of `copy`, unless it is there. Errors: SNAPSHOT_CLOSED. */
+  *#fill(access: Access, copy: SnapshotCopy<Access>, key: string): Steps<Access> {
+    if (copy.keys.has(key)) return access;
+    // A counter has two companion keys: its scale, and the sums that client sessions have added to it.
+    for (const name of [key, scaleName(key), sumsName(key)]) yield* this.#copyKey(access.replica, name);
+    copy.keys.add(key);
+    copy.sharesValues = access.replica.slots.arena.sharedBytes > 0;
+    return access;
+  }
+
+  *#fillAndRead<Yield, Result>(
+    access: Access,
+    copy: SnapshotCopy<Access>,
+    key: string,
+    read: Reader<Yield, Result>,
+  ): Generator<Yield | typeof LATER | undefined, Result, undefined> {
+    return yield* read(yield* this.#fill(access, copy, key), key);
   }
 
   /** Creates an empty read-only replica, with the identity of the live replica and the time of the view. */
@@ -229,8 +254,7 @@ export class SnapshotView {
     const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors, recordMemory });
     Object.assign(replica, { cluster, self });
     replica.slots.mayExpire = slots.mayExpire;
-    // Decoded values would take memory that `ownBytesOf` does not count, in each of many snapshots.
-    replica.slots.cachesReads = false;
+    replica.slots.cachesReads = this.#cachesValues;
     replica.expiryIndex.unadoptedTime = this.#unadoptedTime;
     const copy = new Access(replica);
     copy.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), true);
@@ -299,6 +323,11 @@ export class SnapshotView {
     const { cells } = this.present.replica;
     return to.findOrCreate(cells.tag(cell), to.cells.encodeBytes(cells.keyBytes(cell), parent), parent);
   }
+}
+
+/** The number of cells in a copy, or that of its keys if it is higher: an absent key has no cell. */
+function cellsIn({ content, keys }: SnapshotCopy<Access>): number {
+  return Math.max(content?.replica.cells.end ?? 0, keys.size);
 }
 
 /** The memory that the release of a copy frees. */

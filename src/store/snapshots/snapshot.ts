@@ -45,7 +45,7 @@ export class Snapshot extends HandleSource {
     return this.#view.time;
   }
 
-  /** The type of a key; undefined if the key did not exist. Errors: BAD_KEY, SNAPSHOT_CLOSED. */
+  /** The type of a key; undefined if the key did not exist. Errors: BAD_KEY, SNAPSHOT_CLOSED, OUT_OF_MEMORY. */
   type(key: string, options?: NoOptions): TypeName | undefined {
     refuseOptions(options);
     return this.#view.accessTo(key).typeOf(key);
@@ -53,7 +53,7 @@ export class Snapshot extends HandleSource {
 
   /**
    * Milliseconds from the time of the snapshot until the key expires; otherwise as `store.ttl`. Errors: BAD_KEY,
-   * SNAPSHOT_CLOSED.
+   * SNAPSHOT_CLOSED, OUT_OF_MEMORY.
    */
   ttl(key: string, options?: NoOptions): number | undefined {
     refuseOptions(options);
@@ -61,14 +61,17 @@ export class Snapshot extends HandleSource {
   }
 
   /**
-   * The version that a key had, as a condition for `store.transaction`. Errors: as `store.version`, SNAPSHOT_CLOSED.
+   * The version that a key had, as a condition for `store.transaction`. Errors: as `store.version`, SNAPSHOT_CLOSED,
+   * OUT_OF_MEMORY.
    */
   version(key: string, options?: NoOptions): string {
     refuseOptions(options);
     return this.#view.version(key);
   }
 
-  /** Keys that begin with `prefix`, in the order of their bytes. Errors: BAD_ARGUMENT, SNAPSHOT_CLOSED. */
+  /**
+   * Keys that begin with `prefix`, in the order of their bytes. Errors: BAD_ARGUMENT, SNAPSHOT_CLOSED, OUT_OF_MEMORY.
+   */
   keys(prefix = '', options: KeysOptions = NO_OPTIONS): string[] {
     const { after, limit } = checkPage(prefix, options);
     return this.#view.keys(prefix, after, limit);

@@ -27,6 +27,17 @@ it('a full node exports small keys, and refuses to copy a large one', async () =
   expect([memory.limit.isFull, lines, db.replica.snapshotCopies.bytes]).toEqual([true, 100, 0]);
 });
 
+it('a node pauses between the garbage collections that a copy in use requires', () => {
+  const db = store();
+  const memory = withoutMemory(db);
+  let now = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
+  onTestFinished(() => clock.mockRestore());
+  const makeRoom = vi.spyOn(db.replica.snapshotCopies, 'makeRoom').mockImplementation(() => void (now += 10));
+  for (; now < 300; now += 10) memory.check();
+  expect(makeRoom).toHaveBeenCalledTimes(2);
+});
+
 it('an import does not parse a line that does not fit', async () => {
   const db = store();
   withoutMemory(db);

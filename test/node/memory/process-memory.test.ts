@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { connectionBudget, defaultMaxMemory } from '../../../src/node/memory/budgets.js';
 import { ProcessMemory } from '../../../src/node/memory/process-memory.js';
 import { engineOf } from '../../../src/store/engine.js';
@@ -22,6 +22,22 @@ it('counts released buffers as free as soon as garbage was collected', () => {
   buffers.length = 0;
   memory.collectGarbage();
   expect(before - memory.inUse()).toBeGreaterThan(90e6);
+});
+
+it('does not count the holes that a released copy has left, until they are gone', () => {
+  let [borrowed, holes] = [100e6, 100e6];
+  const memory = new ProcessMemory({ reusable: () => 0, uncounted: () => 0, borrowed: () => borrowed }, 1e12);
+  const neededBytes = 40 << 20;
+  vi.spyOn(memory, 'inUse').mockReturnValue(0);
+  const rss = vi.spyOn(process.memoryUsage, 'rss').mockImplementation(() => neededBytes + holes);
+  onTestFinished(() => rss.mockRestore());
+  expect(memory.measureProcess().usedBytes).toBe(neededBytes);
+  borrowed = 0;
+  expect(memory.measureProcess().usedBytes).toBe(neededBytes);
+  holes = 0;
+  memory.collectGarbage();
+  holes = 100e6;
+  expect(memory.measureProcess().usedBytes).toBe(neededBytes + 25e6);
 });
 
 it('counts the records of the store, which V8 does not', () => {
