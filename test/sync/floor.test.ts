@@ -161,3 +161,22 @@ describe('a dropped removal', () => {
     expect(c.store.digest()).toBe(a.store.digest());
   });
 });
+
+it('a full node drops the tombstones that it kept for a member that is down', () => {
+  const lab = new Lab();
+  const memory = { share: 0.5, isFull: false, hasRoomFor: () => true };
+  const [a, b] = [lab.start('a', { memory }), lab.start('b')];
+  lab.link(a, b);
+  for (let i = 0; i < 3000; i++) a.store.set('s').add(`${i}`);
+  lab.run(500);
+  lab.cut(a, b);
+  a.store.set('s').clear();
+  lab.run(6000);
+  expect(a.store.replica.ghosts.count).toBe(3000);
+  memory.isFull = true;
+  lab.run(3000);
+  expect(a.store.replica.ghosts.count).toBeLessThan(1000);
+  lab.link(a, b);
+  lab.run(1000);
+  expect(elements([a, b])).toEqual([[], []]);
+});

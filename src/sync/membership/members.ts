@@ -206,17 +206,10 @@ export class Members {
 
   // Which writes the members have.
 
-  /** The part of `vv` that all members have. */
-  seenByAll(vv: VersionVector): VersionVector {
+  /** The part of `vv` that all members have, or all for which `counts` holds. */
+  seenByAll(vv: VersionVector, counts: (member: Member) => boolean = () => true): VersionVector {
     const seen = vv.clone();
-    for (const member of this.#byNode.values()) seen.meet(member.acknowledged);
-    return seen;
-  }
-
-  /** The part of `vv` that all members with a link have. */
-  seenByLinked(vv: VersionVector): VersionVector {
-    const seen = vv.clone();
-    for (const member of this.#byNode.values()) if (isLinked(member)) seen.meet(member.acknowledged);
+    for (const member of this.#byNode.values()) if (counts(member)) seen.meet(member.acknowledged);
     return seen;
   }
 

@@ -67,7 +67,7 @@ export class MemberClusterView implements ClusterView {
   }
 
   acknowledged(vv: VersionVector): VersionVector {
-    return this.#membership.members.seenByLinked(vv);
+    return this.#membership.members.seenByAll(vv, isLinked);
   }
 
   // Which writes of other processes have arrived here.

@@ -1,8 +1,9 @@
 /**
  * Lets a replica drop the ghosts (temporary tombstones) that no node needs any more: every member has acknowledged
  * their removals, and the journal of this node has encoded them. If there are more than `maxGhosts`, members without a
- * link are not waited for; they receive a full frame when they return. Only the ghosts of *sums* (counters and scores)
- * always wait for all members in the member table, and for all nodes that have written.
+ * link are not waited for; they receive a full frame when they return. Nor does a node wait for members that are down
+ * while it refuses writes for lack of memory, or a deletion would not help it. Only the ghosts of *sums* (counters and
+ * scores) always wait for all members in the member table, and for all nodes that have written.
  *
  * All ghosts are inspected once per heartbeat, in portions, so that no call takes long. A call that drops ghosts requests
  * the next step of the driver. Example: there are 5,000, which must stay. The first call inspects 2,048 of them, and
@@ -10,16 +11,20 @@
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
+import { isLinked, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 
 /** A call inspects at most this many ghosts. Dropping them takes 25 ms, with ten million keys. */
 const MAX_PER_CALL = 2048;
 /** A call inspects portions of this size, until it has dropped more than twice as many ghosts as were added. */
 const PORTION = 256;
+/** Fewer ghosts are not worth a full frame, even if memory is full. */
+const MIN_WORTH_DROPPING = 1000;
 
 export interface GhostCollectionOptions {
   readonly heartbeatMs: number;
   readonly maxGhosts: number;
+  readonly memory: { readonly isFull: boolean };
 }
 
 export class GhostCollection {
@@ -49,7 +54,7 @@ export class GhostCollection {
   /** @param newCount the number of ghosts that were added since the last call */
   #inspect(now: number, journaled: VersionVector, newCount: number): void {
     const replica = this.#replica;
-    const { heartbeatMs, maxGhosts } = this.#options;
+    const { heartbeatMs, maxGhosts, memory } = this.#options;
     if (this.#leftToInspect <= 0) {
       if (replica.ghosts.count === 0 || now - this.#roundStartedAt < heartbeatMs) return;
       this.#roundStartedAt = now;
@@ -65,7 +70,9 @@ export class GhostCollection {
       return;
     }
     // Most ghosts can be dropped once the members have seen the removal.
-    const seen = areTooMany ? members.seenByLinked(journaled) : members.seenByAll(journaled);
+    const needsMemory = memory.isFull && replica.ghosts.count >= MIN_WORTH_DROPPING;
+    const isAwaited = (member: Member): boolean => (areTooMany ? isLinked(member) : !(needsMemory && member.down));
+    const seen = members.seenByAll(journaled, isAwaited);
     // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
     // Saved members that have never written are not waited for: no ghost holds a sum that they could continue.
     const stable = members.stableVector(replica.vv, replica.node);

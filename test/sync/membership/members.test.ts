@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ActorTable } from '../../../src/base/actor.js';
 import { VersionVector } from '../../../src/crdt/version-vector.js';
 import { FeedCheckpoints } from '../../../src/sync/replication/feed-checkpoints.js';
-import type { Member } from '../../../src/sync/membership/member.js';
+import { isLinked, type Member } from '../../../src/sync/membership/member.js';
 import { Members } from '../../../src/sync/membership/members.js';
 import { MemberTable, type MemberRow } from '../../../src/sync/membership/member-table.js';
 
@@ -164,7 +164,7 @@ describe('members', () => {
     const all = new VersionVector([9]);
     expect(known.seenByAll(all).get(0)).toBe(3);
     (known.get('b') as { linkId: number | undefined }).linkId = 1;
-    expect(known.seenByLinked(all).get(0)).toBe(5);
+    expect(known.seenByAll(all, isLinked).get(0)).toBe(5);
   });
 
   it('have no stable writes while a writer is disconnected or ahead of this node', () => {
