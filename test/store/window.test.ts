@@ -102,6 +102,7 @@ describe('several days', () => {
     const refused = [
       () => db.window('a', { keep: 12 * HOUR_MS }).today('UTC'),
       () => db.window('usual').days('UTC', 2),
+      () => db.window('usual', { keep: 30 * DAY_MS }).days('UTC', 2),
       () => db.window('a', { bucket: HOUR_MS }).today('Asia/Kolkata'),
       () => db.window('a').today('Berlin'),
       () => db.window('a').days('UTC', 0),

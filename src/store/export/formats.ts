@@ -16,7 +16,7 @@ import {
 import { toBase64url } from '../../base/base64url.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
-import { DEFAULT_KEEP_MS, DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
+import { DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
 import { type Batches, ITEMS_PER_STEP, sortInSteps } from '../../base/steps.js';
 import { toStorable, type Value } from '../../base/value.js';
 import { counter as counterType } from '../../crdt/counter.js';
@@ -236,7 +236,8 @@ export const windowFormat: KeyFormat<Window> = {
     const head = headOf(access, windows.window.tag, key);
     const sums = windows.buckets(slots, head, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY);
     const value = inBatches(yield* sortInSteps([...sums], ([a], [b]) => a - b));
-    return { keep: windows.keepOf(slots, head) ?? DEFAULT_KEEP_MS, value };
+    const keep = windows.keepOf(slots, head);
+    return keep === undefined ? { value } : { keep, value };
   },
   // Adds the sums without the handle, which would move them to its own buckets.
   write({ key }, { value, keep: given }, access) {

@@ -196,9 +196,9 @@ export class Window extends Handle {
       throw new MerganserError('BAD_ARGUMENT', message);
     }
     const { slots } = this.access.replica;
-    // An empty window has no retention, and zero is the right sum for every day.
-    const usualMs = type.isLive(slots, this.head) ? DEFAULT_KEEP_MS : Number.POSITIVE_INFINITY;
-    const keep = type.keepOf(slots, this.head) ?? this.#keep ?? usualMs;
+    // An empty window has no retention yet, and zero is the right sum for every day.
+    const undeclaredMs = type.isLive(slots, this.head) ? DEFAULT_KEEP_MS : (this.#keep ?? Number.POSITIVE_INFINITY);
+    const keep = type.keepOf(slots, this.head) ?? undeclaredMs;
     const requiredMs = spans.length * DAY_MS;
     if (requiredMs <= keep) return;
     const message = `${describeValue(this.key)} keeps ${keep} ms; ${spans.length} days need ${requiredMs} ms`;
