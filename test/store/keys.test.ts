@@ -140,7 +140,7 @@ describe('a listing of keys', () => {
 it('a key exists until the last step of its deletion, also if most elements were removed before', () => {
   const db = store();
   for (let i = 0; i < 300; i++) db.set('s').add(`${i}`);
-  for (let i = 10; i < 300; i++) db.set('s').delete(`${i}`);
+  for (let i = 100; i < 300; i++) db.set('s').delete(`${i}`);
   const types = Array.from(db.deleteInSteps('s'), () => db.type('s'));
   expect([new Set(types), db.type('s')]).toEqual([new Set(['set']), undefined]);
 });
