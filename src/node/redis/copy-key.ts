@@ -14,18 +14,15 @@ import { isImportable, readPlainKey } from '../../store/export/plain-key.js';
 import type { Move } from '../../store/moved-key.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import type { Context } from './command.js';
+import { mayRefuse } from './large-reads.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 
 /** Returns false if the target exists and must not be replaced; then nothing has changed. Errors: as `sourceOf`. */
-export function copyKey(
-  { store, server, client }: Context,
-  from: string,
-  to: string,
-  replaces: boolean,
-): Steps<boolean> {
+export function copyKey(context: Context, from: string, to: string, replaces: boolean): Steps<boolean> {
+  const { store, server, client } = context;
   function* copy(): Steps<boolean> {
-    return yield* writeContent(store, to, yield* sourceOf(store, from), replaces);
+    return yield* writeContent(store, to, yield* sourceOf(context, from), replaces);
   }
   return server.heldKeys.hold(client, (key) => key === to, copy());
 }
@@ -37,7 +34,7 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
   function* copy(replacesTarget: boolean): Steps<Move | undefined> {
     yield* waitUntilWhole(store, from);
     const copied = store.replica.vv.clone();
-    const snapshot = yield* snapshotOf(store, from, views);
+    const snapshot = yield* snapshotOf(store, from, views, !mayRefuse(context));
     const content = yield* listInSteps(readCopy(store, snapshot, from));
     if (!(yield* writeContent(store, to, content, replacesTarget))) return undefined;
     return { from, to, snapshot, copied, written: store.replica.vv.clone() };
@@ -79,9 +76,9 @@ export function notCopyable(type: string): RedisError {
 }
 
 /** Like `contentOf`, but never returns the part of a key that an import has written or a deletion has left so far. */
-export function* sourceOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
-  yield* waitUntilWhole(store, key);
-  return yield* contentOf(store, key);
+export function* sourceOf(context: Context, key: string): Steps<readonly PlainKey[]> {
+  yield* waitUntilWhole(context.store, key);
+  return yield* contentOf(context.store, key, !mayRefuse(context));
 }
 
 function* waitUntilWhole(store: Engine, key: string): Steps<void> {
@@ -96,11 +93,12 @@ function* waitUntilWhole(store: Engine, key: string): Steps<void> {
  * The content of a key as plain data, in several parts if it is large; no parts if the key does not exist. Reads a
  * snapshot, so writes during the pauses do not affect the result. Errors: ERR for a type that cannot be copied;
  * OUT_OF_MEMORY or SNAPSHOT_CLOSED if memory is short.
+ * @param isPinned whether to continue although memory is short, because a later command may delete the key
  */
-export function contentOf(store: Engine, key: string): Steps<readonly PlainKey[]> {
+export function contentOf(store: Engine, key: string, isPinned = false): Steps<readonly PlainKey[]> {
   const views: SnapshotView[] = [];
   function* list(): Steps<readonly PlainKey[]> {
-    return yield* listInSteps(readCopy(store, yield* snapshotOf(store, key, views), key));
+    return yield* listInSteps(readCopy(store, yield* snapshotOf(store, key, views, isPinned), key));
   }
   return closeAfter(list(), views);
 }
@@ -109,11 +107,12 @@ export function contentOf(store: Engine, key: string): Steps<readonly PlainKey[]
  * A private replica with the key as it is now. Errors: as `contentOf`.
  * @param views receives the view of the replica. While that is open, the replica does not count as data of the node
  */
-function snapshotOf(store: Engine, key: string, views: SnapshotView[]): Steps<Access> {
+function snapshotOf(store: Engine, key: string, views: SnapshotView[], isPinned: boolean): Steps<Access> {
   const type = store.type(key);
   if (type !== undefined && !isImportable(type)) throw notCopyable(type);
   const view = store.snapshotView();
   views.push(view);
+  if (isPinned) view.pin();
   return view.copyOnlyKey(key);
 }
 

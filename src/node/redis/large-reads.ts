@@ -13,7 +13,8 @@
  * The estimate only shows which commands are large, because SORT, for example, takes several times as much. After each
  * step of a large command, the node measures its real memory, and refuses the command before that runs out. It does
  * not if the refusal could lose data: once the command or its script has written, and in a transaction that may change
- * data, such as LRANGE followed by DEL. Only the fixed limit MAX_BYTES applies to these commands.
+ * data, such as LRANGE followed by DEL. The fixed limit MAX_BYTES applies to these commands too, and `payloadCounter`
+ * to a RESTORE in a transaction.
  */
 import { getHeapStatistics } from 'node:v8';
 import { MerganserError } from '../../base/error.js';
@@ -90,7 +91,8 @@ function checkRoom(context: Context, heldBytes: number): void {
   if (mayRefuse(context)) context.store.replica.checkRoomForCommand(heldBytes);
 }
 
-function mayRefuse({ client, server }: Context): boolean {
+/** Whether the present command may be refused because memory is short, without a risk of losing data. */
+export function mayRefuse({ client, server }: Context): boolean {
   return !client.ignoresFreeMemory && !server.scripts.hasWritten;
 }
 
@@ -147,13 +149,14 @@ export function countMemory(context: Context, bytes: number): void {
 }
 
 /**
- * Like `countMemory`, for the content of a payload. It is refused in transactions and scripts too: a payload can unpack
- * to a hundred times its length, and a refusal loses nothing, because the client has it.
+ * Like `countMemory`, for the content of a payload. It is refused in transactions too: a payload can unpack to a
+ * hundred times its length, and a refusal loses nothing, because the client has it. A script may have the only copy.
  */
 export function payloadCounter(context: Context): (bytes: number) => void {
   let [heldBytes, checkedBytes] = [0, 0];
   return (bytes) => {
     if (mayRefuse(context)) return countMemory(context, bytes);
+    if (context.server.scripts.hasWritten) return;
     heldBytes += bytes;
     if (heldBytes - checkedBytes >= UNCHECKED_BYTES)
       context.store.replica.checkRoomForCommand((checkedBytes = heldBytes));

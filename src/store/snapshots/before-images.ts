@@ -85,7 +85,7 @@ export class BeforeImages {
 
   /**
    * Closes the largest snapshot if all of them, with the deleted data that they may keep, take more than so much.
-   * Spares those that end after copying one key, so that commands such as DUMP work on a full node.
+   * Spares those that end after copying one key, so that commands such as PFCOUNT work on a full node.
    */
   limitKeptBytes(limitBytes: number): void {
     const sizeOf = ({ bytes, keptBytes, isPinned, isBrief }: SnapshotImages): number =>

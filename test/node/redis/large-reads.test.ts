@@ -104,6 +104,19 @@ it('XREAD is refused while it reads long entries, and otherwise returns all of t
   expect(await call('XREAD STREAMS stream 0')).toEqual([['stream', await call('XRANGE stream - +')]]);
 });
 
+it('a script or a transaction that deletes the source of a copy does not lose it', async () => {
+  refuseIf((bytes) => bytes > 500_000);
+  const script =
+    "redis.call('SET','k',1) local d=redis.call('DUMP','list') redis.call('DEL','list') return redis.call('RESTORE','second',0,d)";
+  expect(await client.call('EVAL', script, '0')).toBe('OK');
+  Object.assign(engine.replica.snapshotCopies, {
+    harmlessBytes: 0,
+    missingBytes: () => 1e9,
+    missingBytesWithGarbage: () => 1e9,
+  });
+  expect(await transaction('COPY second third', 'DEL second', 'LLEN third')).toEqual([1, 1, 12]);
+});
+
 it('a payload is refused while it is decoded', async () => {
   const compressed = payloadWith(Buffer.of(LIST), lengthBytes(40), ...times(40, compressedText()));
   const manyItems = payloadWith(Buffer.of(LIST), lengthBytes(100_000), Buffer.alloc(100_000));

@@ -10,6 +10,7 @@ import type { PlainKey } from '../../../store/export/key-format.js';
 import { isImportable } from '../../../store/export/plain-key.js';
 import { type Commands, type Context, ONE_KEY } from '../command.js';
 import { moveKey, notCopyable, prepareCopy, refuseKeyInImport, sourceOf, writeContent } from '../copy-key.js';
+import { withoutRefusal } from '../large-reads.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -111,7 +112,8 @@ function* exchange(context: Context, [first, second]: readonly [string, string])
       yield;
     });
   for (const name of names) {
-    yield* exchangeKeys(context, [first + name, second + name]);
+    // A refusal would leave the databases half exchanged.
+    yield* withoutRefusal(context, exchangeKeys(context, [first + name, second + name]));
     yield;
   }
 }
@@ -123,7 +125,7 @@ function* exchangeKeys(context: Context, [first, second]: readonly [string, stri
   // A key that exists in only one database is written to the other before it is deleted, so it never vanishes.
   if (store.type(second) === undefined) return void (yield* moveKey(context, first, second, replaces));
   if (store.type(first) === undefined) return void (yield* moveKey(context, second, first, replaces));
-  const [ofFirst, ofSecond] = [yield* sourceOf(store, first), yield* sourceOf(store, second)];
+  const [ofFirst, ofSecond] = [yield* sourceOf(context, first), yield* sourceOf(context, second)];
   yield* replace(context, second, ofFirst);
   return yield* replace(context, first, ofSecond);
 }
