@@ -122,7 +122,8 @@ it('the copy of a key that is renamed borrows its memory until the end', () => {
       return db.deleteInSteps(key);
     },
   };
-  const context = { store: db, strings, server: { heldKeys: new HeldKeys() } } as unknown as Context;
+  const server = { heldKeys: new HeldKeys(), scripts: { hasWritten: false } };
+  const context = { store: db, strings, server, client: { ignoresFreeMemory: false } } as unknown as Context;
   finish(moveKey(context, 'large', 'renamed', false));
   expect(borrowedBytes).toBeGreaterThan(3 * MB);
   expect([snapshotCopies.bytes, db.set('renamed').size()]).toEqual([0, ELEMENTS]);
