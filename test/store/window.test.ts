@@ -1,5 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
+import { finish, listAll } from '../../src/base/steps.js';
+import type { PlainKey } from '../../src/store/export/key-format.js';
+import { readPlainKey } from '../../src/store/export/plain-key.js';
+import { dropImpossible } from '../../src/store/repair.js';
 import type { Day } from '../../src/store/handles/window.js';
 import { Engine } from '../../src/store/engine.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';
@@ -300,6 +304,36 @@ describe('a deleted window', () => {
     lab.run(5000);
     expect([total(us), total(eu), us.store.digest()]).toEqual([1000 + added, 1000 + added, eu.store.digest()]);
   });
+});
+
+describe('an exported window', () => {
+  const add = (db: Engine, plain: PlainKey): void => finish(db.importKeys(false, false).add(plain));
+
+  it('leaves the retention open if no writer has named it', () => {
+    const { db } = at('2026-06-15T12:00Z');
+    db.window('old').add(1);
+    for (const part of listAll(db.snapshotView().listInSteps('old', readPlainKey))) add(db, { ...part, key: 'new' });
+    db.window('new', { keep: 30 * DAY_MS }).add(2);
+    expect(db.window('new').today('UTC')).toBe(3);
+  });
+
+  it('can take the name of an expired window with another retention', () => {
+    const { db, go } = at('2026-06-15T12:00Z');
+    db.window('w', { keep: HOUR_MS }).add(1, undefined, { ttl: 1000 });
+    go('2026-06-15T12:00:02Z');
+    add(db, { key: 'w', type: 'window', keep: 30 * DAY_MS, value: [[Date.parse('2026-06-15T12:00Z'), 5]] });
+    expect(db.window('w').today('UTC')).toBe(5);
+  });
+});
+
+it('a window can be sent after a repair has removed the dot of a writer', () => {
+  const [{ db }, other] = [at('2026-06-15T12:00Z'), new Engine({ node: 'm', incarnation: 1, clock: () => 0 })];
+  db.window('w').add(1);
+  const { cells, slots, self } = db.replica;
+  const [cell = 0] = cells.cellsOfKey('w');
+  slots.setDot(slots.find(cells.head(cell), self), 99);
+  dropImpossible(db.replica, cell);
+  expect(() => new EncodedFrame(db).decodeFor(other)).not.toThrow();
 });
 
 describe('a wrong clock', () => {
