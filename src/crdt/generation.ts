@@ -14,7 +14,7 @@
  * Invariants: the generation number outlives the content, because writes of earlier generations may still arrive; such
  * a cell is never dropped. The last dots of all actors are kept beside the content, as in cell-object.ts.
  * Source: "delete wins" of the HyperLogLog in Redis Active-Active.
- * Cost: a deleted key keeps its cell, about 150 bytes.
+ * Cost: a deleted key keeps its cell, about 200 bytes.
  */
 import type { ActorTable } from '../base/actor.js';
 import type { Reader, Writer } from '../base/bytes.js';
@@ -104,10 +104,9 @@ function merge<T>(
   if (theirs === undefined) return newHead;
   const mine = cellObject<Generation<T>>(slots, newHead);
   if (mine === undefined) return addObject(slots, newHead, copyOf(theirs, type));
-  const isLater = theirs.number > mine.number;
-  if (isLater || (theirs.number === mine.number && mine.content === undefined))
-    Object.assign(mine, copyOf(theirs, type));
-  else if (theirs.number === mine.number && theirs.content !== undefined) type.join(mine.content as T, theirs.content);
+  if (theirs.number < mine.number) return newHead;
+  if (theirs.number > mine.number || mine.content === undefined) Object.assign(mine, copyOf(theirs, type));
+  else if (theirs.content !== undefined) type.join(mine.content, theirs.content);
   return newHead;
 }
 
