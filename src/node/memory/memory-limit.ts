@@ -33,14 +33,16 @@ const HEAP_MAY_BE_EXHAUSTED = 0.82;
 /** The same two shares for the whole process. */
 const PROCESS_EXHAUSTED = 0.87;
 const PROCESS_MAY_BE_EXHAUSTED = 0.9;
-/** The same two shares for memory that a command releases at its end. They leave a full node room for long reads. */
-const COMMAND_EXHAUSTS = 0.95;
-const COMMAND_MAY_EXHAUST = 1;
-/** While a command holds much memory, that is measured again after a change of this many bytes. */
-const COMMAND_STEP_BYTES = 1 << 20;
-/** The same two shares for memory that is needed only for a while, such as the copy of a key that is exported. */
+/**
+ * Memory that is needed only for a while, by a command or by the copy of a key, may fill the process up to this share.
+ * That leaves a full node room for long reads.
+ */
 const BORROWED_UP_TO = 0.95;
-const MAY_BE_BORROWED_UP_TO = 0.98;
+/** Garbage is collected from these shares on, to find out whether a copy or a command exceeds that. */
+const COLLECT_FOR_COPY = 0.98;
+const COLLECT_FOR_COMMAND = 1;
+/** While a command holds much memory, the node measures again after a change of this many bytes. */
+const COMMAND_STEP_BYTES = 1 << 20;
 /** Growth below this share is not the cause of an exhausted process: frames of peers can fill it too. */
 const HARMLESS_GROWTH_SHARE = 0.03;
 /** At most this share counts as free because it can be released. Releasing takes time. */
@@ -189,12 +191,12 @@ export class MemoryLimit {
     const withNeeded = (use: MemoryUse): MemoryUse => ({ ...use, usedBytes: use.usedBytes + neededBytes });
     const exhausted = (heapShare: number, processShare: number): MemoryUse | undefined =>
       reaching(source.measureHeap(), heapShare) ?? reaching(withNeeded(source.measureProcess()), processShare);
-    let use = exhausted(HEAP_MAY_BE_EXHAUSTED, COMMAND_MAY_EXHAUST);
+    let use = exhausted(HEAP_MAY_BE_EXHAUSTED, COLLECT_FOR_COMMAND);
     // Without the pause, a client that repeats a refused command would keep the node collecting.
     const isPaused = this.#now() < this.#commandPauseEnd;
     if (use !== undefined && !isPaused) {
       this.#measureWithoutGarbage();
-      use = exhausted(HEAP_EXHAUSTED, COMMAND_EXHAUSTS);
+      use = exhausted(HEAP_EXHAUSTED, BORROWED_UP_TO);
     }
     if (use === undefined) {
       this.#inUseWithCommand = source.inUse();
@@ -216,7 +218,7 @@ export class MemoryLimit {
 
   /** Like `missingBytes`, but collects no garbage, which therefore counts as used. */
   missingBytesWithGarbage(bytes: number): number {
-    return this.#excessOver(MAY_BE_BORROWED_UP_TO, bytes) === 0 ? 0 : this.#excessOver(BORROWED_UP_TO, bytes);
+    return this.#excessOver(COLLECT_FOR_COPY, bytes) === 0 ? 0 : this.#excessOver(BORROWED_UP_TO, bytes);
   }
 
   /** Checks that heap and process have room for so many bytes of objects for a while. Errors: OUT_OF_MEMORY. */

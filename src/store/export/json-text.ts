@@ -32,16 +32,17 @@ export function stringify(json: unknown): string {
   // The arrays and objects of a value can take a hundred times the memory of its text.
   if (json instanceof EncodedJson)
     return json.value.isNested ? fromUtf8(joinBytes([...jsonPieces(json.value)])) : stringify(json.toJSON());
-  if (!mayHaveNegativeZero(json)) return JSON.stringify(json);
+  if (!needsOwnEncoding(json)) return JSON.stringify(json);
   if (typeof json === 'number') return '-0';
   if (Array.isArray(json)) return `[${json.map((item) => stringify(item ?? null)).join(',')}]`;
   const fields = Object.entries(withoutUndefined(json as object));
   return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringify(field)}`).join(',')}}`;
 }
 
-function mayHaveNegativeZero(json: unknown): boolean {
+/** Whether the value contains −0 or an encoded value, which `JSON.stringify` would change or decode. */
+function needsOwnEncoding(json: unknown): boolean {
   if (typeof json !== 'object' || json === null) return Object.is(json, -0);
-  return json instanceof EncodedJson || (Array.isArray(json) ? json : Object.values(json)).some(mayHaveNegativeZero);
+  return json instanceof EncodedJson || (Array.isArray(json) ? json : Object.values(json)).some(needsOwnEncoding);
 }
 
 /** An array, an object, a text or a byte array that has begun. */

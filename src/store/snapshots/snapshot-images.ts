@@ -62,7 +62,7 @@ export class SnapshotImages {
   #changed: number[] = [];
   /** Estimated memory in bytes. */
   bytes = 0;
-  /** The most memory that would be free without this snapshot, besides `bytes`: that of cells which may be deleted. */
+  /** An upper bound of the deleted data that stays in memory because of this snapshot, besides `bytes`. */
   keptBytes = 0;
   /** Whether the images are released. */
   isClosed = false;
