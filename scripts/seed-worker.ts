@@ -1,5 +1,7 @@
 /** A worker process of seeds.ts: runs the seeds that it receives, one after another. */
-import { breakNamed, newStatistics, runSeed } from '../src/testing/index.js';
+import { breakNamed } from '../src/testing/simulator/breaks.js';
+import { runSeed } from '../src/testing/simulator/run.js';
+import { newStatistics } from '../src/testing/simulator/statistics.js';
 import { releaseOf } from './previous.js';
 import type { Result, Worlds } from './seeds.js';
 

@@ -5,9 +5,10 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { addStatistics, type Failure, newStatistics, type Statistics } from '../src/testing/index.js';
-
+import type { Failure } from '../src/testing/index.js';
+import { addStatistics, newStatistics, type Statistics } from '../src/testing/simulator/statistics.js';
 import { buildOf } from './previous.js';
+
 const WORKER = fileURLToPath(new URL('seed-worker.ts', import.meta.url));
 
 /** The options that determine a world, together with its seed. */

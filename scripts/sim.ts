@@ -1,7 +1,9 @@
 /** The command line of the simulator; `--help` prints its options. */
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { BREAKS, breakNamed, type Statistics } from '../src/testing/index.js';
+// Not testing/index.js, which loads the whole node. That takes seconds, and only the workers need the engine.
+import { BREAKS, breakNamed } from '../src/testing/simulator/breaks.js';
+import type { Statistics } from '../src/testing/simulator/statistics.js';
 import { optionsOf } from './options.js';
 import { replayCommand, runSeeds, type Worlds } from './seeds.js';
 
