@@ -53,7 +53,7 @@ export const ERRORS = {
     'The two sides speak different versions of the protocol. Upgrade the side with the lower version. Adjacent releases interoperate.',
   WRONG_CLUSTER: 'The other side belongs to another cluster. Check --cluster and --join on both sides.',
   NOT_A_MEMBER:
-    'An unknown node answers at the address of a member, probably one of another cluster that was given the address. The two do not link. Give each cluster its own --cluster name; to add the node to this cluster, start it with --join.',
+    'Another node answers at the address of a member: an unknown one, probably of another cluster that was given the address, or a member that does not advertise this address. The two do not link there. Give each cluster its own --cluster name, and each node its own address (--advertise); to add the node to this cluster, start it with --join.',
   CLOCK_SKEW:
     'The clocks of the two nodes differ by more than the limit. Synchronise them (NTP); the nodes then link by themselves.',
   STALE_INCARNATION:

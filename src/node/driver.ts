@@ -164,8 +164,14 @@ export class Driver implements TransportEvents {
 
   // The events of the transport.
 
-  opened(link: number, dialled: boolean, isConfigured = false, certifiedNodes?: ReadonlySet<string>): void {
-    this.#options.replicator.open(link, dialled, this.now(), isConfigured, certifiedNodes);
+  opened(
+    link: number,
+    dialled: boolean,
+    isConfigured = false,
+    certifiedNodes?: ReadonlySet<string>,
+    address?: string,
+  ): void {
+    this.#options.replicator.open(link, dialled, this.now(), isConfigured, certifiedNodes, address);
     this.#carryOutOutputs();
     this.wake();
   }

@@ -15,6 +15,8 @@ interface Origin {
   readonly isTrusted: boolean;
   /** The names of the nodes that the peer's certificate is for; undefined: it is for every node. */
   readonly certifiedNodes: ReadonlySet<string> | undefined;
+  /** The address that this node has dialled, if a member has advertised it and no operator has configured it. */
+  readonly memberAddress: string | undefined;
 }
 
 export class Link implements Origin {
@@ -22,6 +24,7 @@ export class Link implements Origin {
   readonly dialled: boolean;
   readonly isTrusted: boolean;
   readonly certifiedNodes: ReadonlySet<string> | undefined;
+  readonly memberAddress: string | undefined;
   /** Translates the actor numbers in the messages of this link. */
   readonly actors: ActorNumbers;
   /** The process that the peer claims to be. The claim is proven once `member` is set. */
@@ -31,11 +34,12 @@ export class Link implements Origin {
   /** Whether the transport accepts data. */
   writable = true;
 
-  constructor(id: number, { dialled, isTrusted, certifiedNodes }: Origin, replica: Replica) {
+  constructor(id: number, { dialled, isTrusted, certifiedNodes, memberAddress }: Origin, replica: Replica) {
     this.id = id;
     this.dialled = dialled;
     this.isTrusted = isTrusted;
     this.certifiedNodes = certifiedNodes;
+    this.memberAddress = memberAddress;
     this.actors = new ActorNumbers(replica, () => replica.clock.wall);
   }
 

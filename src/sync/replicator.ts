@@ -133,6 +133,7 @@ export class Replicator {
    * @param dialled whether this node opened it
    * @param isTrusted whether an operator configured the address that was dialled
    * @param certifiedNodes the names of the nodes that the peer's certificate is for; undefined: it is for every node
+   * @param address the address that was dialled
    */
   open(
     id: number,
@@ -140,8 +141,10 @@ export class Replicator {
     now: number,
     isTrusted: boolean = dialled,
     certifiedNodes?: ReadonlySet<string>,
+    address?: string,
   ): void {
-    const link = new Link(id, { dialled, isTrusted, certifiedNodes }, this.#store.replica);
+    const memberAddress = isTrusted ? undefined : address;
+    const link = new Link(id, { dialled, isTrusted, certifiedNodes, memberAddress }, this.#store.replica);
     this.#links.add(link);
     this.#heartbeats.noteReceived(link, now);
     this.#admission.open(link);

@@ -3,9 +3,10 @@
  * that the operator sees, or what it says means nothing; the state is what it was, and the honest one is served as before.
  */
 import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
 import { deflateRawSync } from 'node:zlib';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { WebSocket } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { MAX_DOT, MAX_PEER_MESSAGE_BYTES } from '../../src/base/limits.js';
 import type { MerganserNode } from '../../src/node/index.js';
@@ -332,9 +333,41 @@ describe('a message', () => {
   it('that fills the member table is reported in the status', async () => {
     const rows = (count: number): MemberRow[] =>
       Array.from({ length: count }, (_, i) => row({ node: `n ${count} ${i}`, addresses: [] }, identity));
+    // A joining node treats none of its peers as a newcomer.
+    const joining = await aNode({ node: 'joining', eager: true, returnMs: 60_000 });
+    const liar = await Liar.to(joining, greeting());
+    await liar.say(table(...rows(1022)));
+    await vi.waitFor(() =>
+      expect(joining.status().problems).toContainEqual(expect.stringMatching(/^TOO_MANY_MEMBERS/)),
+    );
+  });
+
+  it('that names the address of a relay gets it no proof of a member', async () => {
+    const relay = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+    atTheEnd(() => relay.close());
+    await once(relay, 'listening');
+    /** The kinds of the messages that follow the HELLO of a dialling node. */
+    const answers: (number | undefined)[] = [];
+    relay.on('connection', (dialler) => {
+      const onward = new WebSocket(`${urlOf(victim).replace('http', 'ws')}/peer`);
+      for (const socket of [dialler, onward]) {
+        socket.on('error', () => undefined);
+        atTheEnd(() => socket.terminate());
+      }
+      dialler.pause();
+      onward.once('open', () => dialler.resume());
+      onward.on('message', (bytes: Buffer) => dialler.send(bytes));
+      dialler.on('message', (bytes: Buffer) => {
+        if (bytes[0] === wire.HELLO) onward.send(bytes);
+        else answers.push(bytes[0]);
+      });
+    });
+    // The victim has a link to the liar, so only the honest node dials the address.
+    const addresses = [`ws://127.0.0.1:${(relay.address() as AddressInfo).port}/peer`];
     const liar = await Liar.to(victim, greeting());
-    await liar.say(...[510, 256, 128, 64, 32, 16, 8, 4, 2, 1].map((count) => table(...rows(count))));
-    await vi.waitFor(() => expect(victim.status().problems).toContainEqual(expect.stringMatching(/^TOO_MANY_MEMBERS/)));
+    await liar.say(table(row({ node: 'liar', version: 2, addresses }, identity)));
+    await vi.waitFor(() => expect(answers).not.toEqual([]));
+    expect(answers[0]).toBe(wire.GOODBYE);
     await goesOn();
   });
 

@@ -69,12 +69,13 @@ export class Lab {
   /**
    * Lets `a` dial `b`. Returns the numbers of the link at both ends.
    * @param isConfigured whether an operator gave `a` the address, or it comes from the member table
+   * @param address the address that `a` has dialled
    */
-  link(a: LabNode, b: LabNode, isConfigured = true): [number, number] {
+  link(a: LabNode, b: LabNode, isConfigured = true, address?: string): [number, number] {
     const [link, peer] = [++this.#links, ++this.#links];
     this.#wires.push({ from: a, to: b, link, peer, waiting: [], held: false });
     this.#wires.push({ from: b, to: a, link: peer, peer: link, waiting: [], held: false });
-    a.replicator.open(link, true, this.now, isConfigured);
+    a.replicator.open(link, true, this.now, isConfigured, undefined, address);
     b.replicator.open(peer, false, this.now);
     return [link, peer];
   }

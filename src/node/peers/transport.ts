@@ -11,8 +11,15 @@ export interface TransportEvents {
    * @param dialled whether this side opened the connection
    * @param isConfigured whether an operator configured the dialled address
    * @param certifiedNodes the names of the nodes that the peer's certificate is for; undefined: it is for every node
+   * @param address the dialled address
    */
-  opened(link: number, dialled: boolean, isConfigured?: boolean, certifiedNodes?: ReadonlySet<string>): void;
+  opened(
+    link: number,
+    dialled: boolean,
+    isConfigured?: boolean,
+    certifiedNodes?: ReadonlySet<string>,
+    address?: string,
+  ): void;
   /** A complete message. The receiver owns the bytes. */
   received(link: number, bytes: Uint8Array): void;
   /**

@@ -191,7 +191,7 @@ export class WebSocketTransport implements Transport {
     this.#listen(link, connection);
     const isDialled = target !== undefined;
     const isSeed = isDialled && this.dialler.isSeed(target);
-    this.#events.opened(link, isDialled, isSeed, certifiedNodes);
+    this.#events.opened(link, isDialled, isSeed, certifiedNodes, target?.url);
   }
 
   /** Passes on the events of a connection's socket. */

@@ -12,6 +12,9 @@
  *   PROOF: y, signed with its key        →
  *                                        ←        PROOF: x, signed with its key
  *
+ * A node that has dialled an address from the member table sends its PROOF last: the row in the peer's PROOF must first
+ * show that the address belongs to the peer (`#checkAddress`).
+ *
  * The replicator calls these methods:
  *
  *   a link opens               `open` sends HELLO
@@ -37,7 +40,7 @@ import { type Identity, proofText } from '../wire/identity.js';
 import * as wire from '../wire/message.js';
 import { type Hello, type Proof, PROTOCOL, readHello, readProof, writeHello, writeProof } from '../wire/handshake.js';
 import { checkTypes } from './known-types.js';
-import { type IncarnationId, isSameProcess, type MemberRow, withoutMark } from './member-table.js';
+import { type IncarnationId, isSameProcess, type MemberRow, statementOf, withoutMark } from './member-table.js';
 import type { Membership } from './membership.js';
 
 export interface AdmissionOptions {
@@ -100,8 +103,11 @@ export class Admission {
       return this.#receiveHello(link, readHello(r), now);
     }
     if (kind === wire.PROOF) {
-      handshake.row = this.#checkProof(link, handshake.challenge, hello, readProof(r));
-      return this.#admitIfBothProved(link, now);
+      const row = this.#checkProof(link, handshake.challenge, hello, readProof(r));
+      this.#checkAddress(link, row);
+      handshake.row = row;
+      const provesLast = link.memberAddress !== undefined && !handshake.hasProved;
+      return provesLast ? this.proveIdentity(link, now) : this.#admitIfBothProved(link, now);
     }
     // Besides PROOF, the peer may only repeat its HELLO.
     if (kind !== wire.HELLO) throw new MerganserError('MALFORMED_MESSAGE', 'the second message is not a PROOF');
@@ -122,7 +128,8 @@ export class Admission {
     // Can change the incarnation of this process, which closes all its links.
     ownIncarnation.renumberIfSuperseded(link, hello, now);
     const mayTakePart = nameOwnership.decideConnection(link, hello, now) === 'admit';
-    if (!mayTakePart) return undefined;
+    const isAddressUnchecked = link.memberAddress !== undefined && handshake.row === undefined;
+    if (!mayTakePart || isAddressUnchecked) return undefined;
     const signature = this.#options.identity.sign(proofText(hello.challenge, hello.key, link.dialled));
     this.#links.send(link, writeProof({ signature, row: this.#membership.own }));
     handshake.hasProved = true;
@@ -162,16 +169,33 @@ export class Admission {
    * clusters may have the default name. Errors: NOT_A_MEMBER.
    */
   #checkIsMember({ dialled, isTrusted }: Link, { node }: Hello): void {
-    const { table, savedMembers } = this.#membership;
     // A trusted link leads to a seed: an operator has configured the address. Any node may answer there.
     const isMemberAddress = dialled && !isTrusted;
-    if (!isMemberAddress) return;
-    const isKnown = table.get(node) !== undefined || savedMembers.unmet.some((row) => row.node === node);
-    if (isKnown) return;
+    if (!isMemberAddress || this.#knownRow(node) !== undefined) return;
     throw new MerganserError(
       'NOT_A_MEMBER',
       `${node} answers at the address of a member, but ${this.#replica.node} does not know it`,
     );
+  }
+
+  /**
+   * Refuses a member that answers at the address of another one. The other one could relay the handshake, and then
+   * speak to each side in the name of the other. An address of the peer's previous process counts too, because a
+   * restarted node without seeds depends on being dialled there. Errors: NOT_A_MEMBER.
+   */
+  #checkAddress({ memberAddress }: Link, row: MemberRow): void {
+    if (memberAddress === undefined) return;
+    // A relay could have changed the name or the addresses in the row.
+    const isSigned = this.#options.identity.verify(row.key, statementOf(row), row.signature);
+    const addresses = [...row.addresses, ...(this.#knownRow(row.node)?.addresses ?? [])];
+    if (isSigned && addresses.includes(memberAddress)) return;
+    throw new MerganserError('NOT_A_MEMBER', `${row.node} answers at ${memberAddress}, but does not advertise it`);
+  }
+
+  /** The row of a node in the member table, or else on the disk. */
+  #knownRow(node: string): MemberRow | undefined {
+    const { table, savedMembers } = this.#membership;
+    return table.get(node) ?? savedMembers.unmet.find((row) => row.node === node);
   }
 
   /** Verifies the peer's PROOF, and returns the peer's row of the member table. Errors: MALFORMED_MESSAGE. */

@@ -1,10 +1,13 @@
 /** A peer that lies about members. The nodes that it lies about are there as before, and so is all that they hold. */
 import { describe, expect, it } from 'vitest';
+import { Reader } from '../../../src/base/bytes.js';
 import { excludedUpTo } from '../../../src/sync/membership/forgetting.js';
+import { isLinked } from '../../../src/sync/membership/member.js';
 import { withMark, type MemberRow, statementOf } from '../../../src/sync/membership/member-table.js';
+import { readProof, writeProof } from '../../../src/sync/wire/handshake.js';
 import * as wire from '../../../src/sync/wire/message.js';
 import { testIdentity } from '../../../src/testing/identity.js';
-import { EPOCH_MS, type LabNode } from '../lab.js';
+import { EPOCH_MS, Lab, type LabNode } from '../lab.js';
 import {
   counter,
   frame,
@@ -110,6 +113,69 @@ describe('a connection', () => {
     scene.receive(hello(), wire.writeGoodbye({ code, message: why, newestIncarnation: 2 ** 41 }));
     scene.lab.run(100);
     expect(outcome(scene)).toEqual(['PEER_LEFT']);
+  });
+});
+
+describe('an address from the member table', () => {
+  const [OWN, RELAY] = ['ws://b/peer', 'ws://relay/peer'];
+
+  /** `a` and `b` know each other, and have no link. */
+  function apart(): { lab: Lab; a: LabNode; b: LabNode } {
+    const lab = new Lab();
+    const [a, b] = [lab.start('a'), lab.start('b', { addresses: [OWN] })];
+    lab.link(a, b);
+    lab.run(100);
+    lab.cut(a, b);
+    return { lab, a, b };
+  }
+
+  function linksOf(...nodes: readonly LabNode[]): number[] {
+    return nodes.map(({ replicator }) => [...replicator.membership.members.others()].filter(isLinked).length);
+  }
+
+  it('links no two members if a third one relays their handshake there', () => {
+    const { lab, a, b } = apart();
+    lab.link(a, b, false, RELAY);
+    // Two rounds suffice for a handshake. A refusal does not reach `b` within them.
+    lab.deliver();
+    lab.deliver();
+    expect(linksOf(a, b)).toEqual([0, 0]);
+    lab.run(100);
+    expect(a.closed).toMatchObject([{ code: 'NOT_A_MEMBER' }]);
+  });
+
+  it('gets no proof for a relay that adds the address to the row of the other member', () => {
+    const { lab, a, b } = apart();
+    lab.deliver();
+    a.replicator.open(LINK, true, lab.now, false, undefined, RELAY);
+    b.replicator.open(LINK, false, lab.now);
+    b.replicator.receive(LINK, lab.takeMessages(a)[0] as Uint8Array, lab.now);
+    const [greeting, proof] = lab.takeMessages(b) as [Uint8Array, Uint8Array];
+    const { signature, row: original } = readProof(new Reader(proof.subarray(1)));
+    a.replicator.receive(LINK, greeting, lab.now);
+    a.replicator.receive(LINK, writeProof({ signature, row: { ...original, addresses: [RELAY] } }), lab.now);
+    expect(lab.takeMessages(a).map(([kind]) => kind)).toEqual([wire.GOODBYE]);
+  });
+
+  it.each<[string, string, string[]]>([
+    ['has kept its address', OWN, [OWN]],
+    ['answers at its earlier address, and advertises none', OWN, []],
+    ['has taken over the address of another member', RELAY, [RELAY]],
+  ])('links a restarted member that %s', (_, dialled, addresses) => {
+    const { lab, a, b } = apart();
+    lab.kill(b);
+    // `a` first waits for a sign of life from the earlier process.
+    const restarted = lab.start('b', { incarnation: 2, joining: true, addresses, isEarly: true });
+    lab.link(a, restarted, false, dialled);
+    lab.run(2000);
+    expect(linksOf(a, restarted)).toEqual([1, 1]);
+  });
+
+  it('links a seed at an address that it does not advertise', () => {
+    const { lab, a, b } = apart();
+    lab.link(a, b, true, RELAY);
+    lab.run(100);
+    expect(linksOf(a, b)).toEqual([1, 1]);
   });
 });
 
