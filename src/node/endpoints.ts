@@ -240,10 +240,10 @@ export class Endpoints implements Transport {
   }
 
   /** Forwards an operator's eviction order to the administration interface of the peer at a link. */
-  async relayEviction({ link, addresses, node, incarnation, by }: EvictOrder & PeerAtLink): Promise<void> {
+  async relayEviction({ link, addresses, node, incarnation, key, by }: EvictOrder & PeerAtLink): Promise<void> {
     const dialled = this.dialledUrl(link);
     const urls = dialled === undefined ? addresses : [dialled, ...addresses];
-    const isTaken = urls.length > 0 && (await deliverEviction(urls, { node, incarnation, by }, this.#host.access));
+    const isTaken = urls.length > 0 && (await deliverEviction(urls, { node, incarnation, key, by }, this.#host.access));
     this.#host.log.debug({ addresses: urls, node, incarnation, isTaken }, 'forwarded an eviction');
   }
 

@@ -33,9 +33,10 @@ export interface EvictOutput {
   /** The link to the peer that receives the order, and the known URLs of that peer. */
   readonly link: number;
   readonly addresses: readonly string[];
-  /** The node to evict, and its incarnation. */
+  /** The node to evict, and the incarnation and public key of its process. */
   readonly node: string;
   readonly incarnation: number;
+  readonly key: string;
   /** This process, which passes the order on. */
   readonly by: IncarnationId;
 }

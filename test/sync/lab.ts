@@ -157,9 +157,9 @@ export class Lab {
   }
 
   /** The administration interface of a peer is reachable while a link to it exists. */
-  #deliverEviction(from: LabNode, { link, node, incarnation, by }: Extract<Output, { kind: 'evict' }>): void {
-    const wire = this.#wires.find((one) => one.from === from && one.link === link);
-    if (wire?.held === false) wire.to.replicator.membership.evictions.carryOut({ node, incarnation }, this.now, by);
+  #deliverEviction(from: LabNode, order: Extract<Output, { kind: 'evict' }>): void {
+    const wire = this.#wires.find((one) => one.from === from && one.link === order.link);
+    if (wire?.held === false) wire.to.replicator.membership.evictions.carryOut(order, this.now, order.by);
   }
 
   #arrive({ to, peer, waiting }: Wire): void {

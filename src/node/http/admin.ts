@@ -75,14 +75,20 @@ export function adminApp(source: AdminSource): Hono {
     source.bootstrap();
     return c.json({ complete: true });
   });
-  // An operator sends `node` and `force`. A node that passes the order on sends `node`, `incarnation` and `by`.
-  const evictFields = withFields({ node: 'string', force: 'boolean?', incarnation: 'number?', by: 'object?' });
+  // An operator sends `node` and `force`. A node that passes the order on sends `node`, `incarnation`, `key` and `by`.
+  const evictFields = withFields({
+    node: 'string',
+    force: 'boolean?',
+    incarnation: 'number?',
+    key: 'string?',
+    by: 'object?',
+  });
   app.post('/evict', evictFields, async (c) => {
-    const { force, incarnation, by, ...fields } = await readJsonBody(c);
+    const { force, incarnation, key = '', by, ...fields } = await readJsonBody(c);
     const node = fields['node'] as string;
     if (typeof incarnation === 'number' && isProcess(by)) {
       // Nodes repeat an order that is not carried out, so only one that changes something is logged.
-      if (!source.carryOutEviction({ node, incarnation, by })) omitFromAudit(c);
+      if (!source.carryOutEviction({ node, incarnation, key: key as string, by })) omitFromAudit(c);
       return c.json({ node, incarnation });
     }
     return answerWithProblems(() => c.json(source.evict(node, force === true)));

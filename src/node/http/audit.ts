@@ -80,7 +80,8 @@ function requesterOf(access: AccessControl, request: IncomingMessage): { by: str
  */
 function subjectOf(body: Readonly<Record<string, unknown>>, hasSucceeded: boolean): object {
   const { node, name = node, allow, bucket, key } = body;
-  if (hasSucceeded && key !== undefined) return { bucket, key };
+  // The `key` in an eviction is that of a process, not of an object.
+  if (hasSucceeded && key !== undefined && node === undefined) return { bucket, key };
   const isName = typeof name === 'string' && name.length <= MAX_NAME_BYTES && !isToken(name);
   return { ...(isName && { subject: name }), ...(hasSucceeded && allow !== undefined && { allow }) };
 }

@@ -7,9 +7,9 @@ import type { AccessControl } from '../access/access-control.js';
 import { administratorHeader } from '../access/administrator-proof.js';
 import { httpUrlAt } from '../config.js';
 import { requestNode } from '../http/node-request.js';
-import type { IncarnationId } from '../../sync/membership/member-table.js';
+import type { IncarnationId, ProcessId } from '../../sync/membership/member-table.js';
 
-export interface EvictOrder extends IncarnationId {
+export interface EvictOrder extends ProcessId {
   /** The process that forwards the order. */
   readonly by: IncarnationId;
 }

@@ -17,7 +17,15 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
-import { hasLeftOrWasEvicted, type IncarnationId, type MemberRow, type MemberTable, withMark } from './member-table.js';
+import {
+  hasLeftOrWasEvicted,
+  type IncarnationId,
+  isSameProcess,
+  type MemberRow,
+  type MemberTable,
+  type ProcessId,
+  withMark,
+} from './member-table.js';
 import { isDownFor, isLinked, type Member } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
@@ -79,16 +87,17 @@ export class Evictions {
   }
 
   /**
-   * Marks an incarnation as evicted.
+   * Marks a process as evicted. The key must match too: the node that gave the order may know an impostor with the name
+   * and the start time of a running member.
    * @param by the process that passed the order on, if it was given elsewhere. The order is ignored if that process was
    *   evicted itself: if two nodes evict each other, both would otherwise lose the writes that only they have.
    * @returns whether the order changed anything
    */
-  carryOut({ node, incarnation }: IncarnationId, now: number, by?: IncarnationId): boolean {
-    const row = this.#table.get(node);
-    if (row?.incarnation !== incarnation || hasLeftOrWasEvicted(row)) return false;
+  carryOut(process: ProcessId, now: number, by?: IncarnationId): boolean {
+    const row = this.#table.get(process.node);
+    if (row === undefined || !isSameProcess(row, process) || hasLeftOrWasEvicted(row)) return false;
     if (by !== undefined && this.isEvicted(by)) {
-      if (node === this.#own.current.node) this.#ignoredOrder = { by, at: now };
+      if (row.node === this.#own.current.node) this.#ignoredOrder = { by, at: now };
       return false;
     }
     this.#table.put(withMark(row, 'evicted'), now);
@@ -111,7 +120,7 @@ export class Evictions {
   }
 
   /** Must be called for each row that enters the table as evicted. */
-  remember(process: IncarnationId): void {
+  remember(process: ProcessId): void {
     this.#history.add(labelOf(process));
     const [oldest] = this.#history;
     if (this.#history.size > MAX_MEMBERS) this.#history.delete(oldest as string);
@@ -123,12 +132,12 @@ export class Evictions {
   }
 
   /** Passes an eviction on to the administration API of a peer. */
-  relay(link: Link, { node, incarnation }: IncarnationId): void {
+  relay(link: Link, { node, incarnation, key }: ProcessId): void {
     if (link.process === undefined) return;
     const { current } = this.#own;
     const by = { node: current.node, incarnation: current.incarnation };
     const addresses = this.#table.get(link.process.node)?.addresses ?? [];
-    this.#links.relayEviction({ link: link.id, addresses, node, incarnation, by });
+    this.#links.relayEviction({ link: link.id, addresses, node, incarnation, key, by });
   }
 
   /**
@@ -152,6 +161,6 @@ export class Evictions {
   }
 }
 
-function labelOf({ node, incarnation }: IncarnationId): string {
-  return `${incarnation} ${node}`;
+function labelOf({ node, incarnation, key }: ProcessId): string {
+  return JSON.stringify([node, incarnation, key]);
 }

@@ -54,7 +54,7 @@ export interface IncarnationId {
 }
 
 /** Identifies a process beyond doubt: two processes can have the same name and start time, but not the same key. */
-interface ProcessId extends IncarnationId {
+export interface ProcessId extends IncarnationId {
   /** The public key of the process, which signs its row and its handshakes (identity.ts). */
   readonly key: string;
 }

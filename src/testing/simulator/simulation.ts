@@ -418,12 +418,12 @@ export class Simulation implements World {
   }
 
   /** Delivers an operator's order through the administration interface, which is reachable if the node is. */
-  #deliverEviction(from: Process, { link, node, incarnation, by }: OutputOf<'evict'>): void {
+  #deliverEviction(from: Process, { link, node, incarnation, key, by }: OutputOf<'evict'>): void {
     const end = this.network.end(from, link);
     if (end === undefined) return;
     const to = this.network.other(end).process;
     if (!to.isRunning(this.now) || this.network.isCut(from.index, to.index)) return;
-    to.replicator.membership.evictions.carryOut({ node, incarnation }, this.now, by);
+    to.replicator.membership.evictions.carryOut({ node, incarnation, key }, this.now, by);
     this.#handleOutputs(to);
   }
 

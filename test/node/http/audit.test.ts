@@ -49,6 +49,15 @@ it('logs who changed members and tokens, from which address, and whether that wa
   for (const credential of [SECRET, ops, web]) expect(text()).not.toContain(credential);
 });
 
+it('names the member in an eviction that another node has passed on', async () => {
+  const { log, lines } = auditLog();
+  const us = await aNode({ node: 'us', log });
+  const eu = await aNode({ node: 'eu', join: [urlOf(us)] });
+  await eu.ready();
+  eu.evict('us', { force: true });
+  await vi.waitFor(() => expect(lines()).toMatchObject([{ audit: 'evict', subject: 'us' }]));
+});
+
 it('does not log a path that names no action', async () => {
   const { log, lines } = auditLog();
   const node = await aClosedNode({ log });

@@ -116,6 +116,41 @@ describe('a connection', () => {
   });
 });
 
+// Names have no owners, so a starting node cannot tell a false row from that of a restarted node.
+describe('a false row that reaches a starting node before the true one', () => {
+  function misled(change: Partial<MemberRow>): { scene: Scene; starting: LabNode } {
+    const scene = new Scene();
+    const { lab, victim } = scene;
+    const starting = lab.start('starting', { joining: true, temporaryMs: 1000 });
+    connect(lab, starting, LINK);
+    const closed = row({ node: 'liar', version: 2, announced: 'closed' });
+    starting.replicator.receive(LINK, table(row({ node: 'honest', ...change }), closed), lab.now);
+    lab.link(starting, victim);
+    lab.run(6000);
+    return { scene, starting };
+  }
+
+  it('misleads only that node, and only until its restart', () => {
+    const { scene, starting } = misled({ incarnation: 2 });
+    const { lab, victim, honest } = scene;
+    expect([starting, victim].map((node) => rowOf(node, 'honest').incarnation)).toEqual([2, 1]);
+    scene.checkReplication();
+    expect(starting.store.digest()).toBe(honest.store.digest());
+    lab.kill(starting);
+    const restarted = lab.start('starting', { incarnation: 2, joining: true });
+    lab.link(restarted, victim);
+    lab.run(100);
+    expect(rowOf(restarted, 'honest').key).toBe(rowOf(honest, 'honest').key);
+  });
+
+  it('does not get the true process evicted by calling it temporary', () => {
+    // The same start time as the true process, and a larger key.
+    const { scene, starting } = misled({ temporary: true });
+    expect(rowOf(starting, 'honest').state).toBe('evicted');
+    expect(outcome(scene, 100)).toEqual([]);
+  });
+});
+
 describe('an address from the member table', () => {
   const [OWN, RELAY] = ['ws://b/peer', 'ws://relay/peer'];
 
