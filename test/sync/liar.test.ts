@@ -376,24 +376,31 @@ describe('messages about members', () => {
     scene.checkReplication();
   });
 
-  it('of a newcomer take at most half of the room in the table', () => {
+  it('of a newcomer fill at most half of the table, however many they are', () => {
     const scene = new Scene();
+    const { table: known } = scene.victim.replicator.membership;
     scene.receive(hello(), table(...Array.from({ length: 600 }, (_, i) => row({ node: `n${i}` }))));
-    expect(scene.victim.replicator.membership.table.size).toBe(3);
+    expect(known.size).toBe(3);
+    for (const count of [509, 256, 128, 64, 32, 16, 8, 4, 2, 1, 1])
+      scene.receive(undefined, table(...Array.from({ length: count }, (_, i) => row({ node: `${count} ${i}` }))));
+    expect(known.size).toBe(512);
+    // Further nodes can still join. The other members accept their rows from a peer that is no newcomer any more.
+    const { lab, victim, honest } = scene;
+    lab.link(lab.start('late'), victim);
+    lab.run(200);
+    expect([known.get('late')?.state, honest.replicator.membership.table.size]).toEqual(['alive', 513]);
   });
 
   it('that fill the tables of two members with different nodes, and do not end their link', () => {
-    const scene = new Scene();
+    const scene = new Scene({ newcomerMs: 0 });
     const { lab, victim, honest } = scene;
     for (const node of [victim, honest]) {
       connect(lab, node, LINK);
-      // Each message takes less than half of the room that is left.
-      for (const count of [500, 200]) {
-        const rows = Array.from({ length: count }, (_, i) => row({ node: `${node.store.replica.node} ${count} ${i}` }));
-        node.replicator.receive(LINK, table(...rows), lab.now);
-      }
+      const rows = Array.from({ length: 700 }, (_, i) => row({ node: `${node.store.replica.node} ${i}` }));
+      node.replicator.receive(LINK, table(...rows), lab.now);
     }
     lab.run(200);
+    expect([victim, honest].map(({ replicator }) => replicator.membership.table.room)).toEqual([0, 0]);
     expect([...victim.closed, ...honest.closed]).toEqual([]);
     scene.checkReplication();
   });

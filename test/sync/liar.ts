@@ -1,6 +1,7 @@
 /** A peer that sends false messages to a node, which is also linked to an honest peer. */
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { type MemberRow, statementOf } from '../../src/sync/membership/member-table.js';
+import type { ReplicatorOptions } from '../../src/sync/options.js';
 import { type Identity, proofText } from '../../src/sync/wire/identity.js';
 import * as wire from '../../src/sync/wire/message.js';
 import {
@@ -169,11 +170,13 @@ export function connect(lab: Lab, { replicator }: LabNode, link: number, said: U
 
 export class Scene {
   readonly lab = new Lab();
-  readonly victim: LabNode = this.lab.start('victim');
-  readonly honest: LabNode = this.lab.start('honest');
+  readonly victim: LabNode;
+  readonly honest: LabNode;
   #written = 0;
 
-  constructor() {
+  constructor(options: Partial<ReplicatorOptions> = {}) {
+    this.victim = this.lab.start('victim', options);
+    this.honest = this.lab.start('honest', options);
     const { lab, victim, honest } = this;
     lab.link(honest, victim);
     victim.store.increment('calls', 5);

@@ -23,7 +23,7 @@
  * No peer is trusted with more than it can know:
  *   - a row is accepted if its node has signed it, and each peer proves that it owns its key (admission.ts);
  *   - a running process keeps its name (name-ownership.ts);
- *   - one message of a newcomer takes about half of the room in the table at most, and a full table ends no link;
+ *   - the nodes that newcomers report fill half of the table at most, and a full table ends no link;
  *   - only an operator can evict a node, except a temporary one that stays down (evictions.ts);
  *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to
  *     this process (rejection.ts).
@@ -292,14 +292,14 @@ export class Membership {
   }
 
   /**
-   * Whether the rows of unknown nodes in a message may enter the table. Those of a newcomer may take half of its room.
+   * Whether the rows of unknown nodes in a message may enter the table. Those of a newcomer may fill its first half.
    * Errors: TOO_MANY_MEMBERS if they do not even fit into the peer's table, beside its own row.
    */
   #mayIntroduce({ member }: Link, rows: readonly MemberRow[], now: number): boolean {
     const count = rows.filter(({ node }) => this.table.get(node) === undefined).length;
     if (count >= MAX_MEMBERS) throw new MerganserError('TOO_MANY_MEMBERS', `the peer names ${count} unknown nodes`);
     const isEstablished = member !== undefined && !isNewcomer(member, now, this.#options.newcomerMs);
-    return isEstablished || count <= 1 + this.table.room / 2;
+    return isEstablished || this.table.size + count <= MAX_MEMBERS / 2;
   }
 
   /** Processes the reason for which a peer closes the link. */

@@ -31,7 +31,7 @@
  * follows after `downAfterMs`.
  */
 import { type ErrorCode, MerganserError } from '../../base/error.js';
-import { MAX_START_AHEAD_MS } from '../../base/limits.js';
+import { MAX_MEMBERS, MAX_START_AHEAD_MS } from '../../base/limits.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import type { Goodbye } from '../wire/message.js';
@@ -51,7 +51,12 @@ import { isLinked, type Member } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
 
+/** The most rows with a start time in the future. They stay in the table even after an eviction (forgetting.ts). */
+const MAX_FUTURE_ROWS = MAX_MEMBERS / 4;
+
 export interface NameOwnershipOptions {
+  /** The largest accepted difference between the clocks of two nodes. */
+  readonly maxSkewMs: number;
   readonly downAfterMs: number;
   readonly heartbeatMs: number;
   /** Wall clock, milliseconds since 1970. */
@@ -142,6 +147,7 @@ export class NameOwnership {
     const { gossip, members } = this.#parts;
     // A start time in the far future would leave no later incarnation for the rightful owner of the name.
     if (incarnation > this.#options.wall() + MAX_START_AHEAD_MS) return false;
+    if (this.#exceedsFutureRows(row, known)) return false;
 
     // The first process with this name.
     if (known === undefined) return true;
@@ -178,6 +184,14 @@ export class NameOwnership {
 
   get #own(): MemberRow {
     return this.#parts.ownRow.current;
+  }
+
+  /** Whether the table would have more than MAX_FUTURE_ROWS if `row` replaced `known`. */
+  #exceedsFutureRows(row: MemberRow, known: MemberRow | undefined): boolean {
+    const latestNow = this.#options.wall() + this.#options.maxSkewMs;
+    const isFuture = ({ incarnation }: MemberRow): boolean => incarnation > latestNow;
+    const addsOne = isFuture(row) && (known === undefined || !isFuture(known));
+    return addsOne && [...this.#parts.table.all()].filter(isFuture).length >= MAX_FUTURE_ROWS;
   }
 
   /** Refuses a process that has left or was evicted. Errors: STALE_INCARNATION, EVICTED. */

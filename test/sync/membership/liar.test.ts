@@ -116,6 +116,23 @@ describe('a connection', () => {
   });
 });
 
+describe('invented nodes', () => {
+  it('that start in the future leave room in the table once they have ended', () => {
+    const scene = new Scene({ newcomerMs: 0 });
+    const { lab, victim } = scene;
+    const invented = (change: Partial<MemberRow>): Uint8Array =>
+      table(...Array.from({ length: 1021 }, (_, i) => row({ node: `x${i}`, announced: 'closed', ...change })));
+    // The second message moves the start of nodes that are already known.
+    scene.receive(hello(), invented({}), invented({ incarnation: 2 * EPOCH_MS }));
+    victim.replicator.membership.evict('liar', true, lab.now);
+    lab.run(500);
+    const late = lab.start('late', { incarnation: EPOCH_MS + lab.now, joining: true });
+    lab.link(late, victim);
+    lab.run(500);
+    expect(late.store.register('mood').get()).toBe('good');
+  });
+});
+
 // Names have no owners, so a starting node cannot tell a false row from that of a restarted node.
 describe('a false row that reaches a starting node before the true one', () => {
   function misled(change: Partial<MemberRow>): { scene: Scene; starting: LabNode } {
