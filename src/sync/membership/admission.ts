@@ -4,22 +4,26 @@
  * that HELLO names. A node sends its PROOF only when the peer may take part, which can take a moment if an earlier
  * process of the same node may still run (`NameOwnership.decideConnection`).
  *
- * Example: `eu-1` connects to `us-1`.
+ * Example: `eu-1` dials `us-1`.
  *
  *   eu-1                                          us-1
  *   HELLO, with the challenge x          →
  *                                        ←        HELLO, with the challenge y
- *   PROOF: y, signed with its key        →
  *                                        ←        PROOF: x, signed with its key
+ *   PROOF: y, signed with its key        →
+ *   admits `us-1`                                 admits `eu-1`
  *
- * A node that has dialled an address from the member table sends its PROOF last: the row in the peer's PROOF must first
- * show that the address belongs to the peer (`#checkAddress`).
+ * The node that has dialled sends its PROOF last, because the row in the peer's PROOF must first show that an address
+ * from the member table belongs to the peer (`#checkAddress`). Links to seeds follow the same order: if a node dials a
+ * peer twice, each side keeps the link that it admits last, and that must be the same one. The dialled node never waits
+ * for the peer's PROOF before it sends its own, so the two cannot wait for each other.
  *
  * The replicator calls these methods:
  *
  *   a link opens               `open` sends HELLO
- *   the peer's HELLO arrives   `receive` checks cluster, clock, certificate and membership, and tries to send PROOF
- *   the peer's PROOF arrives   `receive` verifies the signature
+ *   the peer's HELLO arrives   `receive` checks cluster, clock, certificate and membership. The dialled node tries to
+ *                              send PROOF
+ *   the peer's PROOF arrives   `receive` checks signature and address. The node that has dialled tries to send PROOF
  *   a tick before admission    `proveIdentity` tries again to send PROOF
  *
  * The call that completes both proofs admits the peer (`#admitIfBothProved`). It returns the peer's version vector,
@@ -106,8 +110,7 @@ export class Admission {
       const row = this.#checkProof(link, handshake.challenge, hello, readProof(r));
       this.#checkAddress(link, row);
       handshake.row = row;
-      const provesLast = link.memberAddress !== undefined && !handshake.hasProved;
-      return provesLast ? this.proveIdentity(link, now) : this.#admitIfBothProved(link, now);
+      return link.dialled ? this.proveIdentity(link, now) : this.#admitIfBothProved(link, now);
     }
     // Besides PROOF, the peer may only repeat its HELLO.
     if (kind !== wire.HELLO) throw new MerganserError('MALFORMED_MESSAGE', 'the second message is not a PROOF');
@@ -116,8 +119,8 @@ export class Admission {
   }
 
   /**
-   * Sends PROOF if the peer may take part. While that is undecided, does nothing, and must be called again later.
-   * Returns and throws like `receive`.
+   * Sends PROOF if the peer may take part and, on a link that this node has dialled, the peer's PROOF has passed its
+   * checks. Until then, sends nothing, and must be called again later. Returns and throws like `receive`.
    */
   proveIdentity(link: Link, now: number): VersionVector | undefined {
     const handshake = this.#handshakes.of(link);
@@ -127,9 +130,10 @@ export class Admission {
     ownIncarnation.checkMayLink(hello);
     // Can change the incarnation of this process, which closes all its links.
     ownIncarnation.renumberIfSuperseded(link, hello, now);
+    // Asked before the peer's PROOF arrives, so that the waits of both sides for earlier processes overlap.
     const mayTakePart = nameOwnership.decideConnection(link, hello, now) === 'admit';
-    const isAddressUnchecked = link.memberAddress !== undefined && handshake.row === undefined;
-    if (!mayTakePart || isAddressUnchecked) return undefined;
+    const awaitsProof = link.dialled && handshake.row === undefined;
+    if (!mayTakePart || awaitsProof) return undefined;
     const signature = this.#options.identity.sign(proofText(hello.challenge, hello.key, link.dialled));
     this.#links.send(link, writeProof({ signature, row: this.#membership.own }));
     handshake.hasProved = true;
@@ -210,8 +214,8 @@ export class Admission {
   }
 
   /**
-   * Completes the handshake once both sides have sent PROOF, in either order. Returns the peer's version vector then,
-   * unless the link is closed because another link to the same peer stays.
+   * Completes the handshake once both sides have sent PROOF. Returns the peer's version vector then, unless the link
+   * is closed because another link to the same peer stays.
    */
   #admitIfBothProved(link: Link, now: number): VersionVector | undefined {
     const { hello, row, hasProved } = this.#handshakes.of(link);

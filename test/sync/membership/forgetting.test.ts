@@ -34,7 +34,8 @@ class Cluster {
   join(name: string, incarnation = ++this.#started): LabNode {
     const node = this.lab.start(name, { ...this.#options, incarnation });
     this.lab.link(node, this.a);
-    this.lab.run(20);
+    // The handshake takes three rounds.
+    this.lab.run(30);
     return node;
   }
 

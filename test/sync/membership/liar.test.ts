@@ -188,10 +188,11 @@ describe('an address from the member table', () => {
   it('links no two members if a third one relays their handshake there', () => {
     const { lab, a, b } = apart();
     lab.link(a, b, false, RELAY);
-    // Two rounds suffice for a handshake. A refusal does not reach `b` within them.
-    lab.deliver();
-    lab.deliver();
-    expect(linksOf(a, b)).toEqual([0, 0]);
+    // A handshake would admit `b` at `a` in the second round, and `a` at `b` in the third.
+    for (let round = 0; round < 3; round++) {
+      lab.deliver();
+      expect(linksOf(a, b)).toEqual([0, 0]);
+    }
     lab.run(100);
     expect(a.closed).toMatchObject([{ code: 'NOT_A_MEMBER' }]);
   });
@@ -226,6 +227,23 @@ describe('an address from the member table', () => {
   it('links a seed at an address that it does not advertise', () => {
     const { lab, a, b } = apart();
     lab.link(a, b, true, RELAY);
+    lab.run(100);
+    expect(linksOf(a, b)).toEqual([1, 1]);
+  });
+
+  it.each([
+    ['member', 0],
+    ['member', 1],
+    ['member', 2],
+    ['seed', 0],
+    ['seed', 1],
+    ['seed', 2],
+  ])('and a seed address of the same node leave one link (the %s link opens first, by %i rounds)', (first, rounds) => {
+    const { lab, a, b } = apart();
+    const dial = (isSeed: boolean): unknown => lab.link(a, b, isSeed, isSeed ? 'ws://service/peer' : OWN);
+    dial(first === 'seed');
+    for (let round = 0; round < rounds; round++) lab.deliver();
+    dial(first !== 'seed');
     lab.run(100);
     expect(linksOf(a, b)).toEqual([1, 1]);
   });

@@ -301,6 +301,23 @@ describe('an evicted node', () => {
 });
 
 describe('a second process of a node', () => {
+  it('links with that of another node after one wait, if each knows the earlier process of the other', () => {
+    const lab = new Lab();
+    const [earlierA, earlierB] = [lab.start('a'), lab.start('b')];
+    const [a, b] = [lab.start('a', { incarnation: 2 }), lab.start('b', { incarnation: 2 })];
+    lab.link(a, earlierB);
+    lab.link(b, earlierA);
+    lab.run(100);
+    lab.kill(earlierA);
+    lab.kill(earlierB);
+    lab.link(a, b);
+    const known = (): unknown => [row(a, 'b')?.incarnation, row(b, 'a')?.incarnation];
+    lab.run(1000);
+    expect(known()).toEqual([1, 1]);
+    lab.run(1000);
+    expect(known()).toEqual([2, 2]);
+  });
+
   it('is refused while the first one runs, and accepts no writes', () => {
     const { lab, a, b } = pair();
     a.store.increment('calls');
