@@ -84,14 +84,15 @@ export function adminApp(source: AdminSource): Hono {
     by: 'object?',
   });
   app.post('/evict', evictFields, async (c) => {
-    const { force, incarnation, key = '', by, ...fields } = await readJsonBody(c);
+    const { force, incarnation, key, by, ...fields } = await readJsonBody(c);
     const node = fields['node'] as string;
-    if (typeof incarnation === 'number' && isProcess(by)) {
-      // Nodes repeat an order that is not carried out, so only one that changes something is logged.
-      if (!source.carryOutEviction({ node, incarnation, key: key as string, by })) omitFromAudit(c);
-      return c.json({ node, incarnation });
-    }
-    return answerWithProblems(() => c.json(source.evict(node, force === true)));
+    const isForwarded = incarnation !== undefined || key !== undefined || by !== undefined;
+    if (!isForwarded) return answerWithProblems(() => c.json(source.evict(node, force === true)));
+    if (typeof incarnation !== 'number' || typeof key !== 'string' || !isProcess(by))
+      return problem('BAD_ARGUMENT', 400, 'a forwarded eviction needs incarnation, key, by.node and by.incarnation');
+    // Nodes repeat an order that is not carried out, so only one that changes something is logged.
+    if (!source.carryOutEviction({ node, incarnation, key, by })) omitFromAudit(c);
+    return c.json({ node, incarnation });
   });
   app.post('/verify', withFields({ repair: 'boolean?' }), async (c) => {
     const { repair } = await readJsonBody(c);

@@ -58,6 +58,15 @@ it('names the member in an eviction that another node has passed on', async () =
   await vi.waitFor(() => expect(lines()).toMatchObject([{ audit: 'evict', subject: 'us' }]));
 });
 
+it('logs the refusal of a forwarded eviction that lacks a field', async () => {
+  const { log, lines } = auditLog();
+  const node = await aNode({ log });
+  const order = { node: 'us', incarnation: 1, key: 'k', by: { node: 'eu', incarnation: 1 } };
+  const gaps = [{ key: undefined }, { incarnation: undefined }, { by: undefined }, { by: {} }];
+  for (const gap of gaps) await send(node, '/v1/admin/evict', undefined, { ...order, ...gap });
+  expect(lines()).toMatchObject(gaps.map(() => ({ audit: 'evict', subject: 'us', code: 'BAD_ARGUMENT' })));
+});
+
 it('does not log a path that names no action', async () => {
   const { log, lines } = auditLog();
   const node = await aClosedNode({ log });
