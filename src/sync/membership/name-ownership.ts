@@ -42,6 +42,7 @@ import type { Gossip } from './gossip.js';
 import {
   compareRows,
   hasLeftOrWasEvicted,
+  type IncarnationId,
   isEnding,
   isSameProcess,
   type MemberRow,
@@ -51,7 +52,10 @@ import { isLinked, type Member } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
 
-/** The most rows with a start time in the future. They stay in the table even after an eviction (forgetting.ts). */
+/**
+ * The most rows with a start time more than `maxSkewMs` ahead. Even an evicted one stays in the table until its start
+ * time has passed (forgetting.ts).
+ */
 const MAX_FUTURE_ROWS = MAX_MEMBERS / 4;
 
 export interface NameOwnershipOptions {
@@ -88,12 +92,13 @@ export class NameOwnership {
   /**
    * Decides whether a peer may take part. If an earlier process of its node may still run, requests a sign of life from
    * the earlier process and returns 'wait'; the caller must then call again later. Errors, which refuse the peer:
-   * DUPLICATE_NODE, STALE_INCARNATION, EVICTED.
+   * DUPLICATE_NODE, STALE_INCARNATION, EVICTED, CLOCK_SKEW.
    */
   decideConnection(link: Link, hello: Hello, now: number): 'admit' | 'wait' {
     const { node, incarnation } = hello;
     const known = this.#parts.table.get(node);
     this.refuseForgotten(hello, known);
+    if (this.#exceedsFutureRows(hello, known)) this.#refuseFuture(hello);
     // The first process with this name.
     if (known === undefined) return 'admit';
     // The known process connects again.
@@ -186,12 +191,19 @@ export class NameOwnership {
     return this.#parts.ownRow.current;
   }
 
-  /** Whether the table would have more than MAX_FUTURE_ROWS if `row` replaced `known`. */
-  #exceedsFutureRows(row: MemberRow, known: MemberRow | undefined): boolean {
+  /** Whether the table would have more than MAX_FUTURE_ROWS if the row of `process` replaced `known`. */
+  #exceedsFutureRows(process: IncarnationId, known: MemberRow | undefined): boolean {
     const latestNow = this.#options.wall() + this.#options.maxSkewMs;
-    const isFuture = ({ incarnation }: MemberRow): boolean => incarnation > latestNow;
-    const addsOne = isFuture(row) && (known === undefined || !isFuture(known));
+    const isFuture = ({ incarnation }: IncarnationId): boolean => incarnation > latestNow;
+    const addsOne = isFuture(process) && (known === undefined || !isFuture(known));
     return addsOne && [...this.#parts.table.all()].filter(isFuture).length >= MAX_FUTURE_ROWS;
+  }
+
+  /** Refuses a process whose row would exceed MAX_FUTURE_ROWS. Errors: CLOCK_SKEW. */
+  #refuseFuture({ node, incarnation }: IncarnationId): never {
+    const seconds = Math.round((incarnation - this.#options.wall()) / 1000);
+    const limit = `${this.#own.node} already knows ${MAX_FUTURE_ROWS} such nodes, which is the limit`;
+    throw new MerganserError('CLOCK_SKEW', `the start time of ${node} lies ${seconds} s in the future, and ${limit}`);
   }
 
   /** Refuses a process that has left or was evicted. Errors: STALE_INCARNATION, EVICTED. */

@@ -131,6 +131,20 @@ describe('invented nodes', () => {
     lab.run(500);
     expect(late.store.register('mood').get()).toBe('good');
   });
+
+  it.each(['dials', 'is dialled'])('that start in the future cause CLOCK_SKEW for a further one that %s', (role) => {
+    const scene = new Scene();
+    const { lab, victim } = scene;
+    const rows = Array.from({ length: 256 }, (_, i) => row({ node: `x${i}`, incarnation: 2 * EPOCH_MS }));
+    scene.receive(hello(), table(...rows));
+    const ahead = lab.start('ahead', { incarnation: EPOCH_MS + lab.now + 60_000 });
+    if (role === 'dials') lab.link(ahead, victim);
+    else lab.link(victim, ahead);
+    lab.run(100);
+    expect(victim.closed).toMatchObject([
+      { code: 'CLOCK_SKEW', message: expect.stringContaining('the start time of ahead lies 60 s in the future') },
+    ]);
+  });
 });
 
 // Names have no owners, so a starting node cannot tell a false row from that of a restarted node.
