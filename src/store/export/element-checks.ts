@@ -9,8 +9,11 @@
 import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
+import { toStorable } from '../../base/value.js';
+import { entryBytes } from '../../crdt/log-codec.js';
 import { FIRST_ID, isAfter } from '../../crdt/stream-id.js';
 import { checkId, laterOf } from '../handles/stream-cells.js';
+import { fromJson } from './json-value.js';
 import type { ElementCheck } from './key-format.js';
 
 /** Errors of the check: BAD_ARGUMENT unless the identifiers of a stream's entries ascend. */
@@ -62,6 +65,18 @@ function addTo(sums: Map<unknown, number>, name: unknown, n: unknown): void {
   if (!Number.isSafeInteger(sum))
     throw new MerganserError('COUNTER_OVERFLOW', `the sum for ${describeValue(name)} would leave the safe integers`);
   sums.set(name, sum);
+}
+
+/** Errors of the check: VALUE_TOO_LARGE if the first `cap` entries of a log exceed the size limit of a key together. */
+export function withinSize(key: string, cap: number, maxBytes: number): ElementCheck {
+  let [entries, bytes] = [0, 0];
+  return (element) => {
+    if (!Array.isArray(element) || ++entries > cap) return;
+    bytes += entryBytes(toStorable(fromJson(element[1])));
+    if (bytes <= maxBytes) return;
+    const problem = `${describeValue(key)} would exceed ${Math.round(maxBytes / 1e6)} MB`;
+    throw new MerganserError('VALUE_TOO_LARGE', `${problem}; use several logs or a stream`);
+  };
 }
 
 /**

@@ -52,7 +52,7 @@ import type { Top } from '../handles/top.js';
 import { addEstimate, type Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
 import { scaleName } from '../scale-conflicts.js';
-import { ascendingIds, compatibleFields, safeBuckets, withinCap } from './element-checks.js';
+import { ascendingIds, compatibleFields, safeBuckets, withinCap, withinSize } from './element-checks.js';
 import { bytesIn, fromJson, toLazyJson } from './json-value.js';
 import { type ElementFormat, type KeyFormat, listOf, pairsIn } from './key-format.js';
 import { sortedNames } from './sorted-names.js';
@@ -212,7 +212,15 @@ export const logFormat: KeyFormat<Log> = {
   optionsFor: ({ cap }) => ({ cap }),
   elements: {
     ...LIST,
-    newCheck: ({ key, cap }, _, access) => (cap === undefined ? withinCap(key, storedCap(access, key)) : undefined),
+    newCheck({ key, cap }, isReplacement, access) {
+      const checkCount = cap === undefined ? withinCap(key, storedCap(access, key)) : undefined;
+      if (!isReplacement) return checkCount;
+      const checkSize = withinSize(key, cap ?? Number.POSITIVE_INFINITY, access.replica.maxCellBytes);
+      return (element) => {
+        checkCount?.(element);
+        checkSize(element);
+      };
+    },
   },
   read(log, access) {
     const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;

@@ -6,11 +6,12 @@
  *                     `abandon` removes the key
  *   an existing key   the objects are checked and kept in memory. The last one replaces the key. Until then, other
  *                     nodes and the disk have the old content. If a write fails after all, the old content is written
- *                     again, without the writes that others have made to the key meanwhile
+ *                     again
  *
- * Invariant: each key is created completely or not at all. If the process ends while a new key grows, a part of it
- * remains. So the key is marked as incomplete from its first write to its last, and a later import writes a marked key
- * anew. A key is marked as well if both its replacement and its old content fail.
+ * Invariant: each key is created completely, or not at all, or is marked as incomplete. A later import writes a marked
+ * key anew. A new key is marked from its first write to its last, because the process may end in between. After a
+ * failure, a marked part remains if others have written to the new content, because its removal would take their
+ * writes with it. It also remains if both a replacement and the old content fail.
  */
 import { asMerganserError, MerganserError } from '../../base/error.js';
 import { describeValue } from '../../base/argument.js';
@@ -24,6 +25,7 @@ import { checkCapacity } from '../capacity.js';
 import { dataTypeOf } from '../data-type.js';
 import { isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
 import { ContainerHandle } from '../handles/container.js';
+import { OtherWrites, type WatchedStore } from './other-writes.js';
 import {
   checkSetting,
   isImportable,
@@ -35,7 +37,6 @@ import {
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { PlainKey } from './key-format.js';
 import { scaleName } from '../scale-conflicts.js';
-import type { Store } from '../store.js';
 
 /**
  * The outcome for a key: created, or left as it is because it exists, has expired, or has a type that cannot be
@@ -46,7 +47,7 @@ type Outcome = 'imported' | 'existing' | 'expired' | 'omitted';
 /** Number of keys by outcome. */
 export type ImportSummary = Readonly<Record<Outcome, number>>;
 
-interface StoreWithSteps extends Store {
+interface StoreWithSteps extends WatchedStore {
   deleteInSteps(key: string): Steps<void>;
   removeBeforeCreation(keys: readonly string[]): Steps<void> | undefined;
 }
@@ -66,8 +67,8 @@ export class KeyImport {
   #replacement: PlainKey[] | undefined;
   /** Checks that an object of the last key fits the earlier ones. */
   #checkPart: ReturnType<typeof newCheckOfParts> | undefined;
-  /** The new key that this import has written in part, and that `abandon` must remove. */
-  #incomplete: string | undefined;
+  /** Watches the new key that this import has written in part, and that `abandon` must remove. */
+  #incomplete: OtherWrites | undefined;
   /** The keys that this and other imports have written in part. */
   readonly #keysInImport: Set<string>;
 
@@ -112,13 +113,17 @@ export class KeyImport {
     throw new MerganserError('BAD_ARGUMENT', message);
   }
 
-  /** Removes a key of which only a part arrived. */
+  /** Removes a key of which only a part arrived, as long as no others write to it. */
   *abandon(): Steps<void> {
-    if (this.#incomplete === undefined) return;
+    const others = this.#incomplete;
+    if (others === undefined) return;
+    const deletion = this.#store.deleteInSteps(others.key);
     try {
-      yield* this.#store.deleteInSteps(this.#incomplete);
+      while (!others.exist() && others.watchAfter(() => deletion.next()).done !== true) yield;
     } finally {
-      this.#keysInImport.delete(this.#incomplete);
+      deletion.return();
+      others.end();
+      this.#keysInImport.delete(others.key);
     }
   }
 
@@ -202,11 +207,14 @@ export class KeyImport {
       const write = current.value;
       const next = writes.next();
       const isLast = next.done === true && more !== true;
-      this.#store.transaction(() => {
-        write();
-        if (isLast) this.#complete(plain);
-        else markIncomplete(this.#access, key);
-      });
+      const writePart = (): void =>
+        this.#store.transaction(() => {
+          write();
+          if (isLast) this.#complete(plain);
+          else markIncomplete(this.#access, key);
+        });
+      if (this.#incomplete === undefined) writePart();
+      else this.#incomplete.watchAfter(writePart);
       if (isLast) this.#noteComplete(key);
       else this.#noteIncomplete(key);
       if (dataTypeOf(type).format?.elements !== undefined) yield;
@@ -250,51 +258,66 @@ export class KeyImport {
       replica.replacements.delete(steps);
       this.#keysInImport.delete(last.key);
     }
-    if (errors.length > 1) throw failedRestoration(errors);
     if (errors.length > 0) throw errors[0];
   }
 
   /**
-   * Writes the old content again if the new one fails, because no check can foresee every error: a log can exceed the
-   * size limit of a key, and other writers continue. Adds errors to `errors` instead of throwing them.
+   * Writes the old content again if the new one fails. The checks cannot foresee every error, because other writers
+   * continue. Adds the error to `errors` instead of throwing it.
    */
   *#rewriteOrRestore(last: PlainKey, writes: readonly (() => void)[], errors: unknown[]): Steps<void> {
     const before = new SnapshotView(this.#access);
     before.pin();
+    const others = new OtherWrites(this.#store, last.key);
     let hasChanged = false;
     try {
-      for (const step of this.#rewrite(last, writes)) {
+      for (const step of this.#rewrite(last, writes, others)) {
         hasChanged = true;
         yield step;
       }
     } catch (error) {
-      errors.push(error);
-    }
-    try {
       // Without a pause, only the first transaction has run, and it was undone.
-      if (errors.length > 0 && hasChanged) yield* this.#restore(last.key, before);
-    } catch (error) {
-      errors.push(error);
+      errors.push(hasChanged ? yield* this.#restoreAfter(error, before, others) : error);
     } finally {
+      others.end();
       before.close();
     }
   }
 
-  /** Gives a key the content and expiry that it has in a snapshot. Marks the key if only a part of it results. */
-  *#restore(key: string, before: SnapshotView): Steps<void> {
+  /** Calls `#restore`. Returns the error of the replacement, which says so if the old content has not returned. */
+  *#restoreAfter(error: unknown, before: SnapshotView, others: OtherWrites): Steps<unknown> {
+    let cause = 'others have already written to the new content';
+    try {
+      if (yield* this.#restore(before, others)) return error;
+    } catch (ofOld) {
+      cause = `the old content could not be written again either (${asMerganserError(ofOld).code})`;
+    }
+    const { code, message } = asMerganserError(error);
+    return new MerganserError(code, `${message}; ${cause}, so the key is now incomplete or missing`);
+  }
+
+  /**
+   * Gives a key the content and expiry that it has in a snapshot. Returns false instead if others have written to its
+   * new content. Marks the key if only a part of a content results.
+   */
+  *#restore(before: SnapshotView, others: OtherWrites): Steps<boolean> {
     const { guard } = this.#access;
+    const { key } = others;
     let isComplete = false;
     try {
       const snapshot = yield* before.accessInSteps(key);
       const old = yield* listInSteps(readPlainKey(snapshot, key));
       const last = old.at(-1);
-      if (last === undefined || !isImportable(last.type)) yield* this.#delete(key);
-      else {
-        yield* this.#rewrite(last, this.#writesOf(old));
+      if (others.exist()) return false;
+      // Without a pause, in which others could write to the rest.
+      finish(this.#delete(key));
+      if (last !== undefined && isImportable(last.type)) {
+        yield* this.#rewrite(last, this.#writesOf(old), others);
         // The key was created anew, so it may have got the default expiry.
         if (last.expireAt === undefined) guard.withReservedMemory(() => this.#store.persist(key));
       }
       isComplete = !isIncomplete(snapshot, key);
+      return true;
     } finally {
       const type = this.#store.type(key);
       const hasParts = type !== undefined && dataTypeOf(type).format?.elements !== undefined;
@@ -302,11 +325,11 @@ export class KeyImport {
     }
   }
 
-  *#rewrite(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
+  *#rewrite(last: PlainKey, writes: readonly (() => void)[], others: OtherWrites): Steps<void> {
     if (this.#isLarge(last.key)) yield* this.#delete(last.key);
     for (let i = 0; i < writes.length; i++) {
       if (i > 0) yield;
-      this.#access.guard.withReservedMemory(() => this.#writePart(last, writes, i));
+      others.watchAfter(() => this.#access.guard.withReservedMemory(() => this.#writePart(last, writes, i)));
     }
   }
 
@@ -338,11 +361,14 @@ export class KeyImport {
   }
 
   #noteIncomplete(key: string): void {
-    this.#incomplete = key;
+    if (this.#incomplete !== undefined) return;
+    this.#incomplete = new OtherWrites(this.#store, key);
+    this.#incomplete.watch();
     this.#keysInImport.add(key);
   }
 
   #noteComplete(key: string): void {
+    this.#incomplete?.end();
     this.#incomplete = undefined;
     this.#keysInImport.delete(key);
   }
@@ -365,11 +391,4 @@ export class KeyImport {
     const handle: unknown = type === undefined || !isImportable(type) ? undefined : this.#store.open(type, key);
     return handle instanceof ContainerHandle && handle.size() > MAX_TRANSACTION_WRITES;
   }
-}
-
-/** The error for a replacement after which the old content has failed as well. */
-function failedRestoration([ofNew, ofOld]: readonly unknown[]): MerganserError {
-  const { code, message } = asMerganserError(ofNew);
-  const cause = `the old content could not be written again either (${asMerganserError(ofOld).code})`;
-  return new MerganserError(code, `${message}; ${cause}, so the key is now incomplete or missing`);
 }

@@ -347,11 +347,20 @@ it('a replacement succeeds although clients and other regions write the old key 
   expect([db.sorted('k').size(), db.conflicts.size]).toEqual([1200, 0]);
 });
 
-/** Begins to replace the key `k` with a log. Each part of the log fits, but not all of them. */
-function failingReplacement(db: Engine): Steps<void> {
-  db.replica.maxCellBytes = 200_000;
-  const value = Array.from({ length: 3000 }, () => [NOW, 'x'.repeat(100)]);
-  return db.importKeys(true, false).add({ key: 'k', type: 'log', cap: 5000, value });
+/** Each part of this log has less than 200 kB, but all together have more. */
+const LARGE_LOG = {
+  key: 'k',
+  type: 'log',
+  cap: 5000,
+  value: Array.from({ length: 3000 }, () => [NOW, 'x'.repeat(100)]),
+};
+
+/** Replaces the key `k` with a log that fails halfway, because the size limit falls after the checks. */
+function* failingReplacement(db: Engine): Steps<void> {
+  for (const step of db.importKeys(true, false).add(LARGE_LOG)) {
+    if (db.replica.replacements.size > 0) db.replica.maxCellBytes = 200_000;
+    yield step;
+  }
 }
 
 /** Does what a node does when its memory is full. */
@@ -390,6 +399,54 @@ it.each<[string, (db: Engine) => void]>([
   expect(() => finish(failingReplacement(db))).toThrow(TOO_LARGE);
   expect(await exported(db)).toBe(before);
 });
+
+it('a log that is too large is refused before it replaces a key, so the writes of others stay', () => {
+  const db = withLargeSet();
+  db.replica.maxCellBytes = 200_000;
+  let writes = 0;
+  expect(() => {
+    for (const _ of db.importKeys(true, false).add(LARGE_LOG))
+      if (db.type('k') === 'set') db.set('k').add(`new ${writes++}`);
+  }).toThrow(TOO_LARGE);
+  expect([writes > 0, db.set('k').size()]).toEqual([true, 1200 + writes]);
+});
+
+it('a replacement that fails after a client has written to the new content keeps that write', async () => {
+  const db = withLargeSet();
+  const steps = failingReplacement(db);
+  while (db.type('k') !== 'log') steps.next();
+  db.replica.maxCellBytes = Number.POSITIVE_INFINITY;
+  db.log('k').append('of a client', { at: NOW + 1 });
+  db.replica.maxCellBytes = 200_000;
+  expect(() => finish(steps)).toThrow('others have already written to the new content');
+  expect([db.log('k').last(1)[0]?.value, db.replica.changes.onChange]).toEqual(['of a client', undefined]);
+  expect(await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a"]}'), MERGE)).toMatchObject({ imported: 1 });
+});
+
+it.each(['between its parts', 'after its last part', 'during its removal'])(
+  'a new key that is given up keeps what another region writes to it %s',
+  (moment) => {
+    const [db, other] = [store(), store('b')];
+    const writeAt = (now: string): void => {
+      if (now !== moment) return;
+      replicate(db, other);
+      other.map('k').set('1100', 'of a client');
+      replicate(other, db);
+    };
+    const keys = db.importKeys(false, false);
+    const fields = Array.from({ length: 1200 }, (_, i) => [`${i}`, { register: i }]);
+    finish(keys.add({ key: 'k', type: 'map', value: Object.fromEntries(fields), more: true }));
+    writeAt('between its parts');
+    finish(keys.add({ key: 'k', type: 'map', value: { last: { register: 1 } }, more: true }));
+    writeAt('after its last part');
+    const removal = keys.abandon();
+    removal.next();
+    writeAt('during its removal');
+    finish(removal);
+    expect(db.map('k').get('1100')).toBe('of a client');
+    expect([db.replica.keysInImport.size, db.replica.changes.onChange]).toEqual([0, undefined]);
+  },
+);
 
 it('an incomplete key is still incomplete after a failed replacement', async () => {
   const part = JSON.stringify({ key: 'k', type: 'set', value: ['a'], more: true });
