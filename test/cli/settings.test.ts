@@ -98,6 +98,12 @@ describe('a setting', () => {
       expect(refusal({ ttl: [wrong] })).toMatch(`BAD_CONFIG --ttl: "${wrong}" is not the beginning of keys`);
   });
 
+  it('for a beginning of keys can contain commas', () => {
+    const cache = ['geo:52,13:', 'ou=sales,dc=example', 'a,b', 'row:,'];
+    expect(nodeOptions({ cache }).cache).toEqual(cache);
+    expect(nodeOptions({ ttl: ['geo:52,13:=1s'] }).ttl).toEqual({ 'geo:52,13:': 1000 });
+  });
+
   it.each([
     ['ttl', 'session:*=30m', 'not a pattern'],
     ['ttl', 'a:=1m,b:=2m', 'repeat the option'],

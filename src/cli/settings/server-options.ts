@@ -35,6 +35,9 @@ import { allowedOrigin } from '../../node/http/origins.js';
 import type { NodeOptions } from '../../node/node-options.js';
 import { FSYNC_POLICIES } from '../../node/storage/fsync-policy.js';
 
+/** Several beginnings of keys, such as `cache:,answer/`. Other commas can be a part of one, as in `geo:52,13:`. */
+const LIST_OF_PREFIXES = /^(?:[^,]+[:/],)+[^,]+[:/]$/;
+
 /** The options of the node, and two of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
   readonly listen?: ListenAddress;
@@ -263,7 +266,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'keys that begin like this are a cache: the node may evict their values when its memory is short',
     details: 'See [caches.md](caches.md)',
     withoutValue: 'no values are evicted',
-    read: (prefixes) => ({ cache: prefixes.map((prefix) => checkPrefix(oneValue(prefix, /.,./))) }),
+    read: (prefixes) => ({ cache: prefixes.map((prefix) => checkPrefix(oneValue(prefix, LIST_OF_PREFIXES))) }),
   },
   {
     name: 'allow-origin',
@@ -409,9 +412,9 @@ function bytes(text: string, expected: string): number {
   return Number(match.groups?.amount) * factor;
 }
 
-/** Refuses a list with commas, which only a variable can contain. @param separator matches where a value ends */
-function oneValue(text: string, separator: RegExp): string {
-  if (!separator.test(text)) return text;
+/** Refuses a list with commas, which only a variable can contain. @param list matches a text with several values */
+function oneValue(text: string, list: RegExp): string {
+  if (!list.test(text)) return text;
   throw wrong(text, 'one value; repeat the option for each, or write an array in merganser.toml');
 }
 
