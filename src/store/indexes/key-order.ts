@@ -7,6 +7,7 @@
  * Cost: 20 bytes per key (order-tree.ts), and a few microseconds per key that was created or deleted since the last
  * listing.
  */
+import { DATABASES, markOf } from '../../base/databases.js';
 import { utf8, isWellFormed } from '../../base/text.js';
 import type { Steps } from '../../base/steps.js';
 import { type Cells, CHILD, INTERNAL, LIVE } from '../cells.js';
@@ -90,6 +91,23 @@ export class KeyOrder {
       from = to;
     }
     return found;
+  }
+
+  /**
+   * A key of a Redis database; undefined if it has none.
+   * @param fraction in [0, 1): its position among the keys of that database
+   */
+  *keyAt(database: number, fraction: number): Steps<string | undefined> {
+    yield* this.#update();
+    const order = this.#trees.treeOf(this.#kind.tree);
+    if (order === undefined) return undefined;
+    const startOf = (other: number): number => order.countNamesBefore(utf8(markOf(other)), false);
+    // The keys of database 0 have no mark, so they lie before and after those of all others.
+    const [from, to] = database === 0 ? [startOf(1), startOf(DATABASES)] : [startOf(database), startOf(database + 1)];
+    const count = database === 0 ? order.size - (to - from) : to - from;
+    const offset = Math.floor(fraction * count);
+    const rank = database === 0 ? offset + (offset < from ? 0 : to - from) : from + offset;
+    return count === 0 ? undefined : this.#cells.name(order.copy(rank, rank + 1).cells[0] as number);
   }
 
   /**

@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { markOf } from '../../../src/base/databases.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { Cells } from '../../../src/store/cells.js';
@@ -173,6 +173,30 @@ it('the cursor of SCAN reveals no hash of a key that the pattern omits', async (
   for (let i = 0; i < 100; i++) store.increment(i < 5 ? `mine${i}` : `secret${i}`);
   const [cursor, [name]] = (await client.call('SCAN', '0', 'MATCH', 'mine*', 'COUNT', '1')) as [string, [string]];
   expect(Number(cursor)).toBe((new Cells().hashOfKey(name) >>> 0) + 1);
+});
+
+it('RANDOMKEY, and SCAN of an empty database, visit no tombstones', async () => {
+  const { store, client } = await aNodeWithClient();
+  const keys = ['a', `${markOf(1)}b`, `${markOf(1)}c`, `${markOf(15)}d`, '\u{10FFFD}'];
+  for (const key of keys) store.increment(key);
+  // The tombstones of gauges stay, as all do while a region is down.
+  for (let i = 0; i < 3000; i++) {
+    store.gauge(`${i}`).set(1);
+    store.delete(`${i}`);
+  }
+  const hashRange = vi.spyOn(Cells.prototype, 'hashRange');
+  onTestFinished(() => hashRange.mockRestore());
+  const drawnIn = async (database: number): Promise<Set<Reply>> => {
+    await client.call('SELECT', `${database}`);
+    const drawn = new Set<Reply>();
+    for (let i = 0; i < 40; i++) drawn.add(await client.call('RANDOMKEY'));
+    return drawn;
+  };
+  expect(await drawnIn(0)).toEqual(new Set(['a', '\u{10FFFD}']));
+  expect(await drawnIn(1)).toEqual(new Set(['b', 'c']));
+  expect(await drawnIn(15)).toEqual(new Set(['d']));
+  expect(await drawnIn(2)).toEqual(new Set([null]));
+  expect([await client.call('SCAN', '0'), hashRange.mock.calls.length]).toEqual([['0', []], 0]);
 });
 
 const LIST = ['LRANGE', 'l', '0', '-1'];

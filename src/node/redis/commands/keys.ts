@@ -22,6 +22,10 @@ const REMOVAL = 'removes the content that has arrived in this region; concurrent
 const BY_KEYS: Splitting = { firstItem: 1, combine: 'sum', check: (_, part) => checkKeys(part) };
 /** RANDOMKEY chooses among this many consecutive keys. */
 const RANDOM_CANDIDATES = 32;
+/** With more cells per key, such as tombstones or elements, RANDOMKEY uses the sorted index, which is then small. */
+const MAX_CELLS_PER_KEY = 32;
+/** Scanning this many cells takes too little time to justify that index. */
+const FEW_CELLS = 2000;
 const ALL_DATABASES = Array.from({ length: DATABASES }, (_, i) => i);
 const NO_KEY = 'ERR no such key';
 
@@ -53,18 +57,15 @@ export const KEYS: Commands = {
       const isWanted = (cell: number): boolean =>
         isInDatabase(store, client, cell) &&
         (options.type === undefined || redisTypeOf(replica.type(cell).name) === options.type);
-      yield* replyPage(reply, yield* scanKeys(store, options, isWanted));
+      const isEmpty = keyCountOf(store, client) === 0;
+      yield* replyPage(reply, isEmpty ? { next: NO_CURSOR, names: [] } : yield* scanKeys(store, options, isWanted));
     },
   },
   randomkey: { arity: 1, effects: ['read'], run: randomKey },
   dbsize: {
     arity: 1,
     effects: ['read'],
-    run({ store, reply, client }) {
-      // Reading `size` first merges all pending data of other nodes, which `keyCounts` would not include yet.
-      const { size } = store;
-      reply.integer(size === 0 ? 0 : (store.replica.keyCounts.ofDatabase[client.database] as number));
-    },
+    run: ({ store, reply, client }) => reply.integer(keyCountOf(store, client)),
   },
   rename: {
     arity: 3,
@@ -129,8 +130,20 @@ export const KEYS: Commands = {
   },
 };
 
+/** The number of keys in the client's database. */
+function keyCountOf(store: Engine, { database }: Client): number {
+  // Reading `size` first merges all pending data of other nodes, which `keyCounts` would not include yet.
+  return store.size === 0 ? 0 : (store.replica.keyCounts.ofDatabase[database] as number);
+}
+
 /** Scans from a random position to the end for a page with keys. If there is none, scans again from the beginning. */
 function* randomKey({ store, reply, client }: Context): Steps<void> {
+  const { cells, keyCounts, keyOrder } = store.replica;
+  if (keyCountOf(store, client) === 0) return reply.null();
+  if (cells.end > FEW_CELLS + MAX_CELLS_PER_KEY * keyCounts.total) {
+    const name = yield* keyOrder.keyAt(client.database, Math.random());
+    return name === undefined ? reply.null() : reply.bulk(bytesOfName(name));
+  }
   const isWanted = (cell: number): boolean => isInDatabase(store, client, cell);
   for (let cursor of [Math.floor(Math.random() * HASHES), NO_CURSOR])
     do {
