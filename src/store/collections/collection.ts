@@ -33,6 +33,8 @@ import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../bas
 import { finish, LATER, type Batches, ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
 import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { toStorable, type Value } from '../../base/value.js';
+import { namesOf } from '../../base/wide-objects.js';
+import { hasDotsBeyond } from '../../crdt/chain.js';
 import { map } from '../../crdt/map.js';
 import { type Access, UNUSED_NAME } from '../access.js';
 import { NO_CELL } from '../cells.js';
@@ -62,6 +64,7 @@ import type { Explanation, Item, Search } from './search.js';
 import { candidatesInSteps, chooseToTake, type Taking } from './take.js';
 import { checkUnique, checkUniqueQuery, type UniqueValues } from './unique.js';
 import type { Waiter } from './waiters.js';
+import { isWide, readWide } from './wide-documents.js';
 
 /** A document with its id. */
 export interface Entry<T> {
@@ -164,18 +167,23 @@ export class Collection<T extends object = AnyDocument> {
     return document === NO_CELL ? undefined : (documents.read(document) as Readonly<T>);
   }
 
-  /** Like `get`, for a client: large values stay encoded. */
+  /** Like `get`, for a client: large values stay encoded, and the result for a wide document is steps that read it. */
   getInSteps(id: string): object | undefined {
     const { documents } = this.#catalog;
-    const document = documents.find(documentKey(this.#prefix, id));
-    return document === NO_CELL ? undefined : documents.read(document, 'for a client');
+    const key = documentKey(this.#prefix, id);
+    const document = documents.find(key);
+    if (document === NO_CELL) return undefined;
+    return isWide(this.#access, document) ? readWide(this.#access, key) : documents.read(document, 'for a client');
   }
 
-  /** A number that changes with every visible change of a document; undefined if there is none. Errors: as `get`. */
+  /**
+   * A number that changes with every visible change of a document; undefined if there is none, or if it is wide. Errors:
+   * as `get`.
+   */
   stampOf(id: string): number | undefined {
     const { documents } = this.#catalog;
     const document = documents.find(documentKey(this.#prefix, id));
-    return document === NO_CELL ? undefined : documents.stampOf(document);
+    return document === NO_CELL || isWide(this.#access, document) ? undefined : documents.stampOf(document);
   }
 
   /**
@@ -185,6 +193,15 @@ export class Collection<T extends object = AnyDocument> {
    * UNIQUE_VIOLATION; then nothing has changed.
    */
   set(id: string, doc: T, options: ExpiryOptions = NO_OPTIONS): void {
+    this.#set(id, doc, options, false);
+  }
+
+  /** Like `set`. If the document is wide, returns steps that write the given fields, and then remove the others. */
+  setInSteps(id: string, doc: T, options: ExpiryOptions): Steps<void> | undefined {
+    return this.#set(id, doc, options, true);
+  }
+
+  #set(id: string, doc: T, options: ExpiryOptions, mayPause: boolean): Steps<void> | undefined {
     const key = documentKey(this.#prefix, id);
     const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
     const { names, values } = listFields(fields);
@@ -203,18 +220,42 @@ export class Collection<T extends object = AnyDocument> {
     if (isWritten) {
       // A new or plain document has no expiry that must be removed.
       if (plain === NO_CELL || time !== undefined) this.#replaceExpiry(key, time);
-      return;
+      return undefined;
     }
+    if (mayPause && isWide(access, found)) return this.#replaceWide(key, withoutUndefined(fields), time);
     if (access.registerFields.prepare(found, names, values)) {
       const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
       access.registerFields.write(document);
       if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
-      return this.#replaceExpiry(key, time);
+      this.#replaceExpiry(key, time);
+      return undefined;
     }
     access.guard.atomically(() => {
       new MapHandle(access, key).assign(withoutUndefined(fields));
       this.#removeOtherFields(key, names);
       this.#replaceExpiry(key, time);
+    });
+    return undefined;
+  }
+
+  /** Spares the fields that are written during its pauses, as if another region had written them. */
+  *#replaceWide(key: string, fields: Readonly<Record<string, unknown>>, time: number | undefined): Steps<void> {
+    const access = this.#access;
+    const { cells, slots, vv } = access.replica;
+    const { unique } = this.#catalog.policyOf(this.name);
+    // Again, because the caller may have paused before this step.
+    if (unique !== undefined)
+      checkUnique(this.#catalog, unique, { collection: this.name, key, fields, keepsOthers: false });
+    const handle = new MapHandle(access, key);
+    access.guard.atomically(() => {
+      handle.assign(fields);
+      this.#replaceExpiry(key, time);
+    });
+    const seen = vv.clone();
+    yield* handle.clearExceptInSteps((cell) => {
+      // The cell is a field, or an element of a field that is a set.
+      const field = cells.isChild(cells.parent(cell)) ? cells.parent(cell) : cell;
+      return Object.hasOwn(fields, cells.name(field)) || hasDotsBeyond(slots, cells.head(cell), seen);
     });
   }
 
@@ -379,9 +420,11 @@ export class Collection<T extends object = AnyDocument> {
     let { extraReads } = documents;
     for (const document of resultInSteps(documents, this.#prefix, checked, search, tracked)) {
       if (typeof document === 'number') {
-        const entry = this.#entryOf(document, 'for a client');
+        const entry = isWide(this.#access, document)
+          ? yield* this.#wideEntryOf(document)
+          : this.#entryOf(document, 'for a client');
         part.push(entry);
-        fields += Object.keys(entry.doc).length;
+        fields += namesOf(entry.doc).length;
         if (part.length < ITEMS_PER_STEP && fields + documents.extraReads - extraReads < FIELDS_PER_STEP) continue;
         yield part;
         part = [];
@@ -484,13 +527,15 @@ export class Collection<T extends object = AnyDocument> {
     const document = chooseToTake(this.#access, taking, candidates);
     if (document === NO_CELL) return undefined;
     return this.#access.guard.atomically(() => {
-      const entry = this.#entryOf(document, form);
-      this.#catalog.homes.noteTaken(this.#prefix + entry.id);
+      const key = this.#catalog.documents.keyOf(document);
+      const id = key.slice(this.#prefix.length);
+      this.#catalog.homes.noteTaken(key);
       if (set === undefined) {
-        this.delete(entry.id);
+        const entry = this.#entryOf(document, form);
+        this.delete(id);
         return entry;
       }
-      this.#update(entry.id, set, NO_OPTIONS, true);
+      this.#update(id, set, NO_OPTIONS, true);
       if (this.#catalog.documents.matches(document, taking.query.filters))
         throw new MerganserError(
           'BAD_ARGUMENT',
@@ -566,6 +611,11 @@ export class Collection<T extends object = AnyDocument> {
 
   #entryOf(document: number, form?: Form): Entry<T> {
     return this.#catalog.documents.readEntry(document, this.#prefix, form) as Entry<T>;
+  }
+
+  *#wideEntryOf(document: number): Steps<Entry<T>> {
+    const key = this.#catalog.documents.keyOf(document);
+    return { id: key.slice(this.#prefix.length), doc: (yield* readWide(this.#access, key)) as T };
   }
 
   #search(query: object = NO_OPTIONS): Search {

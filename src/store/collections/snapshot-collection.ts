@@ -33,6 +33,7 @@ import {
 } from './query.js';
 import { checkUniqueQuery, type UniqueValues } from './unique.js';
 import { compareValues } from './value-order.js';
+import { isWide, readCopy } from './wide-documents.js';
 
 /** Each changed document is copied from the snapshot, which takes much longer than reading a present one. */
 const COPIES_PER_STEP = 4;
@@ -134,7 +135,11 @@ export class SnapshotCollection<T extends object = AnyDocument> {
       const document = documents[i] as number;
       if (dropped.has(document)) continue;
       const key = present.replica.cells.name(document);
-      if (!this.#view.hasChanged(key)) found.set(key, reader.read(document, form));
+      if (this.#view.hasChanged(key)) continue;
+      if (form === 'for a client' && isWide(present, document)) {
+        found.set(key, yield* readCopy(yield* this.#view.accessInSteps(key), key));
+        this.#view.noteChanges();
+      } else found.set(key, reader.read(document, form));
     }
     return found;
   }
@@ -148,7 +153,11 @@ export class SnapshotCollection<T extends object = AnyDocument> {
       const access = yield* this.#view.accessInSteps(key);
       if (access.typeOf(key) !== map.name) continue;
       const documents = new Documents(access);
-      const fields = documents.read(documents.find(key), form);
+      const document = documents.find(key);
+      const fields =
+        form === 'for a client' && isWide(access, document)
+          ? yield* readCopy(access, key)
+          : documents.read(document, form);
       if (!filters.every((filter) => isMatch(filter, valueOf(fields, filter.field)))) continue;
       const isEarlier = order && after && comparePlaces(order, this.#placeIn(order, key, fields), after) <= 0;
       if (isEarlier !== true) found.set(key, fields);

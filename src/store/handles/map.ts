@@ -214,7 +214,15 @@ export class MapHandle extends ContainerHandle {
     refuseOptions(options);
     const live = super.size();
     // A field that is live as several types has a cell for each, but counts once.
-    return this.access.replica.conflicts.size === 0 ? live : this.fields().length;
+    return this.#mayHaveConflicts(live) ? listAll(this.fieldsInSteps()).length : live;
+  }
+
+  /** Whether a field may be live as several types. Examines no more conflicts than the map has fields. */
+  #mayHaveConflicts(fields: number): boolean {
+    const { conflicts } = this.access.replica;
+    if (conflicts.size === 0) return false;
+    const prefix = `${this.key}[`;
+    return conflicts.size > fields || [...conflicts].some((name) => name.startsWith(prefix));
   }
 
   /**

@@ -1,12 +1,13 @@
 /** Work on collections that could keep other clients waiting. These tests count the work of a step. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
-import { listAll } from '../../../src/base/steps.js';
+import { finish, listAll, type Steps } from '../../../src/base/steps.js';
 import type { AnyDocument, Collection } from '../../../src/store/collections/collection.js';
 import { Documents } from '../../../src/store/collections/documents.js';
 import type { Query } from '../../../src/store/collections/query.js';
 import { ValueIndex } from '../../../src/store/collections/value-index.js';
 import type { Engine } from '../../../src/store/engine.js';
+import { MapHandle } from '../../../src/store/handles/map.js';
 import { code } from '../../error-code.js';
 import { aClient, aNode, urlOf } from '../../node/nodes.js';
 import { store } from '../a-store.js';
@@ -238,4 +239,61 @@ it('a query of a snapshot brings the indexes up to date in steps', () => {
     expect(puts.mock.calls.length).toBeLessThan(1100);
   } while (step.done !== true);
   expect(step.value).toEqual([{ id: '7', doc: { n: 7 } }]);
+});
+
+describe('a document with more fields than `set` accepts', () => {
+  const FIELDS = { ...Object.fromEntries(times(2100, (i) => [`f${i}`, i])), state: 'open', tags: ['a', 'b'] };
+
+  function fill(db: Pick<Engine, 'map'>): void {
+    for (const [name, value] of Object.entries(FIELDS)) if (name !== 'tags') db.map('calls:wide').set(name, value);
+    for (const tag of FIELDS.tags) db.map('calls:wide').add('tags', tag);
+  }
+
+  it('is read and replaced in steps for clients', async () => {
+    const node = await aNode();
+    fill(node.store);
+    const client = await aClient(urlOf(node));
+    const calls = client.collection('calls');
+    const snapshots = [await client.snapshot(), await client.snapshot()];
+    const atOnce = [vi.spyOn(Documents.prototype, 'read'), vi.spyOn(MapHandle.prototype, 'fields')];
+    const found = [{ id: 'wide', doc: FIELDS }];
+    expect(await calls.find({ state: 'open' })).toEqual(found);
+    expect(await snapshots[0]?.collection('calls').find({ state: 'open' })).toEqual(found);
+    expect(await (await fetch(`${urlOf(node).replace('ws', 'http')}/v1/collections/calls/wide`)).json()).toEqual(
+      FIELDS,
+    );
+    await calls.set('wide', { f1: 1, tags: ['b', 'c'] });
+    expect(await calls.get('wide')).toEqual({ f1: 1, tags: ['b', 'c'] });
+    expect(await snapshots[1]?.collection('calls').find({ state: 'open' })).toEqual(found);
+    for (const spy of atOnce) expect(spy).not.toHaveBeenCalled();
+  });
+
+  it('is read as it was when the read began', () => {
+    const db = store();
+    fill(db);
+    const steps = db.collection('calls').getInSteps('wide') as Steps<object>;
+    steps.next();
+    db.delete('calls:wide');
+    expect([finish(steps), db.replica.beforeImages.open]).toEqual([FIELDS, []]);
+  });
+
+  it('keeps the fields that are written while it is replaced', () => {
+    const db = store();
+    fill(db);
+    const calls = db.collection('calls');
+    const steps = calls.setInSteps('wide', { state: 'done' }, {}) as Steps<void>;
+    steps.next();
+    calls.update('wide', { f2000: 'later' });
+    finish(steps);
+    expect(calls.get('wide')).toEqual({ f2000: 'later', state: 'done' });
+  });
+
+  it('is updated without a list of its fields, although another key has a conflict of types', () => {
+    const db = store();
+    fill(db);
+    db.replica.conflicts.add('other[field]');
+    const lists = [vi.spyOn(MapHandle.prototype, 'fields'), vi.spyOn(MapHandle.prototype, 'fieldsInSteps')];
+    expect(db.collection('calls').update('wide', { state: 'done' })).toBe(true);
+    for (const spy of lists) expect(spy).not.toHaveBeenCalled();
+  });
 });
