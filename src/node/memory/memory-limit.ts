@@ -41,6 +41,9 @@ const BORROWED_UP_TO = 0.95;
 /** Garbage is collected from these shares on, to find out whether a copy or a command exceeds that. */
 const COLLECT_FOR_COPY = 0.98;
 const COLLECT_FOR_COMMAND = 1;
+/** Like BORROWED_UP_TO and COLLECT_FOR_COMMAND, for a command that is refused only to keep the process alive. */
+const LAST_ROOM_UP_TO = 1;
+const COLLECT_FOR_LAST_ROOM = 1.05;
 /** While a command holds much memory, the node measures again after a change of this many bytes. */
 const COMMAND_STEP_BYTES = 1 << 20;
 /** Growth below this share is not the cause of an exhausted process: frames of peers can fill it too. */
@@ -181,8 +184,9 @@ export class MemoryLimit {
    * as the command grows: it measures only after a change. Errors: OUT_OF_MEMORY.
    * @param heldBytes a low estimate
    * @param neededBytes memory outside the heap that the command will take later, when it can no longer be refused
+   * @param isLastRoom whether the command may fill the process completely, and is never refused because of garbage
    */
-  checkRoomForCommand(heldBytes: number, neededBytes = 0): void {
+  checkRoomForCommand(heldBytes: number, neededBytes = 0, isLastRoom = false): void {
     if (heldBytes < HARMLESS_GROWTH_SHARE * this.#lowerLimitBytes) return;
     const source = this.#source;
     if (Math.abs(source.inUse() - this.#inUseWithCommand) < COMMAND_STEP_BYTES) return;
@@ -191,12 +195,12 @@ export class MemoryLimit {
     const withNeeded = (use: MemoryUse): MemoryUse => ({ ...use, usedBytes: use.usedBytes + neededBytes });
     const exhausted = (heapShare: number, processShare: number): MemoryUse | undefined =>
       reaching(source.measureHeap(), heapShare) ?? reaching(withNeeded(source.measureProcess()), processShare);
-    let use = exhausted(HEAP_MAY_BE_EXHAUSTED, COLLECT_FOR_COMMAND);
+    let use = exhausted(HEAP_MAY_BE_EXHAUSTED, isLastRoom ? COLLECT_FOR_LAST_ROOM : COLLECT_FOR_COMMAND);
     // Without the pause, a client that repeats a refused command would keep the node collecting.
     const isPaused = this.#now() < this.#commandPauseEnd;
-    if (use !== undefined && !isPaused) {
+    if (use !== undefined && (isLastRoom || !isPaused)) {
       this.#measureWithoutGarbage();
-      use = exhausted(HEAP_EXHAUSTED, BORROWED_UP_TO);
+      use = exhausted(HEAP_EXHAUSTED, isLastRoom ? LAST_ROOM_UP_TO : BORROWED_UP_TO);
     }
     if (use === undefined) {
       this.#inUseWithCommand = source.inUse();

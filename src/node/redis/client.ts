@@ -104,6 +104,14 @@ export class Client {
   ignoresMaxMemory = false;
   /** Whether the current command continues even if its memory takes the node beyond its limit (large-reads.ts). */
   ignoresFreeMemory = false;
+  /** Whether EXEC is executing a transaction that may change data. */
+  isInWritingTransaction = false;
+  /** Memory of the current command that is not in `commandBytes`, because the command is refused as late as possible. */
+  unbudgetedBytes = 0;
+  /** Whether the present command of a transaction has failed for lack of memory, or of room in its reply. */
+  hasLackedRoom = false;
+  /** Whether the node has closed the connection to free its memory. */
+  isOverBudget = false;
   /** Whether a request since MULTI was refused. EXEC then refuses the whole transaction. */
   hasQueueFailed = false;
   /** The keys of WATCH. */

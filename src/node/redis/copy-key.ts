@@ -14,7 +14,7 @@ import { isImportable, readPlainKey } from '../../store/export/plain-key.js';
 import type { Move } from '../../store/moved-key.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
 import type { Context } from './command.js';
-import { mayRefuse } from './large-reads.js';
+import { checkRoom, mayRefuse } from './large-reads.js';
 import { RedisError } from './redis-error.js';
 import type { PlainKey } from '../../store/export/key-format.js';
 
@@ -34,7 +34,7 @@ export function moveKey(context: Context, from: string, to: string, replaces: bo
   function* copy(replacesTarget: boolean): Steps<Move | undefined> {
     yield* waitUntilWhole(store, from);
     const copied = store.replica.vv.clone();
-    const snapshot = yield* snapshotOf(store, from, views, !mayRefuse(context));
+    const snapshot = yield* snapshotOf(context, from, views);
     const content = yield* listInSteps(readCopy(store, snapshot, from));
     if (!(yield* writeContent(store, to, content, replacesTarget))) return undefined;
     return { from, to, snapshot, copied, written: store.replica.vv.clone() };
@@ -78,7 +78,7 @@ export function notCopyable(type: string): RedisError {
 /** Like `contentOf`, but never returns the part of a key that an import has written or a deletion has left so far. */
 export function* sourceOf(context: Context, key: string): Steps<readonly PlainKey[]> {
   yield* waitUntilWhole(context.store, key);
-  return yield* contentOf(context.store, key, !mayRefuse(context));
+  return yield* contentOf(context, key);
 }
 
 function* waitUntilWhole(store: Engine, key: string): Steps<void> {
@@ -93,12 +93,11 @@ function* waitUntilWhole(store: Engine, key: string): Steps<void> {
  * The content of a key as plain data, in several parts if it is large; no parts if the key does not exist. Reads a
  * snapshot, so writes during the pauses do not affect the result. Errors: ERR for a type that cannot be copied;
  * OUT_OF_MEMORY or SNAPSHOT_CLOSED if memory is short.
- * @param isPinned whether to continue although memory is short, because a later command may delete the key
  */
-export function contentOf(store: Engine, key: string, isPinned = false): Steps<readonly PlainKey[]> {
+export function contentOf(context: Context, key: string): Steps<readonly PlainKey[]> {
   const views: SnapshotView[] = [];
   function* list(): Steps<readonly PlainKey[]> {
-    return yield* listInSteps(readCopy(store, yield* snapshotOf(store, key, views, isPinned), key));
+    return yield* listInSteps(readCopy(context.store, yield* snapshotOf(context, key, views), key));
   }
   return closeAfter(list(), views);
 }
@@ -107,13 +106,24 @@ export function contentOf(store: Engine, key: string, isPinned = false): Steps<r
  * A private replica with the key as it is now. Errors: as `contentOf`.
  * @param views receives the view of the replica. While that is open, the replica does not count as data of the node
  */
-function snapshotOf(store: Engine, key: string, views: SnapshotView[], isPinned: boolean): Steps<Access> {
+function* snapshotOf(context: Context, key: string, views: SnapshotView[]): Steps<Access> {
+  const { store } = context;
+  const isPinned = !mayRefuse(context);
   const type = store.type(key);
   if (type !== undefined && !isImportable(type)) throw notCopyable(type);
   const view = store.snapshotView();
   views.push(view);
   if (isPinned) view.pin();
-  return view.copyOnlyKey(key);
+  let copy: Access | undefined;
+  function* fill(): Steps<void> {
+    copy = yield* view.copyOnlyKey(key);
+  }
+  for (const step of fill()) {
+    // The node does not measure the copy of a pinned view, so any copy that pauses counts as large.
+    if (isPinned) checkRoom(context, Number.POSITIVE_INFINITY);
+    yield step;
+  }
+  return copy as Access;
 }
 
 /** Runs the steps, and then closes the views that they have added. */

@@ -11,7 +11,7 @@ import { expiredKeyRemoval } from './expired-keys.js';
 import { checkMaxMemory } from './full-memory.js';
 import { withLimitedMemory } from './large-reads.js';
 import { checkLength, executeInParts, splittingIfLong } from './long-requests.js';
-import { RedisError, textOfError } from './redis-error.js';
+import { isLackOfRoom, RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
 import { checkPermissions, keyPositionsIn } from './request-keys.js';
 
@@ -216,7 +216,8 @@ function* replyInSteps(context: Context, steps: Steps<void>, onSuccess?: () => v
   }
 }
 
-function replyError({ reply, server }: Context, error: unknown): void {
+function replyError({ client, reply, server }: Context, error: unknown): void {
+  if (isLackOfRoom(error)) client.hasLackedRoom = true;
   if (error instanceof RedisError) reply.error(error.message);
   else reply.error(textOfError(server.gateway.internalErrors.report(error)));
 }

@@ -11,10 +11,12 @@
  * counters, so they are reset before each step and read after it. Commands report other memory with `countMemory`.
  *
  * The estimate only shows which commands are large, because SORT, for example, takes several times as much. After each
- * step of a large command, the node measures its real memory, and refuses the command before that runs out. It does
- * not if the refusal could lose data: once the command or its script has written, and in a transaction that may change
- * data, such as LRANGE followed by DEL. The fixed limit MAX_BYTES applies to these commands too, and `payloadCounter`
- * to a RESTORE in a transaction.
+ * step of a large command, the node measures its real memory, and refuses the command before that runs out, unless the
+ * command has written. The fixed limit MAX_BYTES applies to such a command too.
+ *
+ * A refusal can leave a script that has written, or a transaction that may change data, half done. Their commands
+ * therefore get the *last room*: they are refused only when the process has exceeded its limit. The end of the process
+ * would cost more, and a write of their result would fail by then as well.
  */
 import { getHeapStatistics } from 'node:v8';
 import { MerganserError } from '../../base/error.js';
@@ -53,7 +55,7 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
       }
       // The replacement of a key is completed even if the command ends before its first write.
       hasWritten ||= store.dot !== dot || replica.replacements.size > replacements;
-      if (!hasWritten) checkRoom(context, client.commandBytes);
+      if (!hasWritten) checkRoom(context, client.commandBytes + client.unbudgetedBytes);
       if (client.commandBytes > bytesBefore && isLarge(context, client.commandBytes)) yield* becomeLargeReader(context);
       yield step.value;
     }
@@ -61,7 +63,7 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
     try {
       steps.return();
     } finally {
-      client.commandBytes = 0;
+      client.commandBytes = client.unbudgetedBytes = 0;
       if (server.largeReader === client) server.largeReader = undefined;
     }
   }
@@ -86,14 +88,19 @@ export function finishWithinMemory<T>(context: Context, steps: Steps<T>): T {
   return result as T;
 }
 
-/** Errors: OUT_OF_MEMORY if the node has no room for a command that holds so many bytes, and may refuse it. */
-function checkRoom(context: Context, heldBytes: number): void {
-  if (mayRefuse(context)) context.store.replica.checkRoomForCommand(heldBytes);
+/**
+ * Errors: OUT_OF_MEMORY if the node has no room for a command that holds so many bytes.
+ * @param neededBytes memory that the command will take later
+ */
+export function checkRoom(context: Context, heldBytes: number, neededBytes?: number): void {
+  const { replica } = context.store;
+  if (mayRefuse(context)) replica.checkRoomForCommand(heldBytes, neededBytes);
+  else if (!context.client.ignoresFreeMemory) replica.checkLastRoomForCommand(heldBytes, neededBytes);
 }
 
-/** Whether the present command may be refused because memory is short, without a risk of losing data. */
+/** Whether the present command may be refused before the last room is used, because that leaves no work half done. */
 export function mayRefuse({ client, server }: Context): boolean {
-  return !client.ignoresFreeMemory && !server.scripts.hasWritten;
+  return !client.ignoresFreeMemory && !client.isInWritingTransaction && !server.scripts.hasWritten;
 }
 
 /** Runs steps whose commands `checkRoom` does not refuse. */
@@ -140,23 +147,22 @@ export function* becomeLargeReader({ server, client }: Context): Steps<void> {
  * and before the command writes. Errors: OUT_OF_MEMORY.
  */
 export function countMemory(context: Context, bytes: number): void {
+  const { client } = context;
+  const heldBefore = client.commandBytes + client.unbudgetedBytes;
+  if (mayRefuse(context)) client.commandBytes += bytes;
   // The budget of connections could otherwise close the connection, which loses the replies of a transaction.
-  if (!mayRefuse(context)) return;
-  const { store, client } = context;
-  const uncheckedBytes = client.commandBytes % UNCHECKED_BYTES;
-  client.commandBytes += bytes;
-  if (uncheckedBytes + bytes >= UNCHECKED_BYTES) store.replica.checkRoomForCommand(client.commandBytes);
+  else client.unbudgetedBytes += bytes;
+  if ((heldBefore % UNCHECKED_BYTES) + bytes >= UNCHECKED_BYTES) checkRoom(context, heldBefore + bytes);
 }
 
 /**
- * Like `countMemory`, for the content of a payload. It is refused in transactions too: a payload can unpack to a
- * hundred times its length, and a refusal loses nothing, because the client has it. A script may have the only copy.
+ * Like `countMemory`, for the content of a payload, which can unpack to a hundred times its length. In a transaction it
+ * does not get the last room, because the client has the payload. A script may have the only copy.
  */
 export function payloadCounter(context: Context): (bytes: number) => void {
   let [heldBytes, checkedBytes] = [0, 0];
   return (bytes) => {
-    if (mayRefuse(context)) return countMemory(context, bytes);
-    if (context.server.scripts.hasWritten) return;
+    if (mayRefuse(context) || context.server.scripts.hasWritten) return countMemory(context, bytes);
     heldBytes += bytes;
     if (heldBytes - checkedBytes >= UNCHECKED_BYTES)
       context.store.replica.checkRoomForCommand((checkedBytes = heldBytes));

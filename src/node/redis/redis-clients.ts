@@ -52,7 +52,10 @@ export class RedisClients {
       name: `Redis client ${connection.address}`,
       connection: socket,
       usedBytes: () => (socket.destroyed ? 0 : connection.usedBytes()),
-      release: () => connection.destroy(),
+      release() {
+        client.isOverBudget = true;
+        connection.destroy();
+      },
     };
     const removeConsumer = this.#memory.add(consumer);
     this.#connections.add(connection);

@@ -3,11 +3,19 @@
  * Errors of the store begin with the word that Redis uses for the same cause, or else with ERR and their own code
  * (docs/errors.md).
  */
-import type { ErrorCode, MerganserError } from '../../base/error.js';
+import { type ErrorCode, MerganserError } from '../../base/error.js';
 
 /** The message is the complete error reply. */
 export class RedisError extends Error {
   override readonly name = 'RedisError';
+}
+
+/** The error for a reply that exceeds its limit. */
+export class LongReplyError extends RedisError {}
+
+/** Whether a command has failed for lack of memory, or of room in its reply. */
+export function isLackOfRoom(error: unknown): boolean {
+  return error instanceof LongReplyError || (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY');
 }
 
 export const SYNTAX = 'ERR syntax error';

@@ -12,7 +12,7 @@
  */
 import { isBytes } from '../../base/byte-array.js';
 import type { ErrorCounts } from './error-counts.js';
-import { RedisError } from './redis-error.js';
+import { LongReplyError } from './redis-error.js';
 
 /** Size of the buffers. */
 const BLOCK_BYTES = 256 << 10;
@@ -277,7 +277,7 @@ export class ReplyWriter {
   /** Errors: ERR if the reply would become too large with this many further bytes. */
   checkRoom(bytes: number): void {
     if (this.keptBytes + this.size + bytes > MAX_REPLY_BYTES)
-      throw new RedisError(`ERR the reply would have more than ${MAX_REPLY_BYTES} bytes; request less at once`);
+      throw new LongReplyError(`ERR the reply would have more than ${MAX_REPLY_BYTES} bytes; request less at once`);
   }
 
   /** Like `#reserve`, but checks the limit for a reply. An error reply skips it, so it always fits. Errors: ERR. */

@@ -36,26 +36,40 @@ export function checkKeys(request: Request, step = 1): void {
 }
 
 /** Whether a request must neither begin nor continue, because another client holds keys (held-keys.ts). */
-export function mayWriteHeldKey({ server, client, commands }: Context, request: Request): boolean {
-  const hold = server.heldKeys.current;
-  if (hold === undefined || hold.client === client) return false;
-  const parent = commands.get(request.word(0));
-  const command = parent?.subcommands?.()[request.word(1)] ?? parent;
-  // The execution of a malformed request reports the error.
-  if (command === undefined || !acceptsCount(command, request.count)) return false;
-  if (client.queue !== undefined && command.isNeverQueued !== true) return false;
-  if (command.mayWriteAnyKey === true) return true;
-  if (!changesData(command)) return false;
-  if (command.keys === undefined) return true;
-  request.keyPrefix = client.keyPrefix;
+export function mayWriteHeldKey(context: Context, request: Request): boolean {
+  const hold = context.server.heldKeys.current;
+  return hold !== undefined && hold.client !== context.client && mayWrite(context, request, hold.includes);
+}
+
+/** Whether a request may change one of some keys, if it is executed now. */
+export function mayWrite(context: Context, request: Request, includes: (key: string) => boolean): boolean {
+  const command = commandFor(context, request);
+  if (command === undefined || (context.client.queue !== undefined && command.isNeverQueued !== true)) return false;
+  if (command.mayWriteAnyKey !== true && !changesData(command)) return false;
+  return keysOf(context, request)?.some(includes) ?? true;
+}
+
+/** The keys that a request uses; undefined if it may use any, or has very many. None for a malformed request. */
+export function keysOf(context: Context, request: Request): readonly string[] | undefined {
+  const command = commandFor(context, request);
+  if (command === undefined) return [];
+  if (command.mayWriteAnyKey === true || command.keys === undefined) return undefined;
+  request.keyPrefix = context.client.keyPrefix;
   try {
     const positions = keyPositionsIn(request, command.keys);
     // A long command is examined after each pause, which would take too long for very many keys.
-    return positions.length > ITEMS_AT_ONCE || positions.some((i) => hold.includes(request.key(i)));
+    return positions.length > ITEMS_AT_ONCE ? undefined : positions.map((i) => request.key(i));
   } catch (error) {
-    if (error instanceof RedisError) return false;
+    if (error instanceof RedisError) return [];
     throw error;
   }
+}
+
+/** Undefined for a malformed request, whose execution reports the error. */
+function commandFor({ commands }: Context, request: Request): Command | undefined {
+  const parent = commands.get(request.word(0));
+  const command = parent?.subcommands?.()[request.word(1)] ?? parent;
+  return command !== undefined && acceptsCount(command, request.count) ? command : undefined;
 }
 
 /** The positions of the arguments that are keys. */

@@ -108,6 +108,14 @@ describe('the memory limit', () => {
     },
   );
 
+  it('gives a command the last room up to the limit of the process', () => {
+    const refusalAt = (outsideHeap: number): unknown => {
+      const { limit } = Object.assign(new Heap(), { live: 100 * MB, outsideHeap: outsideHeap * MB });
+      return code(() => limit.checkRoomForCommand(200 * MB, 0, true));
+    };
+    expect([refusalAt(3950) === 'OUT_OF_MEMORY', refusalAt(4200)]).toEqual([false, 'OUT_OF_MEMORY']);
+  });
+
   it('accepts writes at the next check after it has refused a large command', () => {
     const heap = new Heap();
     heap.collectionMs = 1000;

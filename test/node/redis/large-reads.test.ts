@@ -25,9 +25,12 @@ const call = (command: string): Promise<Reply> => client.call(...command.split('
 const times = <T>(count: number, item: T): T[] => Array.from({ length: count }, () => item);
 
 /** Refuses commands for which `isRefused` holds. Returns the most that a command has held. */
-function refuseIf(isRefused: (heldBytes: number) => boolean): () => number {
+function refuseIf(
+  isRefused: (heldBytes: number) => boolean,
+  check: 'checkRoomForCommand' | 'checkLastRoomForCommand' = 'checkRoomForCommand',
+): () => number {
   let mostBytes = 0;
-  engine.replica.checkRoomForCommand = (heldBytes) => {
+  engine.replica[check] = (heldBytes) => {
     mostBytes = Math.max(mostBytes, heldBytes);
     if (isRefused(heldBytes)) throw new MerganserError('OUT_OF_MEMORY', 'no room');
   };
@@ -167,6 +170,62 @@ it('the read of a script is refused only until the script has written', async ()
   const read = "return #redis.call('LRANGE', 'list', 0, -1)";
   expect(String(await client.call('EVAL', read, '0'))).toContain('no room');
   expect(await client.call('EVAL', `redis.call('LPOP', 'target') ${read}`, '0')).toBe(12);
+});
+
+it('a script that has written is refused once the last room is used', async () => {
+  const payload = payloadWith(Buffer.of(LIST), lengthBytes(40), ...times(40, compressedText()));
+  const mostBytes = refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
+  for (const command of ["'RESTORE', 'copy', 0, ARGV[1]", "'LRANGE', 'list', 0, -1"]) {
+    const script = `redis.call('INCR', 'runs') redis.call(${command}) redis.call('DEL', 'list')`;
+    expect(String(await client.call('EVAL', script, '0', payload))).toContain('no room');
+  }
+  expect([await call('GET runs'), await call('EXISTS copy list'), mostBytes() < 1_500_000]).toEqual(['2', 1, true]);
+});
+
+it.each([
+  ['LRANGE', ['LRANGE list 0 -1']],
+  ['many GET', times(15, 'GET text')],
+  ['COPY', ['COPY numbers copy']],
+  ['SORT', [`SORT target ALPHA${' GET #'.repeat(9000)} STORE copy`]],
+])('a transaction does not delete the keys of %s once the last room is used', async (_, commands) => {
+  for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`);
+  refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
+  const replies = await transaction('INCR runs', ...commands, 'DEL list text numbers');
+  expect([replies[0], replies.at(-2), String(replies.at(-1))]).toEqual([1, NO_ROOM, expect.stringContaining('OOM')]);
+  expect(await call('EXISTS list text numbers copy')).toBe(3);
+  expect(await transaction('INCR runs', 'DEL text')).toEqual([2, 1]);
+});
+
+it('a transaction does not delete a list whose reply was too long', async () => {
+  for (let i = 0; i < 70; i++) engine.list('list').append(TEXT.repeat(10));
+  const replies = await transaction(
+    'LRANGE list 0 -1',
+    'LMOVE target list LEFT LEFT',
+    'DEL target',
+    'DEL text',
+    'DEL list',
+  );
+  expect(replies.map((reply) => (reply instanceof Error ? reply.message.slice(0, 3) : reply))).toEqual([
+    'ERR',
+    'OOM',
+    'OOM',
+    1,
+    'OOM',
+  ]);
+  expect([await call('LLEN list'), await call('LLEN target')]).toEqual([82, 1]);
+});
+
+it('a transaction does not delete a list after the budget of connections has dropped its reply', async () => {
+  const add = vi.spyOn(ConnectionMemory.prototype, 'add');
+  const reader = await RawClient.open(url);
+  for (const command of ['MULTI', 'LRANGE list 0 -1', 'DEL list']) await reader.call(...command.split(' '));
+  const [consumer] = add.mock.calls.findLast(([{ name }]) => name.startsWith('Redis client')) ?? [];
+  const close = (): boolean => Boolean(consumer?.release(new MerganserError('OVER_BUDGET', 'too large')));
+  refuseIf(close, 'checkLastRoomForCommand');
+  await reader.call('EXEC').catch(() => undefined);
+  const server = await serverOfClient();
+  await vi.waitFor(() => expect([server.clients.size, server.departed.size]).toEqual([1, 0]));
+  expect(await call('LLEN list')).toBe(12);
 });
 
 it('removals are not refused for the number of elements that they examine', async () => {

@@ -59,12 +59,12 @@ export const HYPERLOGLOGS: Commands = {
 };
 
 /** Visits the exported estimate of each key in the request. Skips absent keys. Errors: WRONGTYPE. */
-function* eachEstimate({ store }: Context, request: Request, visit: (estimate: PlainKey) => void): Steps<void> {
+function* eachEstimate(context: Context, request: Request, visit: (estimate: PlainKey) => void): Steps<void> {
   for (let i = 1; i < request.count; i++) {
     const key = request.key(i);
-    const type = store.type(key);
+    const type = context.store.type(key);
     if (type !== undefined && type !== 'unique') throw wrongType();
-    for (const estimate of yield* contentOf(store, key)) visit(estimate);
+    for (const estimate of yield* contentOf(context, key)) visit(estimate);
     yield;
   }
 }

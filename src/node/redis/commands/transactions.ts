@@ -4,21 +4,26 @@
  *
  * The exception is a long transaction, which pauses so that other clients are served. It continues even if its client
  * has gone, because otherwise a part of its writes would be missing. Its replies are kept until it is complete.
+ *
+ * If a request fails for lack of memory, or of room in the reply, later ones must not change its keys. Otherwise LRANGE
+ * followed by DEL could delete a list that no client has received.
  */
 import { MerganserError } from '../../../base/error.js';
 import { checkKey } from '../../../base/key.js';
 import { isSteps, LATER, type Steps } from '../../../base/steps.js';
 import { atLeast, type Commands, type Context } from '../command.js';
 import { checkMemoryFor } from '../full-memory.js';
-import { withoutRefusal } from '../large-reads.js';
+import { checkRoom } from '../large-reads.js';
 import { checkKeyCount } from '../long-requests.js';
 import { RedisError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
+import { keysOf, mayWrite } from '../request-keys.js';
 
 /** A transaction that takes longer pauses, so that other clients are served. They may then see a part of it. */
 const LONG_MS = 50;
 /** Replies of this length move out of the shared writer, whose buffer would otherwise double again and again. */
 const PART_BYTES = 1 << 20;
+const NOT_EXECUTED = 'OOM not executed, because an earlier command for this key needed too much memory';
 
 export const TRANSACTIONS: Commands = {
   multi: {
@@ -92,13 +97,11 @@ function* exec(context: Context): Steps<void> {
   client.mustFinishCommand = true;
   // `endTransaction` has reset this count, but the requests stay in memory until they are executed.
   client.queuedBytes = queuedBytes;
+  client.isInWritingTransaction = !queue.every((request) => onlyReads(request.word(0), context.commands));
   try {
-    // After a refused read or copy, a removal would lose the data.
-    const mayChangeData = !queue.every((request) => onlyReads(request.word(0), context.commands));
-    const steps = executeAll(context, queue);
-    yield* mayChangeData ? withoutRefusal(context, steps) : steps;
+    yield* executeAll(context, queue);
   } finally {
-    client.mustFinishCommand = false;
+    client.mustFinishCommand = client.isInWritingTransaction = false;
     client.lastCommand = 'exec';
     // Monitors see EXEC after the commands of the transaction, as in Redis.
     server.monitors.showText(client, '"EXEC"');
@@ -118,13 +121,14 @@ function* waitUntilReady(context: Context, queue: readonly Request[]): Steps<voi
   while (store.replica.overlay !== undefined || !conditions.every((isReady) => isReady(context))) yield LATER;
 }
 
-function* executeAll({ store, client, reply, commands, call }: Context, queue: readonly Request[]): Steps<void> {
+function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
+  const { client, reply, commands, call } = context;
   const began = performance.now();
   const isLong = (): boolean => performance.now() - began > LONG_MS;
   const parts: Buffer[] = [];
   let start = reply.size;
   let keptBytes = 0;
-  /** The reply to all further requests of a transaction that only reads, once its replies have exhausted the memory. */
+  /** The reply to all further requests, once the transaction has exhausted the memory. */
   let refusal: string | undefined;
   /** Moves the replies so far to `parts`. */
   function keepReplies(): void {
@@ -135,10 +139,10 @@ function* executeAll({ store, client, reply, commands, call }: Context, queue: r
       keptBytes += part.length;
     }
     reply.keptBytes = keptBytes;
-    if (refusal !== undefined || client.ignoresFreeMemory) return;
+    if (refusal !== undefined || !client.connection.isReachable) return;
     try {
       // Joining the parts will fill as much again. The buffer for that is twice as large, but its rest stays untouched.
-      store.replica.checkRoomForCommand(keptBytes, keptBytes);
+      checkRoom(context, keptBytes, keptBytes);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       refusal = textOfError(error);
@@ -154,11 +158,19 @@ function* executeAll({ store, client, reply, commands, call }: Context, queue: r
     start = reply.size;
   }
   reply.array(queue.length);
+  const unserved = new UnservedKeys(context);
+  let hasOnlyRead = true;
   for (const request of queue) {
-    const isUseless = (): boolean => !client.connection.isReachable && onlyReads(request.word(0), commands);
+    // The node has dropped the replies so far, and the transaction can still end without any effect.
+    if (client.isOverBudget && hasOnlyRead) return;
+    const isRead = onlyReads(request.word(0), commands);
+    hasOnlyRead &&= isRead;
+    const isUseless = (): boolean => !client.connection.isReachable && isRead;
     if (isUseless()) continue;
-    if (refusal !== undefined) reply.error(refusal);
-    const rest = refusal === undefined ? call(request) : undefined;
+    const error = refusal ?? (unserved.mayBeChangedBy(request) ? NOT_EXECUTED : undefined);
+    client.hasLackedRoom = error === NOT_EXECUTED;
+    if (error !== undefined) reply.error(error);
+    const rest = error === undefined ? call(request) : undefined;
     // Steps run without pauses while the transaction is short. A blocked command times out at once.
     if (isSteps(rest)) {
       for (const step of rest) {
@@ -166,12 +178,37 @@ function* executeAll({ store, client, reply, commands, call }: Context, queue: r
         if (isUseless()) break;
       }
     } else rest?.replyTimeout();
+    if (client.hasLackedRoom) unserved.add(request);
     if (isLong()) yield* pause(undefined);
     else if (reply.size - start >= PART_BYTES) keepReplies();
   }
   if (parts.length === 0) return;
   parts.push(reply.cut(start));
   reply.appendAll(parts);
+}
+
+/** The keys of the requests that have lacked room in a transaction, or were not executed because of those. */
+class UnservedKeys {
+  readonly #context: Context;
+  /** Undefined while there are none. */
+  #keys: Set<string> | undefined;
+  #includesAll = false;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  add(request: Request): void {
+    const keys = keysOf(this.#context, request);
+    this.#keys ??= new Set();
+    this.#includesAll ||= keys === undefined;
+    for (const key of keys ?? []) this.#keys.add(key);
+  }
+
+  mayBeChangedBy(request: Request): boolean {
+    const keys = this.#keys;
+    return keys !== undefined && mayWrite(this.#context, request, (key) => this.#includesAll || keys.has(key));
+  }
 }
 
 /**

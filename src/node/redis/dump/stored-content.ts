@@ -30,7 +30,8 @@ const STORED_TYPES = { list: 'list', set: 'set', stream: 'stream', hash: 'map', 
 type Counted = (bytes: Buffer) => Buffer;
 
 /** The value of a key; undefined if there is none. Errors: ERR for a type that Redis lacks. */
-export function* readContent({ store, strings }: Context, key: string): Steps<Content | undefined> {
+export function* readContent(context: Context, key: string): Steps<Content | undefined> {
+  const { store, strings } = context;
   const type = store.type(key);
   if (type === undefined) return undefined;
   if (isString(type)) return { type: 'string', value: strings.bytes(key) };
@@ -47,7 +48,7 @@ export function* readContent({ store, strings }: Context, key: string): Steps<Co
   }
   if (type === 'stream') return yield* readStream(store.stream(key));
   if (type === 'unique') {
-    const [estimate] = yield* contentOf(store, key);
+    const [estimate] = yield* contentOf(context, key);
     return estimate && { type: 'string', value: stringOf(decodeRegisters(bytesIn(estimate.value))) };
   }
   if (type !== 'sorted') throw new RedisError(`ERR Redis has no form for a ${type}`);
