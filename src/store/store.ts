@@ -112,7 +112,7 @@ export class Store extends HandleSource {
   /**
    * Lets a key of any type expire after `ttl` milliseconds, in every region; Infinity for never. It replaces an earlier
    * expiry. If regions change the expiry of a key concurrently, the latest time wins. Returns whether the key exists.
-   * Errors: BAD_ARGUMENT, also for gauges and presences.
+   * Errors: BAD_ARGUMENT, also for gauges and presences; OUT_OF_MEMORY.
    */
   expire(key: string, ttl: number, options?: NoOptions): boolean {
     refuseOptions(options);

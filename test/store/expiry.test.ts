@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { MerganserError } from '../../src/base/error.js';
 import type { BuiltIn } from '../../src/crdt/schema.js';
 import { finish, listAll } from '../../src/base/steps.js';
 import { Access } from '../../src/store/access.js';
@@ -413,4 +414,19 @@ describe('the expiry of a key that is written in steps', () => {
     db.map('m').set('later', 1);
     expect(db.expiryTime('m')).toBe(ttl && START + ttl);
   });
+});
+
+it('a first expiry is accepted while memory is full, until there is no room at all', () => {
+  const { db } = timed();
+  const refuse = (): never => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  for (const key of ['first', 'second']) db.increment(key);
+  db.admitWrites = refuse;
+  db.expire('first', HOUR);
+  db.replica.checkMemory = refuse;
+  expect(() => db.expire('second', HOUR)).toThrow('full');
+  expect(() => db.counter('second').increment(1, { ttl: HOUR })).toThrow('full');
+  db.expire('first', MINUTE);
+  expect([db.ttl('first'), db.ttl('second'), db.counter('second').value()]).toEqual([MINUTE, Infinity, 1]);
 });

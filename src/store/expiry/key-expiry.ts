@@ -64,7 +64,19 @@ export function setExpiry(access: Access, key: string, tag: number, time: number
       'BAD_ARGUMENT',
       `a ${type?.name} cannot expire: its content ends with the nodes and clients that it belongs to`,
     );
+  checkMemoryForExpiry(access, key);
   access.mutate(access.writableExpiryCell(key), (head, dot) => expiry.expireAt(slots, head, self, dot, time));
+}
+
+/**
+ * A first expiry takes as much memory as a small key. It is refused later than other writes, because a key without it
+ * would stay for ever. Errors: OUT_OF_MEMORY.
+ */
+function checkMemoryForExpiry(access: Access, key: string): void {
+  const { guard } = access;
+  // Until the guard measures again, `checkMemory` only counts the write.
+  if (!guard.mayLackMemory) guard.checkMemory();
+  else if (access.expiryCell(key) === NO_CELL) guard.withLastMemory(() => guard.checkMemory());
 }
 
 /** Identifies the write that has set the present expiry of a key which is not a register; empty if there is none. */
