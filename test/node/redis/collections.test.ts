@@ -177,6 +177,8 @@ it('the cursor of SCAN reveals no hash of a key that the pattern omits', async (
 
 it('RANDOMKEY, and SCAN of an empty database, visit no tombstones', async () => {
   const { store, client } = await aNodeWithClient();
+  // The node closes a connection that sends nothing for long.
+  await client.call('PING');
   const keys = ['a', `${markOf(1)}b`, `${markOf(1)}c`, `${markOf(15)}d`, '\u{10FFFD}'];
   for (const key of keys) store.increment(key);
   // The tombstones of gauges stay, as all do while a region is down.
