@@ -73,7 +73,7 @@ export function followCollection(store: Engine, operation: Operation, changed: (
 
 /**
  * Sets or updates a document. Returns false if an update finds no document. While a unique index is being built, returns
- * steps that wait for it and then write; also for the replacement of a wide document. Errors: those of the collection; MALFORMED_MESSAGE.
+ * steps that wait for it and then write. Errors: those of the collection; MALFORMED_MESSAGE.
  */
 export function writeDocument(store: Engine, key: string, operation: Operation): boolean | Steps<boolean> {
   const [name, id] = readDocumentKey(key) ?? [];
@@ -99,21 +99,15 @@ function* writeAfter(
   operation: Operation,
 ): Steps<boolean> {
   yield* preparation;
-  const result = writeNow(collection, id, operation);
-  return typeof result === 'boolean' ? result : yield* result;
+  return writeNow(collection, id, operation);
 }
 
-function* trueAfter(steps: Steps<void>): Steps<boolean> {
-  yield* steps;
-  return true;
-}
-
-function writeNow(collection: Collection, id: string, operation: Operation): boolean | Steps<boolean> {
+function writeNow(collection: Collection, id: string, operation: Operation): boolean {
   const fields = readFields(operation);
   const expiry = operation.expiry ?? NO_OPTIONS;
   if (operation.code === Op.store.setDocument) {
-    const steps = collection.setInSteps(id, fields as never, expiry);
-    return steps === undefined || trueAfter(steps);
+    collection.set(id, fields as never, expiry);
+    return true;
   }
   const { set, remove } = fields;
   return collection.update(id, changesIn({ set: openValue(set), remove: decoded(remove) }), expiry);

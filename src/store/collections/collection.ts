@@ -34,7 +34,6 @@ import { finish, LATER, type Batches, ITEMS_PER_STEP, listInSteps, type Steps } 
 import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { toStorable, type Value } from '../../base/value.js';
 import { namesOf } from '../../base/wide-objects.js';
-import { hasDotsBeyond } from '../../crdt/chain.js';
 import { map } from '../../crdt/map.js';
 import { type Access, UNUSED_NAME } from '../access.js';
 import { NO_CELL } from '../cells.js';
@@ -193,15 +192,6 @@ export class Collection<T extends object = AnyDocument> {
    * UNIQUE_VIOLATION; then nothing has changed.
    */
   set(id: string, doc: T, options: ExpiryOptions = NO_OPTIONS): void {
-    this.#set(id, doc, options, false);
-  }
-
-  /** Like `set`. If the document is wide, returns steps that write the given fields, and then remove the others. */
-  setInSteps(id: string, doc: T, options: ExpiryOptions): Steps<void> | undefined {
-    return this.#set(id, doc, options, true);
-  }
-
-  #set(id: string, doc: T, options: ExpiryOptions, mayPause: boolean): Steps<void> | undefined {
     const key = documentKey(this.#prefix, id);
     const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
     const { names, values } = listFields(fields);
@@ -220,42 +210,18 @@ export class Collection<T extends object = AnyDocument> {
     if (isWritten) {
       // A new or plain document has no expiry that must be removed.
       if (plain === NO_CELL || time !== undefined) this.#replaceExpiry(key, time);
-      return undefined;
+      return;
     }
-    if (mayPause && isWide(access, found)) return this.#replaceWide(key, withoutUndefined(fields), time);
     if (access.registerFields.prepare(found, names, values)) {
       const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
       access.registerFields.write(document);
       if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
-      this.#replaceExpiry(key, time);
-      return undefined;
+      return this.#replaceExpiry(key, time);
     }
     access.guard.atomically(() => {
       new MapHandle(access, key).assign(withoutUndefined(fields));
       this.#removeOtherFields(key, names);
       this.#replaceExpiry(key, time);
-    });
-    return undefined;
-  }
-
-  /** Spares the fields that are written during its pauses, as if another region had written them. */
-  *#replaceWide(key: string, fields: Readonly<Record<string, unknown>>, time: number | undefined): Steps<void> {
-    const access = this.#access;
-    const { cells, slots, vv } = access.replica;
-    const { unique } = this.#catalog.policyOf(this.name);
-    // Again, because the caller may have paused before this step.
-    if (unique !== undefined)
-      checkUnique(this.#catalog, unique, { collection: this.name, key, fields, keepsOthers: false });
-    const handle = new MapHandle(access, key);
-    access.guard.atomically(() => {
-      handle.assign(fields);
-      this.#replaceExpiry(key, time);
-    });
-    const seen = vv.clone();
-    yield* handle.clearExceptInSteps((cell) => {
-      // The cell is a field, or an element of a field that is a set.
-      const field = cells.isChild(cells.parent(cell)) ? cells.parent(cell) : cell;
-      return Object.hasOwn(fields, cells.name(field)) || hasDotsBeyond(slots, cells.head(cell), seen);
     });
   }
 
