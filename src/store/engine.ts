@@ -32,6 +32,7 @@ import { SessionSums } from './handles/session-sums.js';
 import { counterOfSums } from './session-entries.js';
 import { addEstimate } from './handles/unique.js';
 import {
+  checkMemoryForExpiry,
   expireIfLive,
   expiryTime,
   expiryVersion,
@@ -408,6 +409,7 @@ export class Engine extends Store {
   writeExpiring(type: TypeName, key: string, options: ExpiryOptions, write: () => unknown): Steps<void> | undefined {
     const time = requestedExpiry(this.#access, options);
     const { tag } = dataTypeOf(type).crdt;
+    if (time !== undefined) checkMemoryForExpiry(this.#access, key, tag);
     return this.#access.guard.atomically(() => {
       const result = write();
       const expire = (): void => (time === undefined ? undefined : expireIfLive(this.#access, key, tag, time));

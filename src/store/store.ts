@@ -23,7 +23,7 @@ import { type AnyDocument, Collection, type CollectionOptions } from './collecti
 import { dataTypeOf } from './data-type.js';
 import { HandleSource } from './handle-source.js';
 import { SnapshotView } from './snapshots/snapshot-view.js';
-import { setExpiry, removeExpiry, timeLeft } from './expiry/key-expiry.js';
+import { checkMemoryForExpiry, setExpiry, removeExpiry, timeLeft } from './expiry/key-expiry.js';
 import { writeToken } from './tokens/session-token.js';
 import { checkPage, type KeysOptions, Snapshot } from './snapshots/snapshot.js';
 import { checkConditions, versionOf } from './key-version.js';
@@ -119,7 +119,7 @@ export class Store extends HandleSource {
     return this.#expireAt(key, timeAfter(ttl, this.#access.replica.expiryIndex.nowForWrite()));
   }
 
-  /** Lets a key expire at a time in milliseconds since 1970. Returns whether the key exists. */
+  /** Lets a key expire at a time in milliseconds since 1970. Returns whether the key exists. Errors: as `expire`. */
   expireAt(key: string, time: number, options?: NoOptions): boolean {
     refuseOptions(options);
     // `nowForWrite` must be called before each write of an expiry, even if the present time is not needed.
@@ -144,7 +144,9 @@ export class Store extends HandleSource {
   #expireAt(key: string, time: number): boolean {
     const type = this.type(key);
     if (type === undefined) return false;
-    setExpiry(this.#access, key, dataTypeOf(type).crdt.tag, time);
+    const { tag } = dataTypeOf(type).crdt;
+    checkMemoryForExpiry(this.#access, key, tag);
+    setExpiry(this.#access, key, tag, time);
     return true;
   }
 

@@ -151,8 +151,13 @@ export class WriteGuard {
     const admitAnyway = (): number => {
       try {
         return admit();
-      } catch {
-        this.#replica.checkMemory();
+      } catch (refusal) {
+        try {
+          this.#replica.checkMemory();
+        } catch {
+          // The error of the replica is about frames. This one tells a client the memory in use, and the remedy.
+          throw refusal;
+        }
         return 0;
       }
     };

@@ -1,11 +1,12 @@
 import { describe, expect, it, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import type { BuiltIn } from '../../src/crdt/schema.js';
-import { finish, listAll } from '../../src/base/steps.js';
+import { finish, listAll, type Steps } from '../../src/base/steps.js';
 import { Access } from '../../src/store/access.js';
 import { Engine } from '../../src/store/engine.js';
 import { readPlainKey } from '../../src/store/export/plain-key.js';
 import { replicate } from '../../property-tests/store/exchange.js';
+import { code } from '../error-code.js';
 
 const START = 1_700_000_000_000;
 const MINUTE = 60_000;
@@ -429,4 +430,51 @@ it('a first expiry is accepted while memory is full, until there is no room at a
   expect(() => db.counter('second').increment(1, { ttl: HOUR })).toThrow('full');
   db.expire('first', MINUTE);
   expect([db.ttl('first'), db.ttl('second'), db.counter('second').value()]).toEqual([MINUTE, Infinity, 1]);
+});
+
+describe('a node without any room', () => {
+  /** Admits so many writes, and then has room neither for writes nor for frames. */
+  function exhaustAfter(db: Engine, writes: number): void {
+    let left = writes;
+    db.admitWrites = () => {
+      if (left-- > 0) return 0;
+      throw new MerganserError('OUT_OF_MEMORY', 'delete data');
+    };
+    db.replica.checkMemory = () => {
+      throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for a frame');
+    };
+  }
+
+  it('refuses a first expiry with the reason for which it refuses writes', () => {
+    const { db } = timed();
+    db.increment('k');
+    exhaustAfter(db, 0);
+    expect(() => db.expire('k', HOUR)).toThrow('delete data');
+  });
+
+  function* addInSteps(db: Engine): Steps<void> {
+    db.set('c:new').add('a');
+    yield;
+  }
+
+  it.each<[string, string, (db: Engine) => void]>([
+    ['a new document', 'c:new', (db) => db.collection('c').set('new', { a: 1 }, { ttl: HOUR })],
+    ['a replaced document', 'c:old', (db) => db.collection('c').set('old', { a: 1 }, { ttl: HOUR })],
+    [
+      'a write in steps',
+      'c:new',
+      (db) => finish(db.writeExpiring('set', 'c:new', { ttl: HOUR }, () => addInSteps(db)) as Steps<void>),
+    ],
+  ])('does not leave %s without its ttl', (_, key, write) => {
+    const outcomes = new Set<string>();
+    for (let writes = 0; writes < 6; writes++) {
+      const { db } = timed();
+      db.collection('c').set('old', { a: 1, b: 2 });
+      const { dot } = db;
+      exhaustAfter(db, writes);
+      if (code(() => write(db)) === 'OUT_OF_MEMORY') outcomes.add(db.dot === dot ? 'refused' : 'half done');
+      else outcomes.add(`expires in ${db.ttl(key)}`);
+    }
+    expect([...outcomes]).toEqual(['refused', `expires in ${HOUR}`]);
+  });
 });

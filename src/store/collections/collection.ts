@@ -37,7 +37,14 @@ import { namesOf } from '../../base/wide-objects.js';
 import { map } from '../../crdt/map.js';
 import { type Access, UNUSED_NAME } from '../access.js';
 import { NO_CELL } from '../cells.js';
-import { expireIfLive, expiryTime, removeExpiry, requestedExpiry, writeExpiring } from '../expiry/key-expiry.js';
+import {
+  checkMemoryForExpiry,
+  expireIfLive,
+  expiryTime,
+  removeExpiry,
+  requestedExpiry,
+  writeExpiring,
+} from '../expiry/key-expiry.js';
 import { MapHandle } from '../handles/map.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { utf8 } from '../../base/text.js';
@@ -189,7 +196,7 @@ export class Collection<T extends object = AnyDocument> {
    * Creates or replaces a document. Fields that already have the given value are not written, so concurrent changes of
    * them in other regions are kept. The document expires as the options say, or else the policy, or else the defaults
    * of the node. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT,
-   * UNIQUE_VIOLATION; then nothing has changed.
+   * UNIQUE_VIOLATION, OUT_OF_MEMORY; then nothing has changed.
    */
   set(id: string, doc: T, options: ExpiryOptions = NO_OPTIONS): void {
     const key = documentKey(this.#prefix, id);
@@ -200,6 +207,7 @@ export class Collection<T extends object = AnyDocument> {
     if (unique !== undefined && options !== AS_COPY)
       checkUnique(this.#catalog, unique, { collection: this.name, key, fields, keepsOthers: false });
     const time = requestedExpiry(access, options) ?? this.#usualExpiry(key, ttl);
+    if (time !== undefined) checkMemoryForExpiry(access, key, map.tag);
     const plain = access.plainCell(map.tag, key, names.length);
     const isNew = plain === UNUSED_NAME;
     const found = isNew ? NO_CELL : plain === NO_CELL ? access.readableCell(map.tag, key) : plain;

@@ -29,10 +29,11 @@ export function requestedExpiry(access: Access, options: ExpiryOptions): number 
 
 /**
  * Runs a write and gives its key an expiry, or neither if one of them fails. Errors: those of `write` and of
- * `setExpiry`.
+ * `setExpiry`; OUT_OF_MEMORY.
  * @param tag the key's type
  */
 export function writeExpiring(access: Access, key: string, tag: number, time: number, write: () => void): void {
+  checkMemoryForExpiry(access, key, tag);
   access.guard.atomically(() => {
     write();
     expireIfLive(access, key, tag, time);
@@ -64,15 +65,18 @@ export function setExpiry(access: Access, key: string, tag: number, time: number
       'BAD_ARGUMENT',
       `a ${type?.name} cannot expire: its content ends with the nodes and clients that it belongs to`,
     );
-  checkMemoryForExpiry(access, key);
   access.mutate(access.writableExpiryCell(key), (head, dot) => expiry.expireAt(slots, head, self, dot, time));
 }
 
 /**
- * A first expiry takes as much memory as a small key. It is refused later than other writes, because a key without it
- * would stay for ever. Errors: OUT_OF_MEMORY.
+ * Checks that the expiry of a key fits into the memory. Call it before the write that the expiry belongs to, so that a
+ * refusal changes nothing. A first expiry takes as much memory as a small key. It is refused later than other writes,
+ * because a key without it would stay for ever. Errors: OUT_OF_MEMORY.
+ * @param tag the key's type
  */
-function checkMemoryForExpiry(access: Access, key: string): void {
+export function checkMemoryForExpiry(access: Access, key: string, tag: number): void {
+  const type = typeOfTag(tag);
+  if (type === undefined || !usesExpiryCell(type)) return;
   const { guard } = access;
   // Until the guard measures again, `checkMemory` only counts the write.
   if (!guard.mayLackMemory) guard.checkMemory();
