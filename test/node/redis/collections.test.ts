@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { markOf } from '../../../src/base/databases.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { Cells } from '../../../src/store/cells.js';
+import { KeyOrder } from '../../../src/store/indexes/key-order.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 
@@ -175,18 +176,22 @@ it('the cursor of SCAN reveals no hash of a key that the pattern omits', async (
   expect(Number(cursor)).toBe((new Cells().hashOfKey(name) >>> 0) + 1);
 });
 
-it('RANDOMKEY, and SCAN of an empty database, visit no tombstones', async () => {
+it('RANDOMKEY builds no sorted index for keys with many elements', async () => {
   const { store, client } = await aNodeWithClient();
-  // The node closes a connection that sends nothing for long.
-  await client.call('PING');
+  for (let i = 0; i < 4000; i++) store.set(`k${i % 40}`).add(`${i}`);
+  const keyAt = vi.spyOn(KeyOrder.prototype, 'keyAt');
+  onTestFinished(() => keyAt.mockRestore());
+  expect([await client.call('RANDOMKEY'), keyAt.mock.calls.length]).toEqual([expect.stringMatching(/^k/), 0]);
+});
+
+it('RANDOMKEY scans only a few pages of tombstones, and SCAN of an empty database none', async () => {
+  const { store, client } = await aNodeWithClient();
   const keys = ['a', `${markOf(1)}b`, `${markOf(1)}c`, `${markOf(15)}d`, '\u{10FFFD}'];
   for (const key of keys) store.increment(key);
-  // The tombstones of gauges stay, as all do while a region is down.
-  for (let i = 0; i < 3000; i++) {
-    store.gauge(`${i}`).set(1);
-    store.delete(`${i}`);
-  }
-  const hashRange = vi.spyOn(Cells.prototype, 'hashRange');
+  // Each range fills a page without a key, as among millions of tombstones.
+  const hashRange = vi
+    .spyOn(Cells.prototype, 'hashRange')
+    .mockImplementation((from) => ({ cells: [], end: from + 1, visited: 4000 }));
   onTestFinished(() => hashRange.mockRestore());
   const drawnIn = async (database: number): Promise<Set<Reply>> => {
     await client.call('SELECT', `${database}`);
@@ -197,6 +202,8 @@ it('RANDOMKEY, and SCAN of an empty database, visit no tombstones', async () => 
   expect(await drawnIn(0)).toEqual(new Set(['a', '\u{10FFFD}']));
   expect(await drawnIn(1)).toEqual(new Set(['b', 'c']));
   expect(await drawnIn(15)).toEqual(new Set(['d']));
+  expect(hashRange.mock.calls.length).toBeLessThanOrEqual(3 * 40 * 4);
+  hashRange.mockClear();
   expect(await drawnIn(2)).toEqual(new Set([null]));
   expect([await client.call('SCAN', '0'), hashRange.mock.calls.length]).toEqual([['0', []], 0]);
 });

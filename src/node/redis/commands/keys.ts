@@ -22,10 +22,8 @@ const REMOVAL = 'removes the content that has arrived in this region; concurrent
 const BY_KEYS: Splitting = { firstItem: 1, combine: 'sum', check: (_, part) => checkKeys(part) };
 /** RANDOMKEY chooses among this many consecutive keys. */
 const RANDOM_CANDIDATES = 32;
-/** With more cells per key, such as tombstones or elements, RANDOMKEY uses the sorted index, which is then small. */
-const MAX_CELLS_PER_KEY = 32;
-/** Scanning this many cells takes too little time to justify that index. */
-const FEW_CELLS = 2000;
+/** After so many consecutive pages without a key of any database, RANDOMKEY stops scanning. */
+const MAX_EMPTY_PAGES = 4;
 const ALL_DATABASES = Array.from({ length: DATABASES }, (_, i) => i);
 const NO_KEY = 'ERR no such key';
 
@@ -136,17 +134,25 @@ function keyCountOf(store: Engine, { database }: Client): number {
   return store.size === 0 ? 0 : (store.replica.keyCounts.ofDatabase[database] as number);
 }
 
-/** Scans from a random position to the end for a page with keys. If there is none, scans again from the beginning. */
+/**
+ * Scans from a random position to the end for a page with keys. If there is none, scans again from the beginning. If
+ * keys are very rare among tombstones and elements, uses the sorted index instead. That index has only the live keys,
+ * so it is small then, but its first use visits every cell.
+ */
 function* randomKey({ store, reply, client }: Context): Steps<void> {
-  const { cells, keyCounts, keyOrder } = store.replica;
   if (keyCountOf(store, client) === 0) return reply.null();
-  if (cells.end > FEW_CELLS + MAX_CELLS_PER_KEY * keyCounts.total) {
-    const name = yield* keyOrder.keyAt(client.database, Math.random());
-    return name === undefined ? reply.null() : reply.bulk(bytesOfName(name));
-  }
-  const isWanted = (cell: number): boolean => isInDatabase(store, client, cell);
+  let emptyPages = 0;
+  const isWanted = (cell: number): boolean => {
+    emptyPages = 0;
+    return isInDatabase(store, client, cell);
+  };
   for (let cursor of [Math.floor(Math.random() * HASHES), NO_CURSOR])
     do {
+      if (emptyPages === MAX_EMPTY_PAGES) {
+        const key = yield* store.replica.keyOrder.keyAt(client.database, Math.random());
+        return key === undefined ? reply.null() : reply.bulk(bytesOfName(key));
+      }
+      emptyPages++;
       const { next, names } = yield* scanKeys(store, { ...FIRST_PAGE, count: RANDOM_CANDIDATES, cursor }, isWanted);
       // Not simply the first key of the page: after a long run of deleted keys, that one would almost always win.
       const name = names[Math.floor(Math.random() * names.length)];
