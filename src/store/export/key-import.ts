@@ -117,14 +117,24 @@ export class KeyImport {
   *abandon(): Steps<void> {
     const others = this.#incomplete;
     if (others === undefined) return;
-    const deletion = this.#store.deleteInSteps(others.key);
     try {
-      while (!others.exist() && others.watchAfter(() => deletion.next()).done !== true) yield;
+      yield* deleteUnlessWritten(this.#store.deleteInSteps(others.key), others);
     } finally {
-      deletion.return();
-      others.end();
       this.#keysInImport.delete(others.key);
+      try {
+        // Others may have replaced the mark with an expiry. `exist` also remembers their writes for another `abandon`.
+        if (others.exist()) this.#markPart(others.key);
+      } finally {
+        others.end();
+      }
     }
+  }
+
+  /** Marks a key as incomplete, if it exists and has elements. */
+  #markPart(key: string): void {
+    const type = this.#store.type(key);
+    const hasParts = type !== undefined && dataTypeOf(type).format?.elements !== undefined;
+    if (hasParts && !isIncomplete(this.#access, key)) markIncomplete(this.#access, key);
   }
 
   /** Decides what happens to a key, and checks its first object. A new key is still free when this method returns. */
@@ -308,9 +318,7 @@ export class KeyImport {
       const snapshot = yield* before.accessInSteps(key);
       const old = yield* listInSteps(readPlainKey(snapshot, key));
       const last = old.at(-1);
-      if (others.exist()) return false;
-      // Without a pause, in which others could write to the rest.
-      finish(this.#delete(key));
+      if (!(yield* deleteUnlessWritten(this.#delete(key), others))) return false;
       if (last !== undefined && isImportable(last.type)) {
         yield* this.#rewrite(last, this.#writesOf(old), others);
         // The key was created anew, so it may have got the default expiry.
@@ -319,9 +327,7 @@ export class KeyImport {
       isComplete = !isIncomplete(snapshot, key);
       return true;
     } finally {
-      const type = this.#store.type(key);
-      const hasParts = type !== undefined && dataTypeOf(type).format?.elements !== undefined;
-      if (!isComplete && hasParts) guard.withReservedMemory(() => markIncomplete(this.#access, key));
+      if (!isComplete) this.#markPart(key);
     }
   }
 
@@ -390,5 +396,18 @@ export class KeyImport {
     const type: TypeName | undefined = this.#store.type(key);
     const handle: unknown = type === undefined || !isImportable(type) ? undefined : this.#store.open(type, key);
     return handle instanceof ContainerHandle && handle.size() > MAX_TRANSACTION_WRITES;
+  }
+}
+
+/** Runs the steps of a deletion until others write the key. Returns whether the deletion was completed. */
+function* deleteUnlessWritten(deletion: Steps<void>, others: OtherWrites): Steps<boolean> {
+  try {
+    while (!others.exist()) {
+      if (others.watchAfter(() => deletion.next()).done === true) return true;
+      yield;
+    }
+    return false;
+  } finally {
+    deletion.return();
   }
 }

@@ -448,6 +448,51 @@ it.each(['between its parts', 'after its last part', 'during its removal'])(
   },
 );
 
+/** Replaces the key `k` with a set of 2,500 members. Runs until its last write has failed. */
+function failedAtLastWrite(db: Engine): Steps<void> {
+  const value = Array.from({ length: 2500 }, (_, i) => `new ${i}`);
+  const expireAt = vi.spyOn(db, 'expireAt').mockImplementationOnce(() => {
+    throw new MerganserError('VALUE_TOO_LARGE', 'failed');
+  });
+  const steps = db.importKeys(true, false).add({ key: 'k', type: 'set', value, expireAt: NOW + 5000 });
+  while (expireAt.mock.calls.length === 0) steps.next();
+  return steps;
+}
+
+it('a failed replacement is removed in steps, and keeps what a client writes meanwhile', async () => {
+  const db = withLargeSet();
+  const steps = failedAtLastWrite(db);
+  const size = db.set('k').size();
+  while (db.set('k').size() === size) steps.next();
+  expect(db.set('k').has('0')).toBe(false);
+  db.set('k').add('of a client');
+  expect(() => finish(steps)).toThrow('others have already written to the new content');
+  expect(db.set('k').has('of a client')).toBe(true);
+  expect(await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a"]}'), MERGE)).toMatchObject({ imported: 1 });
+});
+
+it('a part that stays because a client has set its expiry is written anew by the next import', async () => {
+  const db = store();
+  const keys = db.importKeys(false, false);
+  finish(keys.add({ key: 'k', type: 'set', value: ['a'], more: true }));
+  db.expire('k', 5000);
+  finish(keys.abandon());
+  await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a","b"]}'), MERGE);
+  expect(db.set('k').size()).toBe(2);
+});
+
+it('the removal of a part keeps a write of its last pause if it is given up and begun again', () => {
+  const db = store();
+  const keys = db.importKeys(false, false);
+  finish(keys.add({ key: 'k', type: 'set', value: Array.from({ length: 1200 }, (_, i) => `${i}`), more: true }));
+  const removal = keys.abandon();
+  removal.next();
+  db.set('k').add('of a client');
+  removal.return();
+  finish(keys.abandon());
+  expect(db.set('k').has('of a client')).toBe(true);
+});
+
 it('an incomplete key is still incomplete after a failed replacement', async () => {
   const part = JSON.stringify({ key: 'k', type: 'set', value: ['a'], more: true });
   const db = importUntilKilled(store(), [part], false, 0) as Engine;
