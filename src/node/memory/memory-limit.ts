@@ -124,6 +124,8 @@ export class MemoryLimit {
   #inUseWithCommand = 0;
   /** The end of the pause in which commands are refused without a collection. */
   #commandPauseEnd = Number.NEGATIVE_INFINITY;
+  /** The same for commands that get the last room. Only the refusal of such a command begins this pause. */
+  #lastRoomPauseEnd = Number.NEGATIVE_INFINITY;
   /** When the memory of a refused command is collected, so that writes are not refused for that garbage. */
   #cleanupAt = Number.POSITIVE_INFINITY;
   /** The limit of the heap or of the process at the start, whichever is lower. */
@@ -184,7 +186,7 @@ export class MemoryLimit {
    * as the command grows: it measures only after a change. Errors: OUT_OF_MEMORY.
    * @param heldBytes a low estimate
    * @param neededBytes memory outside the heap that the command will take later, when it can no longer be refused
-   * @param isLastRoom whether the command may fill the process completely, and is never refused because of garbage
+   * @param isLastRoom whether the command may fill the process completely
    */
   checkRoomForCommand(heldBytes: number, neededBytes = 0, isLastRoom = false): void {
     if (heldBytes < HARMLESS_GROWTH_SHARE * this.#lowerLimitBytes) return;
@@ -197,8 +199,8 @@ export class MemoryLimit {
       reaching(source.measureHeap(), heapShare) ?? reaching(withNeeded(source.measureProcess()), processShare);
     let use = exhausted(HEAP_MAY_BE_EXHAUSTED, isLastRoom ? COLLECT_FOR_LAST_ROOM : COLLECT_FOR_COMMAND);
     // Without the pause, a client that repeats a refused command would keep the node collecting.
-    const isPaused = this.#now() < this.#commandPauseEnd;
-    if (use !== undefined && (isLastRoom || !isPaused)) {
+    const isPaused = this.#now() < (isLastRoom ? this.#lastRoomPauseEnd : this.#commandPauseEnd);
+    if (use !== undefined && !isPaused) {
       this.#measureWithoutGarbage();
       use = exhausted(HEAP_EXHAUSTED, isLastRoom ? LAST_ROOM_UP_TO : BORROWED_UP_TO);
     }
@@ -209,6 +211,7 @@ export class MemoryLimit {
     // The cleanup is due at once, or at the end of a pause that has already begun.
     this.#cleanupAt = Math.min(this.#cleanupAt, this.#commandPauseEnd);
     if (!isPaused) this.#commandPauseEnd = this.#now() + COMMAND_PAUSE_FACTOR * this.#collection.ms;
+    if (!isPaused && isLastRoom) this.#lastRoomPauseEnd = this.#commandPauseEnd;
     const remedy = `request less at once, or ${REMEDIES[use.kind]}`;
     throw new MerganserError('OUT_OF_MEMORY', `with this command, the node needs ${describeUse(use)}: ${remedy}`);
   }

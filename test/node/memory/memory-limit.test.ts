@@ -116,6 +116,17 @@ describe('the memory limit', () => {
     expect([refusalAt(3950) === 'OUT_OF_MEMORY', refusalAt(4200)]).toEqual([false, 'OUT_OF_MEMORY']);
   });
 
+  it('pauses its collections for the last room only after it has refused that room', () => {
+    const heap = Object.assign(new Heap(), { collectionMs: 1000, outsideHeap: 4200 * MB });
+    const collectionsAfter = (isLastRoom: boolean): number => {
+      expect(code(() => heap.limit.checkRoomForCommand(200 * MB, 0, isLastRoom))).toBe('OUT_OF_MEMORY');
+      return heap.collections;
+    };
+    expect([false, true, true, false].map((isLastRoom) => collectionsAfter(isLastRoom))).toEqual([1, 2, 2, 2]);
+    heap.now += 10_000;
+    expect(collectionsAfter(true)).toBe(3);
+  });
+
   it('accepts writes at the next check after it has refused a large command', () => {
     const heap = new Heap();
     heap.collectionMs = 1000;
