@@ -196,6 +196,24 @@ it.each([
   expect(await transaction('INCR runs', 'DEL text')).toEqual([2, 1]);
 });
 
+it('a transaction sets the expiry of a key after a write to it has lacked memory', async () => {
+  // The node becomes full with the first write of the transaction.
+  engine.admitWrites = () => {
+    if (engine.type('new') === undefined) return 0;
+    throw new MerganserError('OUT_OF_MEMORY', 'no room');
+  };
+  const replies = await transaction('SADD new a', 'SADD new b', 'SREM new a', 'EXPIRE new 60');
+  expect(replies).toEqual([1, NO_ROOM, expect.any(Error), 1]);
+  expect(engine.ttl('new')).toBeLessThanOrEqual(60_000);
+});
+
+it.each(['LRANGE list 0 -1', 'COPY numbers copy'])('no key expires after a refused %s', async (command) => {
+  for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`);
+  refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
+  await transaction(command, `EXPIRE ${command.split(' ')[1]} 0`);
+  expect(await call('EXISTS list numbers')).toBe(2);
+});
+
 it('a transaction does not delete a list whose reply was too long', async () => {
   for (let i = 0; i < 70; i++) engine.list('list').append(TEXT.repeat(10));
   const replies = await transaction(

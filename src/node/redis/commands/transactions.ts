@@ -6,7 +6,8 @@
  * has gone, because otherwise a part of its writes would be missing. Its replies are kept until it is complete.
  *
  * If a request fails for lack of memory, or of room in the reply, later ones must not change its keys. Otherwise LRANGE
- * followed by DEL could delete a list that no client has received.
+ * followed by DEL could delete a list that no client has received. EXPIRE may still follow a failed write of one key,
+ * because that key would otherwise stay for ever.
  */
 import { MerganserError } from '../../../base/error.js';
 import { checkKey } from '../../../base/key.js';
@@ -23,7 +24,8 @@ import { keysOf, mayWrite } from '../request-keys.js';
 const LONG_MS = 50;
 /** Replies of this length move out of the shared writer, whose buffer would otherwise double again and again. */
 const PART_BYTES = 1 << 20;
-const NOT_EXECUTED = 'OOM not executed, because an earlier command for this key needed too much memory';
+const NOT_EXECUTED = 'OOM not executed, because an earlier command of the transaction needed too much memory';
+const EXPIRY_COMMANDS: ReadonlySet<string> = new Set(['expire', 'pexpire', 'expireat', 'pexpireat']);
 
 export const TRANSACTIONS: Commands = {
   multi: {
@@ -190,8 +192,8 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
 /** The keys of the requests that have lacked room in a transaction, or were not executed because of those. */
 class UnservedKeys {
   readonly #context: Context;
-  /** Undefined while there are none. */
-  #keys: Set<string> | undefined;
+  /** For each key, whether it may still get an expiry. Undefined while there are none. */
+  #keys: Map<string, boolean> | undefined;
   #includesAll = false;
 
   constructor(context: Context) {
@@ -200,14 +202,19 @@ class UnservedKeys {
 
   add(request: Request): void {
     const keys = keysOf(this.#context, request);
-    this.#keys ??= new Set();
+    this.#keys ??= new Map();
     this.#includesAll ||= keys === undefined;
-    for (const key of keys ?? []) this.#keys.add(key);
+    // After a read or a copy, an expiry could remove data that has arrived nowhere else.
+    const mayExpire = keys?.length === 1 && mayWrite(this.#context, request, () => true);
+    for (const key of keys ?? []) this.#keys.set(key, mayExpire && this.#keys.get(key) !== false);
   }
 
   mayBeChangedBy(request: Request): boolean {
     const keys = this.#keys;
-    return keys !== undefined && mayWrite(this.#context, request, (key) => this.#includesAll || keys.has(key));
+    if (keys === undefined) return false;
+    const isExpiry = EXPIRY_COMMANDS.has(request.word(0));
+    const isProtected = (key: string): boolean => (isExpiry ? keys.get(key) === false : keys.has(key));
+    return mayWrite(this.#context, request, (key) => this.#includesAll || isProtected(key));
   }
 }
 
