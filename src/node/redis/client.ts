@@ -106,7 +106,7 @@ export class Client {
   ignoresFreeMemory = false;
   /** Whether EXEC is executing a transaction that may change data. */
   isInWritingTransaction = false;
-  /** Memory of the current command that is not in `commandBytes`, because the command is refused as late as possible. */
+  /** Memory of the current command that is not in `commandBytes`, so that it is refused as late as possible. */
   unbudgetedBytes = 0;
   /** Whether the present command of a transaction has failed for lack of memory, or of room in its reply. */
   hasLackedRoom = false;

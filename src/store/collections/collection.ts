@@ -183,8 +183,8 @@ export class Collection<T extends object = AnyDocument> {
   }
 
   /**
-   * A number that changes with every visible change of a document; undefined if there is none, or if it is wide. Errors:
-   * as `get`.
+   * A number that changes with every visible change of a document; undefined if there is none, or if it is wide.
+   * Errors: as `get`.
    */
   stampOf(id: string): number | undefined {
     const { documents } = this.#catalog;
