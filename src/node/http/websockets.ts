@@ -65,7 +65,7 @@ export class WebSocketEndpoints {
   readonly #editors = new WebSocketServer({
     ...SERVER_OPTIONS,
     maxPayload: MAX_EDITOR_MESSAGE_BYTES,
-    // One message per turn of the event loop, so that the updates of an editor do not delay other clients.
+    // message-pace.ts decides how many messages are processed in one turn of the event loop.
     allowSynchronousEvents: false,
     // An editor offers its access token as a subprotocol (`editorToken`), which must not be chosen and sent back.
     handleProtocols: (offered) => [...offered].find((name) => !isToken(name)) ?? false,

@@ -1,9 +1,6 @@
 /** The options of WebSockets between nodes, for both sides. */
 export const PEER_SOCKET = {
-  /**
-   * One read can return a dozen compressed messages of a large frame, with a few milliseconds of work each. The socket
-   * therefore emits one message per turn of the event loop, and reads again only after these messages.
-   */
+  /** message-pace.ts decides how many messages are processed in one turn of the event loop. */
   allowSynchronousEvents: false,
   /**
    * How long a peer may take to answer a close, in milliseconds. The node dials again only after the connection is

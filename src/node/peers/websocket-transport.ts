@@ -8,6 +8,7 @@
 import { WebSocket } from 'ws';
 import { MAX_STAGED_FRAME_BYTES } from '../../base/limits.js';
 import type { NodeLog } from '../log.js';
+import { MessagePace } from '../message-pace.js';
 import { socketError } from '../socket-error.js';
 import type { Timers } from '../timers.js';
 import type { DialCredentials } from './dial-attempt.js';
@@ -60,6 +61,7 @@ export class WebSocketTransport implements Transport {
   readonly #log: NodeLog;
   #maxBandwidth: number | undefined;
   readonly #connections = new Map<number, Connection>();
+  readonly #pace = new MessagePace();
   #lastLink = 0;
   #isRetired = false;
 
@@ -197,7 +199,7 @@ export class WebSocketTransport implements Transport {
   /** Passes on the events of a connection's socket. */
   #listen(link: number, connection: Connection): void {
     const { socket } = connection;
-    socket.on('message', (data) => this.#events.received(link, data as Buffer));
+    this.#pace.listen(socket, (data) => this.#events.received(link, data as Buffer));
     socket.on('error', (error) => {
       const { code, error: message } = socketError(error);
       if (code === undefined) this.#log.warn({ link, error: message }, 'a connection to a peer failed');

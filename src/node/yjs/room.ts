@@ -29,6 +29,7 @@ import type { NewUpdate } from '../../store/yjs/yjs-document.js';
 import type { TurnQueue } from '../clients/turn-queue.js';
 import type { Timers } from '../timers.js';
 import { closeToFreeMemory, type TcpConnection } from '../memory/connection-memory.js';
+import type { MessagePace } from '../message-pace.js';
 import { TaskQueue } from '../task-queue.js';
 import { RoomAwareness } from './awareness.js';
 import { Editor } from './editor.js';
@@ -71,6 +72,7 @@ export interface RoomOptions {
   readonly key: string;
   readonly timers: Timers;
   readonly turns: TurnQueue;
+  readonly pace: MessagePace;
   readonly graceMs: number;
   /** Runs a function of the room and handles its errors. */
   readonly guard: (work: () => void) => void;
@@ -163,7 +165,7 @@ export class Room {
       }),
     );
     this.#editors.add(editor);
-    socket.on('message', (data) => this.#receive(editor, Array.isArray(data) ? data : [data as Buffer]));
+    this.#options.pace.listen(socket, (data) => this.#receive(editor, Array.isArray(data) ? data : [data as Buffer]));
     // Messages received before the close are handled first.
     socket.on('close', (code) => {
       if (this.#isReleased) return this.#options.guard(() => this.#handleClose(editor, code));

@@ -11,6 +11,7 @@ import type { Engine } from '../../store/engine.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { NodeLog } from '../log.js';
 import type { ConnectionMemory, TcpConnection } from '../memory/connection-memory.js';
+import { MessagePace } from '../message-pace.js';
 import { logSocketError } from '../socket-error.js';
 import type { TurnQueue } from '../clients/turn-queue.js';
 import type { Timers } from '../timers.js';
@@ -49,6 +50,7 @@ export interface Visitor {
 export class Rooms {
   readonly #options: RoomsOptions;
   readonly #turns: TurnQueue;
+  readonly #pace = new MessagePace();
   readonly #rooms = new Map<string, Room>();
   #isStopping = false;
   /** Called when the last room has ended. */
@@ -174,6 +176,7 @@ export class Rooms {
       key,
       timers,
       turns: this.#turns,
+      pace: this.#pace,
       graceMs: times.graceMs,
       guard: (work) => internalErrors.run(work),
       isStopping: () => this.#isStopping,

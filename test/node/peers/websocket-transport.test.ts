@@ -9,17 +9,21 @@ import { realTimers, type Timers } from '../../../src/node/timers.js';
 import { freePort } from '../../../src/testing/real/free-port.js';
 import { openAccess } from '../open-access.js';
 import { atTheEnd } from '../nodes.js';
+import { TimedLoop } from '../timed-loop.js';
 
 const MESSAGES = 50;
 
-/** A transport, what it took in which turn of the event loop, and its end. */
-function aTransport(): { transport: WebSocketTransport; taken: number[]; turns: number[]; ended: Promise<void> } {
-  let turn = 0;
-  let waiting = setImmediate(function next() {
-    turn++;
-    waiting = setImmediate(next);
-  });
-  atTheEnd(() => clearImmediate(waiting));
+/**
+ * A transport, what it took in which turn of the event loop, and its end.
+ * @param messageMs the time that each message takes by the transport's clock
+ */
+function aTransport(messageMs: number): {
+  transport: WebSocketTransport;
+  taken: number[];
+  turns: number[];
+  ended: Promise<void>;
+} {
+  const loop = new TimedLoop();
   const taken: number[] = [];
   const turns: number[] = [];
   let closed = (): void => undefined;
@@ -29,7 +33,8 @@ function aTransport(): { transport: WebSocketTransport; taken: number[]; turns: 
     writable: () => undefined,
     received: (_: number, [byte]: Uint8Array) => {
       taken.push(byte as number);
-      turns.push(turn);
+      turns.push(loop.turn);
+      loop.now += messageMs;
     },
     closed,
   };
@@ -47,27 +52,29 @@ function sayAllAtOnce(socket: WebSocket): void {
   _socket.uncork();
 }
 
-/** Each message, and no two in one turn. */
-const ONE_A_TURN = { taken: Array.from({ length: MESSAGES }, (_, i) => i), turns: MESSAGES };
+const IN_ORDER = Array.from({ length: MESSAGES }, (_, i) => i);
 
-function outcome({ taken, turns }: ReturnType<typeof aTransport>): typeof ONE_A_TURN {
+function outcome({ taken, turns }: ReturnType<typeof aTransport>): { taken: number[]; turns: number } {
   return { taken, turns: new Set(turns).size };
 }
 
-describe('messages that one read of a socket brings', () => {
-  it('are taken one a turn of the event loop, in order and before the end, from a peer that was dialled', async () => {
+describe.each([
+  { messageMs: 3, turns: MESSAGES },
+  { messageMs: 0.01, turns: 1 },
+])('messages of $messageMs ms from one read take $turns turns of the event loop', ({ messageMs, turns }) => {
+  it('in order and before the end, from a peer that was dialled', async () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
     atTheEnd(() => server.close());
     await once(server, 'listening');
     server.on('connection', sayAllAtOnce);
-    const here = aTransport();
+    const here = aTransport(messageMs);
     here.transport.dialler.dialSeed(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`);
     await here.ended;
-    expect(outcome(here)).toEqual(ONE_A_TURN);
+    expect(outcome(here)).toEqual({ taken: IN_ORDER, turns });
   });
 
-  it('are so from a peer that dialled in', async () => {
-    const here = aTransport();
+  it('in order and before the end, from a peer that dialled in', async () => {
+    const here = aTransport(messageMs);
     const listener = await Listener.open({ host: '127.0.0.1', port: 0 });
     atTheEnd(() => listener.close());
     listener.serve({
@@ -80,7 +87,7 @@ describe('messages that one read of a socket brings', () => {
     await once(there, 'open');
     sayAllAtOnce(there);
     await here.ended;
-    expect(outcome(here)).toEqual(ONE_A_TURN);
+    expect(outcome(here)).toEqual({ taken: IN_ORDER, turns });
   });
 });
 
@@ -191,7 +198,7 @@ describe('a transport that is stopped', () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1', verifyClient });
     atTheEnd(() => server.close());
     await once(server, 'listening');
-    const { transport } = aTransport();
+    const { transport } = aTransport(0);
     transport.dialler.dialSeed(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`);
     const letIn = await knocks;
     await transport.stop(100);
@@ -206,7 +213,7 @@ describe('a transport that is stopped', () => {
 
 describe('an address that the WebSocket library refuses', () => {
   it('is shown as the trouble of that seed, and others are dialled', () => {
-    const { transport } = aTransport();
+    const { transport } = aTransport(0);
     transport.dialler.dialMembers(new Set(['ws://127.0.0.1:1/#eu', 'nonsense']));
     transport.dialler.dialSeed('ws://127.0.0.1:1/#eu');
     expect(transport.dialler.seeds()).toMatchObject([

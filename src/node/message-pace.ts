@@ -1,0 +1,70 @@
+/**
+ * Decides how many messages of a WebSocket are processed in one turn of the event loop, for peers and for editors.
+ *
+ * All of them would delay the clients: one read can return a dozen compressed parts of a large frame, with milliseconds
+ * of work each. One per turn is too few: a peer sends up to a thousand frames per second, but a node whose clients take
+ * 5 ms in each turn has only 200 turns, and would stay seconds behind.
+ *
+ * So each socket gets one message per turn, and further ones until its share of the time is used up. Usually that is
+ * MIN_MS. If sockets have used up their shares, they divide as much time in the next turn as all other work took.
+ *
+ * Example: an application keeps its embedded node busy for 20 ms per turn, and a peer sends 5 ms of work meanwhile. The
+ * node processes 2 ms of it, and the rest in the next turn, in which it may take 20 ms.
+ *
+ * The socket must have been opened with `allowSynchronousEvents: false`. The library ws then holds back each message
+ * until the next turn, stops reading meanwhile, and reports the close after the last message. This file lifts that
+ * option while the socket has time left.
+ */
+import type { RawData, WebSocket } from 'ws';
+
+/** The time for all sockets with a backlog together, in milliseconds per turn. */
+const MIN_MS = 2;
+const MAX_MS = 25;
+
+/** The part of ws that emits messages. */
+interface Receiver {
+  _allowSynchronousEvents: boolean;
+}
+
+export class MessagePace {
+  /** The time that each socket has used in this turn, and the sum. */
+  readonly #usedMs = new Map<Receiver, number>();
+  #totalMs = 0;
+  /** The time that each socket may use in this turn. */
+  #shareMs = MIN_MS;
+  /** When the first message of this turn began. */
+  #beganAt = 0;
+
+  /** Calls `receive` with each message of the socket. If it pauses the socket, the next one waits for a later turn. */
+  listen(socket: WebSocket, receive: (data: RawData) => void): void {
+    const { _receiver: receiver } = socket as WebSocket & { readonly _receiver: Receiver };
+    socket.on('message', (data) => {
+      const start = performance.now();
+      if (this.#usedMs.size === 0) {
+        this.#beganAt = start;
+        setImmediate(() => this.#endTurn());
+      }
+      const usedBefore = this.#usedMs.get(receiver) ?? 0;
+      this.#usedMs.set(receiver, usedBefore);
+      receive(data);
+      const ms = performance.now() - start;
+      this.#usedMs.set(receiver, usedBefore + ms);
+      this.#totalMs += ms;
+      const hasTimeLeft = usedBefore + ms < this.#shareMs && this.#totalMs < MAX_MS;
+      receiver._allowSynchronousEvents = hasTimeLeft && !socket.isPaused;
+    });
+  }
+
+  /** Runs before the messages that were held back, and computes the shares for them. */
+  #endTurn(): void {
+    let backlogs = 0;
+    for (const [receiver, ms] of this.#usedMs) {
+      receiver._allowSynchronousEvents = false;
+      if (ms >= this.#shareMs) backlogs++;
+    }
+    const otherWorkMs = performance.now() - this.#beganAt - this.#totalMs;
+    this.#shareMs = backlogs === 0 ? MIN_MS : Math.min(Math.max(otherWorkMs, MIN_MS), MAX_MS) / backlogs;
+    this.#usedMs.clear();
+    this.#totalMs = 0;
+  }
+}
