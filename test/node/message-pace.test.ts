@@ -85,18 +85,16 @@ it('a node applies many short updates of an editor in few turns', async () => {
   const [writer, reader] = [anEditor(urlOf(node), 'notes'), anEditor(urlOf(node), 'notes')];
   await vi.waitFor(() => expect([writer.provider.synced, reader.provider.synced]).toEqual([true, true]));
   const loop = new TimedLoop();
-  const turns: number[] = [];
-  const apply = Doc.prototype.applyInSteps;
-  const spy = vi.spyOn(Doc.prototype, 'applyInSteps').mockImplementation(function (this: Doc, ...args) {
-    turns.push(loop.turn);
-    return apply.apply(this, args);
-  });
-  atTheEnd(() => spy.mockRestore());
+  const applied = vi.spyOn(Doc.prototype, 'applyInSteps');
+  atTheEnd(() => applied.mockRestore());
+  // The number of applied updates after each turn.
+  const counts = new Set<number>();
+  loop.afterTurn = () => counts.add(applied.mock.calls.length);
   sendAtOnce(writer.provider.ws, () => {
     for (let i = 0; i < MESSAGES; i++) writer.doc.getText('body').insert(i, 'x');
   });
   await until(reader.doc, () => textOf(reader).length === MESSAGES);
   // The end of the editors' handshakes can take turns of its own.
-  expect(turns.length).toBeGreaterThanOrEqual(MESSAGES);
-  expect(new Set(turns).size).toBeLessThan(MESSAGES / 10);
+  expect(applied.mock.calls.length).toBeGreaterThanOrEqual(MESSAGES);
+  expect(counts.size).toBeLessThan(MESSAGES / 10);
 });

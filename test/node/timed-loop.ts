@@ -5,12 +5,14 @@ import { atTheEnd } from './nodes.js';
 export class TimedLoop {
   turn = 0;
   /** Milliseconds. */
-  now = performance.now();
+  now = Math.ceil(performance.now());
+  afterTurn: (() => void) | undefined;
 
   /** @param otherWorkMs the time that passes in each turn */
   constructor(otherWorkMs = 0) {
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => this.now);
     const next = (): void => {
+      this.afterTurn?.();
       this.turn++;
       this.now += otherWorkMs;
       waiting = setImmediate(next);
