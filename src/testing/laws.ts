@@ -32,6 +32,20 @@ export function checkLaws<Op>(subject: Subject<Op>, random: Random, run: LawRun)
   world.checkAlgebra();
   world.checkConsecutiveDeltas();
   world.converge();
+  if (subject.crdt.hasGhosts === true) checkDroppedGhosts(subject, random, run);
+}
+
+/**
+ * Runs a scenario in which replicas drop their ghosts at any time, without waiting for each other. The algebraic laws
+ * are left out, because they send deltas regardless of the ghost floor.
+ */
+function checkDroppedGhosts<Op>(subject: Subject<Op>, random: Random, run: LawRun): void {
+  const world = new World(subject, random);
+  for (let i = 0; i < run.steps; i++) {
+    world.step();
+    world.dropGhost();
+  }
+  world.converge();
 }
 
 /** One random scenario with three replicas. */
@@ -67,6 +81,11 @@ class World<Op> {
     (this.#history[state.replica] as VersionVector[]).push(state.vv.clone());
     if (random.chance(15)) this.#extendDeltaChain(state);
     this.#checkValue(state, 'a replica shows the result of its visible operations');
+  }
+
+  /** Lets a random replica drop its state, if that is a ghost. */
+  dropGhost(): void {
+    this.#replicas.dropGhost(this.#randomReplica());
   }
 
   /**
@@ -148,7 +167,13 @@ class World<Op> {
   }
 
   #empty(state: State): State {
-    return { replica: state.replica, slots: state.slots, head: 0, vv: new VersionVector() };
+    return {
+      replica: state.replica,
+      slots: state.slots,
+      head: 0,
+      vv: new VersionVector(),
+      ghostFloor: new VersionVector(),
+    };
   }
 
   /** Merges `right` into a copy of `left`. */

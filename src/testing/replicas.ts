@@ -6,6 +6,7 @@
 import { ActorTable } from '../base/actor.js';
 import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
+import { joinDotsInto } from '../crdt/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
 import { Slots } from '../crdt/slots.js';
 import { VersionVector } from '../crdt/version-vector.js';
@@ -32,6 +33,8 @@ export interface State {
   /** The first slot of the cell's state; 0 for the empty state. */
   head: number;
   readonly vv: VersionVector;
+  /** Covers the dots of dropped ghosts. A replica that may lack them receives the whole state. */
+  readonly ghostFloor: VersionVector;
 }
 
 /** An encoded state, or the part of it that a replica covering `since` lacks. */
@@ -41,6 +44,7 @@ export interface Packet {
   /** The sender's version vector. Like `since`, it uses the sender's actor numbers. */
   readonly top: VersionVector;
   readonly since: VersionVector | undefined;
+  readonly ghostFloor: VersionVector;
 }
 
 /** A decoded packet. */
@@ -62,7 +66,13 @@ export class Replicas<Op> {
     this.states = Array.from({ length: count }, (_, replica) => {
       const actors = new ActorTable();
       actors.intern(NODES[replica] as string, 1);
-      return { replica, slots: new Slots(actors), head: 0, vv: new VersionVector([0]) };
+      return {
+        replica,
+        slots: new Slots(actors),
+        head: 0,
+        vv: new VersionVector([0]),
+        ghostFloor: new VersionVector(),
+      };
     });
   }
 
@@ -98,12 +108,22 @@ export class Replicas<Op> {
     return true;
   }
 
-  /** Encodes a state, or with `since` the delta from this version vector on. */
-  pack(state: State, since?: VersionVector): Packet {
+  /** Frees the state if it is a ghost. */
+  dropGhost(state: State): void {
+    const { crdt } = this.subject;
+    if (!crdt.isGhost(state.slots, state.head)) return;
+    joinDotsInto(state.slots, state.head, state.ghostFloor);
+    crdt.free(state.slots, state.head);
+    state.head = 0;
+  }
+
+  /** Encodes a state, or with `base` the delta from this version vector on. */
+  pack(state: State, base?: VersionVector): Packet {
     const w = new Writer();
     const top = state.vv.clone();
+    const since = base?.covers(state.ghostFloor) === true ? base.clone() : undefined;
     this.subject.crdt.write(state.slots, state.head, w, top, since);
-    return { from: state.replica, bytes: w.finish(), top, since: since?.clone() };
+    return { from: state.replica, bytes: w.finish(), top, since, ghostFloor: state.ghostFloor.clone() };
   }
 
   /** Encodes an empty state with the version vector of `state`, as if everything in it had been removed. */
@@ -111,7 +131,7 @@ export class Replicas<Op> {
     const w = new Writer();
     const top = state.vv.clone();
     this.subject.crdt.write(state.slots, 0, w, top, undefined);
-    return { from: state.replica, bytes: w.finish(), top, since: undefined };
+    return { from: state.replica, bytes: w.finish(), top, since: undefined, ghostFloor: new VersionVector() };
   }
 
   /** Throws LawBroken if the bytes cannot be decoded. */
@@ -142,6 +162,8 @@ export class Replicas<Op> {
   }
 
   receive(into: State, packet: Packet): void {
+    const ghostFloor = this.translate(packet.ghostFloor, packet.from, into.replica);
+    if (!into.vv.covers(ghostFloor)) into.ghostFloor.join(ghostFloor);
     this.merge(into, this.unpack(packet, into));
   }
 
@@ -151,7 +173,8 @@ export class Replicas<Op> {
   }
 
   copy(state: State): State {
-    return { ...state, head: this.subject.crdt.clone(state.slots, state.head), vv: state.vv.clone() };
+    const head = this.subject.crdt.clone(state.slots, state.head);
+    return { ...state, head, vv: state.vv.clone(), ghostFloor: state.ghostFloor.clone() };
   }
 
   /** Returns the value of the model for the operations that the state has seen. */
