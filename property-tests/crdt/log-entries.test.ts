@@ -39,7 +39,7 @@ class ListAndArray {
     if (kind < 3) this.#append(random.below(random.pick([5, 1500])));
     else if (kind < 6) this.#mergeIn(random.below(300), random.pick([2, 1000]));
     else if (kind < 7) this.#shift(random.below(900));
-    else if (kind < 8 && this.array.length > 0) this.#removeUpTo(random.below(this.array.length));
+    else if (kind < 8 && this.array.length > 0) this.#removeBelow(random.below(this.array.length));
     else if (kind < 9) this.copies.push([this.list.clone(), this.array.slice()]);
     else this.list = Entries.of(this.array);
   }
@@ -88,9 +88,12 @@ class ListAndArray {
       this.#same('shift', [this.list.shift()], [this.array.shift()]);
   }
 
-  #removeUpTo(at: number): void {
-    this.list.removeUpTo(this.slots, this.array[at] as Entry);
-    this.array.splice(0, at + 1);
+  /** Removes all or some of the entries before a position, or of all entries. */
+  #removeBelow(at: number): void {
+    const end = this.random.chance(30) ? this.array.length : at;
+    const keptActor = this.random.below(ACTORS + 1);
+    this.list.removeWhere(this.slots, this.array[end], ({ actor }) => actor !== keptActor);
+    this.array = this.array.filter(({ actor }, i) => i >= end || actor === keptActor);
   }
 
   look(): void {

@@ -1,9 +1,9 @@
 /**
- * The common part of types that keep a JavaScript object per cell, such as log and window. A cell's state is a chain of
+ * The common part of types that keep a JavaScript object per cell, such as doc and window. A cell's state is a chain of
  * slots (slots.ts), and one special slot, CELL, refers to the object. The other slots are the *mods*: for each actor,
  * the dot of its last change of the cell. They decide whether a peer needs the cell.
  *
- * Example, a log to which two regions have appended: { us, dot 12 } → { CELL, the entries } → { eu, dot 7 }.
+ * Example, a window to which two regions have added: { us, dot 12 } → { CELL, the buckets } → { eu, dot 7 }.
  *
  * Encoding of the mods: count, then for each actor its number and the distance of the dot below `top`, the sender's
  * version vector. The type encodes its object.
@@ -29,6 +29,14 @@ export function addObject(slots: Slots, head: number, object: unknown): number {
   return slots.insert(head, CELL, 0, slots.objects.add(object));
 }
 
+/** Frees the object of a chain, if it has one. Returns the new head. */
+export function removeObject(slots: Slots, head: number): number {
+  const slot = slots.find(head, CELL);
+  if (slot === NO_SLOT) return head;
+  slots.objects.drop(slots.value(slot));
+  return slots.remove(head, slot);
+}
+
 /** Records `dot` as the actor's last dot on the cell. Returns the new head. */
 export function recordDot(slots: Slots, head: number, actor: number, dot: number): number {
   const slot = slots.find(head, actor);
@@ -37,7 +45,14 @@ export function recordDot(slots: Slots, head: number, actor: number, dot: number
   return head;
 }
 
-export function writeMods(slots: Slots, head: number, w: Writer, top: VersionVector): void {
+/** @param writeMore encodes further data of a slot, after its dot */
+export function writeMods(
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  writeMore?: (slot: number) => void,
+): void {
   let count = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.actor(slot) !== CELL) count++;
   w.uint(count);
@@ -46,6 +61,7 @@ export function writeMods(slots: Slots, head: number, w: Writer, top: VersionVec
     if (actor === CELL) continue;
     w.uint(actor);
     writeDot(w, actor, slots.dot(slot), top);
+    writeMore?.(slot);
   }
 }
 

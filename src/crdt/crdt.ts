@@ -133,8 +133,8 @@ export interface Crdt {
   readonly content?: 'object per slot' | 'object per cell' | 'bytes per slot' | 'pair per BASE';
   /**
    * For types whose state can take seconds to encode. Divides what `write` would encode now into parts of about
-   * `partBytes`, whose merge is that state. Returns undefined for a short state. The type must not be `causal`, and its
-   * cells must never be dropped.
+   * `partBytes`, whose merge is that state. Returns undefined for a short state. The type must not be `causal`: the
+   * receiver merges the parts without contexts.
    */
   readonly divide?: (
     slots: Slots,

@@ -14,10 +14,10 @@
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { finish, ITEMS_PER_STEP, sortInSteps, type Steps } from '../base/steps.js';
+import { MAX_DOT } from '../base/limits.js';
 import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
 import { readDot, writeDot } from './chain-codec.js';
 import type { StateParts, WireContext } from './crdt.js';
-import { checkGeneration } from './generation.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 import { repairUpdate, SCANNED_PER_STEP, scanInSteps } from './doc-checks.js';
@@ -214,4 +214,10 @@ function* ascending(numbers: number[]): Steps<number[]> {
     if (i % NUMBERS_PER_STEP === 0) yield;
   }
   return numbers;
+}
+
+/** A generation cannot exceed MAX_DOT, because each deletion takes a dot. Errors: MALFORMED_MESSAGE. */
+function checkGeneration(generation: number): number {
+  if (generation <= MAX_DOT) return generation;
+  throw new MerganserError('MALFORMED_MESSAGE', 'a generation number is out of range');
 }

@@ -7,7 +7,8 @@
  *
  * - When a node goes down, its share is hidden. If the node was only unreachable, its share counts again on return.
  * - When an incarnation ends, its share is void, even if a later incarnation reuses the actor.
- * - A gauge whose shares are all zero does not exist.
+ * - A gauge whose shares are all zero does not exist, and is a ghost. After it was dropped, the version vector stands in
+ *   for its slots: a share has become zero if a replica has seen its dot, and has neither this slot nor a later one.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -16,10 +17,11 @@
  */
 import { MerganserError } from '../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
-import { actorsInOrder, cloneChain, mergeLatest } from './chain.js';
-import { readChain, writeActor, writeChain } from './chain-codec.js';
+import { actorsInOrder, cloneChain } from './chain.js';
+import { isSentWhole, readChain, writeActor, writeChain } from './chain-codec.js';
 import type { Crdt } from './crdt.js';
-import { NO_SLOT, type Slots } from './slots.js';
+import { CELL, NO_SLOT, type Slots } from './slots.js';
+import type { VersionVector } from './version-vector.js';
 
 /** Sets this actor's share. Errors: COUNTER_OVERFLOW. */
 export function setShare(slots: Slots, head: number, actor: number, dot: number, share: number): number {
@@ -53,6 +55,52 @@ export function value(slots: Slots, head: number): number {
   return clamp(sum);
 }
 
+function isLive(slots: Slots, head: number): boolean {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.value(slot) !== 0) return true;
+  return false;
+}
+
+/**
+ * Removes the shares that another replica has seen become zero, and has dropped. A share of zero stays, because its dot
+ * makes this replica forward it. Returns the new head.
+ * @param otherHead the whole state of that replica
+ */
+function removeEnded(slots: Slots, head: number, otherSlots: Slots, otherHead: number, seen: VersionVector): number {
+  let newHead = head;
+  for (let slot = head; slot !== NO_SLOT;) {
+    const [next, actor] = [slots.next(slot), slots.actor(slot)];
+    const theirs = otherSlots.find(otherHead, actor);
+    const isLacking = theirs === NO_SLOT || otherSlots.dot(theirs) < slots.dot(slot);
+    const wasDropped = isLacking && slots.dot(slot) <= seen.get(actor);
+    if (wasDropped && slots.value(slot) !== 0) newHead = slots.remove(newHead, slot);
+    slot = next;
+  }
+  return newHead;
+}
+
+function merge(
+  slots: Slots,
+  head: number,
+  localContext: VersionVector,
+  otherSlots: Slots,
+  otherHead: number,
+  otherContext: VersionVector,
+): number {
+  const isWhole = isSentWhole(otherSlots, otherHead);
+  let newHead = isWhole ? removeEnded(slots, head, otherSlots, otherHead, otherContext) : head;
+  for (let theirs = otherHead; theirs !== NO_SLOT; theirs = otherSlots.next(theirs)) {
+    const actor = otherSlots.actor(theirs);
+    const dot = otherSlots.dot(theirs);
+    // A share that this replica has seen is here, or has been replaced or dropped.
+    if (actor === CELL || dot <= localContext.get(actor)) continue;
+    slots.hasNewDots = true;
+    const mine = slots.find(newHead, actor);
+    if (mine === NO_SLOT) newHead = slots.insert(newHead, actor, dot, otherSlots.value(theirs));
+    else if (dot > slots.dot(mine)) newHead = setShare(slots, newHead, actor, dot, otherSlots.value(theirs));
+  }
+  return newHead;
+}
+
 export const gauge: Crdt = {
   tag: 2,
   name: 'gauge',
@@ -60,18 +108,17 @@ export const gauge: Crdt = {
   causal: false,
   dependsOnLiveness: true,
   isSlotKept: () => true,
-  isLive(slots, head) {
-    for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slots.value(slot) !== 0) return true;
-    return false;
-  },
-  isGhost: (_slots, head) => head === NO_SLOT,
-  merge: mergeLatest,
-  forget: (_slots, head) => head,
+  isLive,
+  hasGhosts: true,
+  isGhost: (slots, head) => !isLive(slots, head),
+  merge,
+  forget: (slots, head, otherContext) => removeEnded(slots, head, slots, NO_SLOT, otherContext),
   write: writeChain,
   read: (slots, r, context) => readChain(slots, r, context, false),
   canonical(slots, head, w) {
     for (const actor of actorsInOrder(slots, head)) {
       const slot = slots.find(head, actor);
+      if (slots.value(slot) === 0) continue;
       writeActor(slots, actor, w);
       w.uint(slots.dot(slot));
       w.int(slots.value(slot));

@@ -1,9 +1,10 @@
 /**
  * Encodes the state of a capped log (log-state.ts) for messages and digests. In a message:
  *
- *   mods      the last dot of each actor (cell-object.ts)
- *   cap       or NO_STATE, after which nothing follows
- *   lift      with a flag for whether the id of the floor follows
+ *   marks     the last dot of each actor, and up to which dot it was cleared (deletion-marks.ts)
+ *   caps      one for each actor that is not cleared. If there is none, nothing follows
+ *   lift
+ *   count     of the trims that the receiver lacks, and for each of them its id and its dots
  *   count     of the entries that the receiver lacks, and for each of them, in ascending order:
  *     id      time, actor, and the dot as its distance below `top`, the sender's version vector
  *     lift    only if the log has one
@@ -14,20 +15,23 @@
 import type { Reader, Writer } from '../base/bytes.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
-import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
 import { MAX_LOG_CAP } from '../base/limits.js';
 import type { Steps } from '../base/steps.js';
 import { utf8Length } from '../base/text.js';
 import { readLazyValue, type Storable, writeValue } from '../base/value.js';
-import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
+import { addObject, cellObject } from './cell-object.js';
 import { readDot, writeActor, writeDot } from './chain-codec.js';
 import type { StateParts, WireContext } from './crdt.js';
+import { hasWrites, isGhost, markOf, readMarks, writeLastWrites, writeMarks } from './deletion-marks.js';
 import { compareIds, Entries, type Entry, type EntryParts, type Id } from './log-entries.js';
-import type { Slots } from './slots.js';
+import { NO_SLOT, type Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
-import { emptyLog, type LogState } from './log-state.js';
+import { capIn, emptyLog, type LogState, type Trim } from './log-state.js';
 
-const NO_STATE = 0;
+/** The least size of an encoded trim: its id, and the number of its dots. */
+const MIN_TRIM_BYTES = 11;
+/** An actor and a dot. */
+const MIN_DOT_BYTES = 2;
 /** The least size of an encoded entry: eight bytes for its time, and one each for its actor, dot and value. */
 const MIN_ENTRY_BYTES = 11;
 /** The most that a number takes. */
@@ -51,27 +55,54 @@ export function write(
   top: VersionVector,
   since: VersionVector | undefined,
 ): void {
-  writeMods(slots, head, w, top);
-  const state = cellObject<LogState>(slots, head);
-  if (state === undefined) return w.uint(NO_STATE);
-  writeEntries(state, since === undefined ? state.entries.all() : state.entries.newerThan(since), w, top);
+  const entries = cellObject<LogState>(slots, head)?.entries;
+  writeWith((since === undefined ? entries?.all() : entries?.newerThan(since)) ?? [], slots, head, w, top, since);
 }
 
-function writeEntries(
-  { cap, lift, floor }: Pick<LogState, 'cap' | 'lift' | 'floor'>,
+/** Encodes the state with these entries. */
+function writeWith(
   entries: readonly Entry[],
+  slots: Slots,
+  head: number,
   w: Writer,
   top: VersionVector,
+  since: VersionVector | undefined,
 ): void {
-  w.uint(cap);
-  w.uint(withFlag(lift, floor !== undefined));
-  if (floor !== undefined) writeId(floor, w, top);
+  writeMarks(slots, head, w, top);
+  if (isGhost(slots, head)) return;
+  const { caps, lift, trims } = cellObject<LogState>(slots, head) ?? emptyLog();
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (hasWrites(slots, slot)) w.uint(caps[slots.actor(slot)] ?? MAX_LOG_CAP);
+  w.uint(lift);
+  const lacking = trims.filter(({ dots }) => since?.covers(dots) !== true);
+  w.uint(lacking.length);
+  for (const trim of lacking) writeTrim(trim, w, top);
   w.uint(entries.length);
   for (const entry of entries) {
     writeId(entry, w, top);
     if (lift > 0) w.uint(entry.lift);
     writeValue(w, entry.value);
   }
+}
+
+function writeTrim({ below, dots }: Trim, w: Writer, top: VersionVector): void {
+  writeId(below, w, top);
+  w.uint(dots.dots.reduce((count, dot) => count + (dot > 0 ? 1 : 0), 0));
+  dots.dots.forEach((dot, actor) => {
+    if (dot === 0) return;
+    w.uint(actor);
+    writeDot(w, actor, dot, top);
+  });
+}
+
+function readTrim(r: Reader, context: WireContext): Trim {
+  const below = readId(r, context);
+  const dots = new VersionVector();
+  for (let left = r.count(MIN_DOT_BYTES); left > 0; left--) {
+    const actor = context.actor(r.uint());
+    dots.raise(actor, readDot(r, actor, context));
+  }
+  return { below, dots };
 }
 
 /** See `Crdt.divide`. Cost: the number of chunks of the log, and then that of each part's entries. */
@@ -83,8 +114,6 @@ export function divide(
 ): StateParts | undefined {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined || encodedBytes(state.entries.bytes, state.entries.length) <= partBytes) return undefined;
-  // All parts have the present floor. With a later one, cleared entries would count as appended after the clear.
-  const { cap, lift, floor } = state;
   const covered = since?.clone() ?? new VersionVector();
   const entries = notCovered(state.entries.partsNewerThan(covered), covered);
   let next = entries.next();
@@ -95,8 +124,7 @@ export function divide(
         part.push(next.value);
         bytes += next.value.bytes;
       }
-      writeMods(slots, presentHead, w, top);
-      writeEntries({ cap, lift, floor }, part, w, top);
+      writeWith(part, slots, presentHead, w, top, covered);
       return next.done !== true;
     },
   };
@@ -113,13 +141,11 @@ function* notCovered(parts: EntryParts, covered: VersionVector): Generator<Entry
 
 /** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
 export function read(slots: Slots, r: Reader, context: WireContext): number {
-  const head = readMods(slots, r, context);
-  const cap = r.uint();
-  if (cap === NO_STATE) return head;
-  if (cap > MAX_LOG_CAP) throw new MerganserError('MALFORMED_MESSAGE', `a log of ${cap} entries is over the limit`);
-  const liftAndFlag = r.uint();
-  const lift = withoutFlag(liftAndFlag);
-  const floor = hasFlag(liftAndFlag) ? readId(r, context) : undefined;
+  const head = readMarks(slots, r, context);
+  if (isGhost(slots, head)) return head;
+  const caps = readCaps(slots, head, r);
+  const lift = r.uint();
+  const trims = Array.from({ length: r.count(MIN_TRIM_BYTES) }, () => readTrim(r, context));
   const count = r.count(MIN_ENTRY_BYTES);
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) {
@@ -133,10 +159,26 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     const previous = entries.at(-1);
     if (previous !== undefined && compareIds(slots, previous, entry) >= 0)
       throw new MerganserError('MALFORMED_MESSAGE', 'the entries of a log are out of order');
-    entries.push(entry);
+    // A part of a long log can have entries that were cleared after the log was divided.
+    if (n > markOf(slots, head, actor)) entries.push(entry);
   }
-  const state: LogState = { ...emptyLog(cap), lift, floor, entries: Entries.of(entries), lastArrival: count };
+  const state: LogState = { ...emptyLog(), caps, lift, trims, entries: Entries.of(entries), lastArrival: count };
   return addObject(slots, head, state);
+}
+
+function readCaps(slots: Slots, head: number, r: Reader): number[] {
+  const writers: number[] = [];
+  // The decoded chain has the reverse order of the encoded one.
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (hasWrites(slots, slot)) writers.push(slots.actor(slot));
+  const caps: number[] = [];
+  for (const actor of writers.reverse()) {
+    const cap = r.uint();
+    if (cap === 0 || cap > MAX_LOG_CAP)
+      throw new MerganserError('MALFORMED_MESSAGE', `a log of ${cap} entries is out of range`);
+    caps[actor] = cap;
+  }
+  return caps;
 }
 
 function writeId(id: Id, w: Writer, top: VersionVector): void {
@@ -156,7 +198,7 @@ function readId(r: Reader, context: WireContext): Id {
 export function canonical(slots: Slots, head: number, w: Writer): void {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined) return;
-  writeCanonicalStart(slots, state, w);
+  w.uint(capIn(slots, head, state));
   for (const entry of state.entries.all()) writeCanonicalEntry(slots, entry, w);
 }
 
@@ -164,7 +206,7 @@ export function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<v
   const state = cellObject<LogState>(slots, head);
   if (state === undefined || state.entries.bytes <= BYTES_PER_STEP) return undefined;
   return (function* writeInSteps(): Steps<void> {
-    writeCanonicalStart(slots, state, w);
+    w.uint(capIn(slots, head, state));
     let bytes = 0;
     for (const part of state.entries.newest(state.entries.length))
       for (const entry of part) {
@@ -177,10 +219,12 @@ export function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<v
   })();
 }
 
-function writeCanonicalStart(slots: Slots, { cap, lift, floor }: LogState, w: Writer): void {
-  w.uint(cap);
-  w.uint(lift);
-  if (floor !== undefined) writeCanonicalId(slots, floor, w);
+/** `Crdt.version`. Each append changes a last write. A clear that leaves these unchanged lowers the number of entries. */
+export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
+  const state = cellObject<LogState>(slots, head);
+  if (state === undefined) return;
+  w.uint(state.entries.length);
+  writeLastWrites(slots, head, w);
 }
 
 function writeCanonicalEntry(slots: Slots, entry: Entry, w: Writer): void {

@@ -1,6 +1,6 @@
 /**
- * The entries of a capped log: a list sorted by id, stored in chunks. Entries can be added anywhere and are removed at
- * the front only.
+ * The entries of a capped log: a list sorted by id, stored in chunks. Entries can be added anywhere, and are
+ * usually removed at the front.
  *
  * One large array would be moved as a whole whenever its first element is removed. Each chunk has a version vector of
  * its entries (`dots`), so that a search for new entries can skip the chunk. All chunks except the last few also have a
@@ -151,17 +151,25 @@ export class Entries {
     return this.#chunks.every(({ entries }) => entries.every(({ actor, n }) => n > covered.get(actor)));
   }
 
-  /** Removes all entries up to an id. */
-  removeUpTo(slots: Slots, id: Id): void {
-    const isAbove = (entry: Entry | undefined): boolean => entry !== undefined && compareIds(slots, entry, id) > 0;
-    const firstKept = this.#chunks.findIndex(({ entries }) => isAbove(entries.at(-1)));
-    const removed = this.#chunks.splice(0, firstKept === -1 ? this.#chunks.length : firstKept);
-    for (const { entries } of removed) {
-      this.#length -= entries.length;
-      this.#bytes -= bytesOf(entries);
+  /**
+   * Removes some of the entries below an id, or of all entries. Cost: the number of these entries.
+   * @param isRemoved called at most twice for each of them
+   */
+  removeWhere(slots: Slots, below: Id | undefined, isRemoved: (entry: Entry) => boolean): void {
+    const isBelow = (entry: Entry | undefined): boolean =>
+      entry !== undefined && (below === undefined || compareIds(slots, entry, below) < 0);
+    // Usually, only the first entries are removed.
+    if (below !== undefined) while (isBelow(this.first) && isRemoved(this.first as Entry)) this.shift();
+    for (let at = 0; isBelow(this.#chunks[at]?.entries[0]);) {
+      const { entries } = this.#chunks[at] as Chunk;
+      const kept = entries.filter((entry) => !isBelow(entry) || !isRemoved(entry));
+      if (kept.length < entries.length) {
+        this.#length -= entries.length - kept.length;
+        this.#bytes -= bytesOf(entries) - bytesOf(kept);
+        this.#replace(at, 1, chunksOf(kept, CHUNK_LENGTH));
+      }
+      if (kept.length > 0) at++;
     }
-    this.#frontChunks = Math.max(0, this.#frontChunks - removed.length);
-    while (this.#length > 0 && !isAbove(this.first)) this.shift();
   }
 
   /** Removes and returns the first entry. The list must not be empty. */

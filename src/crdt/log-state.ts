@@ -1,28 +1,42 @@
 /**
- * The state of a capped log (log.ts), and the two ways in which entries leave it: the *cap* drops the oldest ones, and
- * a clear raises the *floor*. Entries are ordered by their ids, which begin with a time (log-entries.ts).
+ * The state of a capped log (log.ts), and the *trims* by which appends remove the entries that they displace. Entries
+ * are ordered by their ids, which begin with a time (log-entries.ts).
  *
- * Example: a log with the cap 3 has entries from 10:00, 10:01 and 10:02. An entry from 10:03 displaces the first one.
- * An entry from 9:00 is dropped at once. The floor 10:02 then leaves only the entry from 10:03.
+ * Example: a log with the cap 3 has entries from 10:00, 10:01 and 10:02. An append at 10:03 removes the first one. Its
+ * trim tells other replicas to remove the entries before 10:01 that this replica had seen.
  */
+import { MAX_LOG_CAP } from '../base/limits.js';
+import { joinDotsInto } from './chain.js';
+import { hasWrites, markOf } from './deletion-marks.js';
 import { compareIds, Entries, type Entry, type Id } from './log-entries.js';
-import type { Slots } from './slots.js';
+import { NO_SLOT, type Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
 
+/** Removes the entries that are below an id, and whose dots a version vector covers. */
+export interface Trim {
+  below: Id;
+  /** The mods of the log after the operation that trimmed it. */
+  readonly dots: VersionVector;
+}
+
 export interface LogState {
-  /** The largest number of entries. */
-  cap: number;
-  /** Milliseconds that are added to the time of each new entry, to get past the entry of a wrong clock (log.ts). */
-  lift: number;
-  /** Entries up to this id were cleared. */
-  floor: Id | undefined;
+  /** By actor: the cap that its last write declared. It counts while that write is not cleared. */
+  readonly caps: number[];
+  /** The entries that no operation has removed. After concurrent appends, they can be more than the cap. */
   entries: Entries;
+  /** None of them includes another, so there is about one for each actor that appended concurrently. */
+  trims: readonly Trim[];
+  /**
+   * Milliseconds that are added to the time of each new entry, to get past the entry of a wrong clock (log.ts). It is
+   * at least the lift of each entry. After a clear, it can differ between replicas.
+   */
+  lift: number;
 
   // The other fields serve readers that follow the log. They are local and not replicated.
 
   /** The sequence number of the entry that became visible last. */
   lastArrival: number;
-  /** For each actor, the last entry that the cap dropped here. */
+  /** For each actor, the last entry that a trim removed here. */
   readonly droppedByCap: VersionVector;
   /**
    * The last dots of a merge that brought as many new entries as the cap allows. The sender may have dropped others
@@ -31,59 +45,98 @@ export interface LogState {
   readonly possiblyDropped: VersionVector;
 }
 
-export function emptyLog(cap: number): LogState {
-  const entries = new Entries();
+const NO_TRIMS: readonly Trim[] = [];
+
+export function emptyLog(): LogState {
   return {
-    cap,
+    caps: [],
+    entries: new Entries(),
+    trims: NO_TRIMS,
     lift: 0,
-    floor: undefined,
-    entries,
     lastArrival: 0,
     droppedByCap: new VersionVector(),
     possiblyDropped: new VersionVector(),
   };
 }
 
-/** Adds an entry, unless the cap drops it at once. */
-export function insertEntry(slots: Slots, state: LogState, entry: Omit<Entry, 'arrival'>): void {
-  const { entries, cap } = state;
-  const { time, actor, n, lift, value, bytes } = entry;
-  const isTooOld = entries.length >= cap && compareIds(slots, entry, entries.first as Entry) < 0;
-  if (isTooOld) return state.droppedByCap.raise(actor, n);
-  entries.add(slots, { time, actor, n, lift, value, bytes, arrival: ++state.lastArrival });
-  applyCap(state, cap);
+/** The number of entries that the log shows at most. */
+export function capIn(slots: Slots, head: number, { caps }: LogState): number {
+  let cap = MAX_LOG_CAP;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (hasWrites(slots, slot)) cap = Math.min(cap, caps[slots.actor(slot)] ?? cap);
+  return cap;
 }
 
-/** Lowers the cap, and drops the smallest ids beyond it. */
-export function applyCap(state: LogState, cap: number): void {
-  state.cap = Math.min(state.cap, cap);
-  while (state.entries.length > state.cap) {
-    const { actor, n } = state.entries.shift();
-    state.droppedByCap.raise(actor, n);
+/** Removes all but the newest `n` entries, at least one. The operation must be recorded in the slots already. */
+export function trimTo(slots: Slots, head: number, state: LogState, n: number): void {
+  const { entries } = state;
+  if (entries.length <= n) return;
+  while (entries.length > n) {
+    const removed = entries.shift();
+    state.droppedByCap.raise(removed.actor, removed.n);
   }
+  const below = entries.first as Entry;
+  const only = state.trims.length === 1 ? state.trims[0] : undefined;
+  // Usually the new trim includes the only one. Reusing it saves an allocation in each append to a full log.
+  const isReused = only !== undefined && compareIds(slots, only.below, below) <= 0;
+  const trim = isReused ? only : { below, dots: new VersionVector() };
+  trim.below = below;
+  joinDotsInto(slots, head, trim.dots);
+  if (!isReused) addTrim(slots, state, trim);
 }
 
-export function isAbove(slots: Slots, id: Id, floor: Id | undefined): boolean {
-  return floor === undefined || compareIds(slots, id, floor) > 0;
+/** Removes the entries that the trim of another replica covers, and keeps the trim for further replicas. */
+export function applyTrim(slots: Slots, state: LogState, trim: Trim): void {
+  if (state.trims.some((known) => includes(slots, known, trim))) return;
+  addTrim(slots, state, copyTrim(trim));
+  state.entries.removeWhere(slots, trim.below, ({ actor, n }) => {
+    if (n > trim.dots.get(actor)) return false;
+    state.droppedByCap.raise(actor, n);
+    return true;
+  });
 }
 
-/** Removes all entries up to a higher floor. */
-export function raiseFloor(slots: Slots, state: LogState, floor: Id | undefined): void {
-  if (floor === undefined || !isAbove(slots, floor, state.floor)) return;
-  state.floor = { time: floor.time, actor: floor.actor, n: floor.n };
-  const previousLength = state.entries.length;
-  state.entries.removeUpTo(slots, floor);
-  if (state.entries.length === previousLength) return;
-  // The entries that the cap had dropped were older than the cleared ones.
-  state.droppedByCap.clear();
-  state.possiblyDropped.clear();
+function addTrim(slots: Slots, state: LogState, trim: Trim): void {
+  const trims = [trim];
+  for (const known of state.trims) if (!includes(slots, trim, known)) trims.push(known);
+  state.trims = trims;
+}
+
+function copyTrim({ below, dots }: Trim): Trim {
+  return { below, dots: dots.clone() };
+}
+
+/** Whether a trim removes all entries that the other one removes. */
+function includes(slots: Slots, trim: Trim, other: Trim): boolean {
+  return trim.dots.covers(other.dots) && compareIds(slots, trim.below, other.below) >= 0;
+}
+
+export function isTrimmed(slots: Slots, { trims }: LogState, entry: Entry): boolean {
+  return trims.some(({ below, dots }) => entry.n <= dots.get(entry.actor) && compareIds(slots, entry, below) < 0);
+}
+
+/** Whether a clear has removed all entries that the trim covers. */
+export function isObsolete(slots: Slots, head: number, { dots }: Trim): boolean {
+  return dots.dots.every((dot, actor) => dot <= markOf(slots, head, actor));
+}
+
+/** Removes what the marks of the actors cover (deletion-marks.ts). Cost: visits all entries. */
+export function removeCleared(slots: Slots, head: number, state: LogState): void {
+  state.entries.removeWhere(slots, undefined, ({ actor, n }) => n <= markOf(slots, head, actor));
+  state.trims = state.trims.filter((trim) => !isObsolete(slots, head, trim));
+  // Readers do not miss entries that were cleared.
+  for (const { dots } of [state.droppedByCap, state.possiblyDropped])
+    for (let actor = 0; actor < dots.length; actor++)
+      if ((dots[actor] as number) <= markOf(slots, head, actor)) dots[actor] = 0;
 }
 
 /** A copy that later changes of the state do not affect. */
 export function copyState(state: LogState): LogState {
   return {
     ...state,
+    caps: state.caps.slice(),
     entries: state.entries.clone(),
+    trims: state.trims.map(copyTrim),
     droppedByCap: state.droppedByCap.clone(),
     possiblyDropped: state.possiblyDropped.clone(),
   };

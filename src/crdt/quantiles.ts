@@ -6,7 +6,7 @@
  * The sum adds floating-point numbers: per actor in the order of its writes, then over the actors sorted by name. All
  * replicas therefore return identical sums.
  *
- * The sketch can only be deleted as a whole (generation.ts).
+ * The sketch can only be deleted as a whole (sketch.ts).
  * Not guaranteed: removal of single values.
  * Cost: one DDSketch per actor; a quantile reads every bucket, well below 0.1 µs each.
  *
@@ -17,9 +17,12 @@ import { MerganserError } from '../base/error.js';
 import { LARGE_SUM } from './counter.js';
 import type { Crdt } from './crdt.js';
 import { Buckets, keyOf, keysAt, LARGEST, MAX_KEY, valueOf } from './ddsketch.js';
-import { contentOf, startNextGeneration, generational, prepareChange } from './generation.js';
-import { type PartsByActor, singleWriter, writersInOrder } from './single-writer.js';
+import { recordWrite } from './deletion-marks.js';
+import { singleWriter } from './single-writer.js';
+import { addPart, ownersInOrder, partsOf, sketchType } from './sketch.js';
 import type { Slots } from './slots.js';
+
+export { clear } from './deletion-marks.js';
 
 export interface Summary {
   /** Number of values. */
@@ -73,7 +76,7 @@ function readBuckets(r: Reader, dot: number): Buckets {
   return sketch;
 }
 
-const content = singleWriter<Buckets>({
+const partType = singleWriter<Buckets>({
   // Three floats of eight bytes, the actor, the dot, and the number of buckets.
   minBytes: 27,
   write: writeBuckets,
@@ -86,24 +89,14 @@ const content = singleWriter<Buckets>({
  * then nothing has changed.
  */
 export function add(slots: Slots, head: number, actor: number, dot: number, value: number, n: number): number {
-  const existing = contentOf<PartsByActor<Buckets>>(slots, head)?.get(actor);
+  const existing = partsOf<Buckets>(slots, head).get(actor);
   if (n > LARGE_SUM || existing?.hasRoom(n) === false) {
     throw new MerganserError('COUNTER_OVERFLOW', `a region can count ${LARGE_SUM} values`);
   }
-  const newHead = prepareChange(slots, head, actor, dot, content);
-  const sketches = contentOf<PartsByActor<Buckets>>(slots, newHead) as PartsByActor<Buckets>;
-  let sketch = existing;
-  if (sketch === undefined) {
-    sketch = new Buckets();
-    sketches.set(actor, sketch);
-  }
+  const sketch = existing ?? new Buckets();
   sketch.add(value, n, dot);
-  return newHead;
-}
-
-/** Deletes the content of this generation. */
-export function clear(slots: Slots, head: number, actor: number, dot: number): number {
-  return startNextGeneration(slots, head, actor, dot);
+  const newHead = recordWrite(slots, head, actor, dot);
+  return existing === undefined ? addPart(slots, newHead, actor, sketch) : newHead;
 }
 
 /**
@@ -114,7 +107,7 @@ export function valuesAt(slots: Slots, head: number, points: readonly number[]):
   const total = summary(slots, head);
   if (total === undefined) return undefined;
   const { count, min, max } = total;
-  const sketches = [...(contentOf<PartsByActor<Buckets>>(slots, head) as PartsByActor<Buckets>).values()];
+  const sketches = [...partsOf<Buckets>(slots, head).values()];
   const ranks = points.map((point) => Math.floor(point * (count - 1)));
   // Minimum and maximum are known exactly.
   return keysAt(sketches, ranks).map((key, i) => {
@@ -125,10 +118,10 @@ export function valuesAt(slots: Slots, head: number, points: readonly number[]):
 
 /** Undefined if there are no values. */
 export function summary(slots: Slots, head: number): Summary | undefined {
-  const sketches = contentOf<PartsByActor<Buckets>>(slots, head);
-  if (sketches === undefined || sketches.size === 0) return undefined;
+  const sketches = partsOf<Buckets>(slots, head);
+  if (sketches.size === 0) return undefined;
   let [count, sum, min, max] = [0, 0, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY];
-  for (const actor of writersInOrder(sketches, slots.actors)) {
+  for (const actor of ownersInOrder(slots, sketches)) {
     const sketch = sketches.get(actor) as Buckets;
     count += sketch.total;
     sum += sketch.sum;
@@ -149,7 +142,7 @@ export function histogram(slots: Slots, head: number): [value: number, times: nu
   const addTo = (key: number, n: number): void => {
     counts.set(key, (counts.get(key) ?? 0) + n);
   };
-  for (const sketch of (contentOf<PartsByActor<Buckets>>(slots, head) as PartsByActor<Buckets>).values())
+  for (const sketch of partsOf<Buckets>(slots, head).values())
     for (let i = 0; i < sketch.used; i++) addTo(sketch.key(i), sketch.count(i));
   if (total.count === 1) return [[total.min, 1]];
   // Minimum and maximum are known exactly, all other values by their buckets.
@@ -159,4 +152,4 @@ export function histogram(slots: Slots, head: number): [value: number, times: nu
   return [[total.min, 1], ...between.map(([key, n]): [number, number] => [valueIn(key), n]), [total.max, 1]];
 }
 
-export const quantiles: Crdt = generational(14, 'quantiles', content);
+export const quantiles: Crdt = sketchType(14, 'quantiles', partType);

@@ -4,7 +4,7 @@
  * times. Every item whose count in some region exceeds (total count there) ÷ (items tracked there) is included.
  *
  * The number of tracked items is a setting of each writer and not part of the replicated state. The sketch can only be
- * deleted as a whole (generation.ts).
+ * deleted as a whole (sketch.ts).
  * Not guaranteed: removing single items and counting down.
  * Cost: one table per actor; a query reads every tracked item, about 0.3 µs each.
  *
@@ -14,22 +14,17 @@ import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_ELEMENT_BYTES, MAX_TOP_ITEMS } from '../base/limits.js';
 import { sortInSteps, type Steps } from '../base/steps.js';
-import { versionByMods } from './cell-object.js';
 import { writeActor } from './chain-codec.js';
 import { LARGE_SUM } from './counter.js';
 import type { Crdt, StateParts } from './crdt.js';
-import {
-  contentOf,
-  generational,
-  generationOf,
-  prepareChange,
-  startNextGeneration,
-  writeGeneration,
-} from './generation.js';
-import { type PartsByActor, singleWriter, writersInOrder } from './single-writer.js';
+import { markOf, recordWrite, writeLastWrites, writeMarks } from './deletion-marks.js';
+import { singleWriter } from './single-writer.js';
+import { addPart, ownersInOrder, type Parts, partsOf, sketchType, writeParts } from './sketch.js';
 import type { Slots } from './slots.js';
 import { type Estimate, itemBytes, largestOf, Table, TRACKED_BYTES, type TrackedItem } from './space-saving.js';
 import type { VersionVector } from './version-vector.js';
+
+export { clear } from './deletion-marks.js';
 
 /** An encoded item has at least its length, its count and its error. */
 const MIN_ITEM_BYTES = 3;
@@ -78,7 +73,7 @@ function readTable(r: Reader, dot: number): Table {
   return table;
 }
 
-const content = singleWriter<Table>({
+const partType = singleWriter<Table>({
   // Actor, dot, total, count and item of the floor, and the number of items.
   minBytes: 6,
   write: writeTable,
@@ -96,7 +91,7 @@ function byName(a: Estimate, b: Estimate): number {
 /** The size of all tables. @param overhead of an item besides its text; by default, that in memory */
 function bytesOf(slots: Slots, head: number, overhead = TRACKED_BYTES): number {
   let bytes = 0;
-  for (const table of contentOf<PartsByActor<Table>>(slots, head)?.values() ?? [])
+  for (const table of partsOf<Table>(slots, head).values())
     bytes += table.bytes + table.size * (overhead - TRACKED_BYTES);
   return bytes;
 }
@@ -110,8 +105,8 @@ interface TableCopy {
 
 /** Copies what has changed after `since`, with the actors in order. */
 function copyTables(slots: Slots, head: number, since?: VersionVector): TableCopy[] {
-  const tables = contentOf<PartsByActor<Table>>(slots, head) ?? new Map<number, Table>();
-  return writersInOrder(tables, slots.actors).flatMap((actor) => {
+  const tables = partsOf<Table>(slots, head);
+  return ownersInOrder(slots, tables).flatMap((actor) => {
     const table = tables.get(actor) as Table;
     const sinceDot = since?.get(actor) ?? 0;
     if (table.dot <= sinceDot) return [];
@@ -128,24 +123,24 @@ function divide(
   partBytes: number,
 ): StateParts | undefined {
   if (bytesOf(slots, head, MIN_ITEM_BYTES) <= partBytes) return undefined;
-  const generation = generationOf(slots, head);
-  const parts = partsOf(copyTables(slots, head, since), partBytes);
+  const tables = copyTables(slots, head, since);
+  const marks = new Map(tables.map(({ actor }) => [actor, markOf(slots, head, actor)]));
+  const pieces = piecesOf(tables, partBytes);
   return {
     writeNext(presentHead, w, vv) {
-      const { done, value: part } = parts.next();
-      writeGeneration(slots, presentHead, w, vv, generation);
-      content.write(part, w, vv, undefined);
+      const { done, value: piece } = pieces.next();
+      // A table that was deleted meanwhile would count as a piece of its actor's next table.
+      const remaining = [...piece].filter(([actor]) => markOf(slots, presentHead, actor) === marks.get(actor));
+      writeMarks(slots, presentHead, w, vv);
+      writeParts(new Map(remaining), partType, w, vv, undefined);
       return done !== true;
     },
   };
 }
 
-/** Returns the last part. */
-function* partsOf(
-  tables: readonly TableCopy[],
-  partBytes: number,
-): Generator<PartsByActor<Table>, PartsByActor<Table>> {
-  let part: PartsByActor<Table> = new Map();
+/** Returns the last piece. */
+function* piecesOf(tables: readonly TableCopy[], partBytes: number): Generator<Parts<Table>, Parts<Table>> {
+  let part = new Map<number, Table>();
   let bytes = 0;
   for (const { actor, start, items } of tables) {
     part.set(actor, start.copy());
@@ -165,7 +160,6 @@ function* partsOf(
 function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> | undefined {
   if (bytesOf(slots, head) <= BYTES_PER_STEP) return undefined;
   return (function* writeInSteps(): Steps<void> {
-    w.uint(generationOf(slots, head));
     let bytes = 0;
     for (const { actor, start, items } of copyTables(slots, head)) {
       writeActor(slots, actor, w);
@@ -194,18 +188,14 @@ export function add(
   n: number,
   capacity: number,
 ): number {
-  const existing = contentOf<PartsByActor<Table>>(slots, head)?.get(actor);
+  const existing = partsOf<Table>(slots, head).get(actor);
   if ((existing?.total ?? 0) + n > LARGE_SUM) {
     throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
   }
-  const newHead = prepareChange(slots, head, actor, dot, content);
-  let table = existing;
-  if (table === undefined) {
-    table = new Table();
-    (contentOf<PartsByActor<Table>>(slots, newHead) as PartsByActor<Table>).set(actor, table);
-  }
+  const table = existing ?? new Table();
   table.add(item, n, capacity, dot);
-  return newHead;
+  const newHead = recordWrite(slots, head, actor, dot);
+  return existing === undefined ? addPart(slots, newHead, actor, table) : newHead;
 }
 
 /** Whether `add` would make the tables of all actors together grow beyond `maxBytes`. */
@@ -217,29 +207,29 @@ export function wouldExceed(
   capacity: number,
   maxBytes: number,
 ): boolean {
-  const tables = contentOf<PartsByActor<Table>>(slots, head);
-  if (tables === undefined) return false;
+  const tables = partsOf<Table>(slots, head);
+  if (tables.size === 0) return false;
   const bytes = bytesOf(slots, head);
   if (bytes + 2 * MAX_ELEMENT_BYTES <= maxBytes) return false;
   const growth = (tables.get(actor) ?? new Table()).growthBy(item, capacity);
   return growth > 0 && bytes + growth > maxBytes;
 }
 
-/** Deletes the content of this generation. */
-export function clear(slots: Slots, head: number, actor: number, dot: number): number {
-  return startNextGeneration(slots, head, actor, dot);
-}
-
 /** The `n` most frequent items. */
 export function largest(slots: Slots, head: number, n: number): Estimate[] {
-  return largestOf([...(contentOf<PartsByActor<Table>>(slots, head)?.values() ?? [])], n);
+  return largestOf([...partsOf<Table>(slots, head).values()], n);
 }
 
 /** The total of all counts. */
 export function total(slots: Slots, head: number): number {
   let sum = 0;
-  for (const table of contentOf<PartsByActor<Table>>(slots, head)?.values() ?? []) sum += table.total;
+  for (const table of partsOf<Table>(slots, head).values()) sum += table.total;
   return sum;
 }
 
-export const top: Crdt = { ...generational(15, 'top', content), divide, canonicalInSteps, version: versionByMods };
+export const top: Crdt = {
+  ...sketchType(15, 'top', partType),
+  divide,
+  canonicalInSteps,
+  version: { canonical: writeLastWrites },
+};

@@ -9,20 +9,25 @@
  * Example: a peer has everything up to the 90th write of `us`. The changes of the writes 95 and 98 are still in the
  * list, and the floor is at 80. The peer receives these two changes instead of the registers.
  *
- * The sketch can only be deleted as a whole (generation.ts).
+ * The sketch can only be deleted as a whole (sketch.ts). All actors write to the same part, so that the registers are
+ * kept once. It has several parts only if actors began it at the same time; later writes then go to the first of them.
  * Not guaranteed: membership tests and removal of single elements.
- * Cost: the registers, and up to 512 recent changes of 24 bytes.
+ * Cost: for each part, the registers and up to 512 recent changes of 24 bytes.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  */
 import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
+import { cellObject } from './cell-object.js';
 import { readDot, writeDot } from './chain-codec.js';
 import type { Crdt, WireContext } from './crdt.js';
-import { type Content, contentOf, startNextGeneration, generational, prepareChange } from './generation.js';
+import { recordChange, recordWrite } from './deletion-marks.js';
 import { indexOf, MAX_RANK, MAX_SPARSE, entryOf, entryWith, rankOf, REGISTERS, Registers } from './hyperloglog.js';
+import { addPart, type Parts, partsOf, type PartType, type Sketch, sketchType } from './sketch.js';
 import type { Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
+
+export { clear } from './deletion-marks.js';
 
 interface UniqueState {
   readonly registers: Registers;
@@ -59,9 +64,13 @@ function raiseRegister(state: UniqueState, entry: number, actor: number, dot: nu
   recent.push(entry, actor, dot);
 }
 
-const content: Content<UniqueState> = {
-  empty: () => ({ registers: new Registers(), recent: [], floor: new VersionVector() }),
-  isEmpty: ({ registers }) => registers.used === 0,
+function emptyPart(): UniqueState {
+  return { registers: new Registers(), recent: [], floor: new VersionVector() };
+}
+
+const partType: PartType<UniqueState> = {
+  // Actor, form and count.
+  minBytes: 3,
   copy: ({ registers, recent, floor }) => ({
     registers: registers.copy(),
     recent: recent.slice(),
@@ -74,29 +83,35 @@ const content: Content<UniqueState> = {
     // All other registers came with dots that the floor covers.
     if (floor.dots.length > 0 && into.registers.join(registers)) into.floor.join(floor);
   },
-  write(state, w, top, since) {
+  hasChanged: ({ recent, floor }, _actor, since) => !since.covers(floor) || countNew(recent, since) > 0,
+  write(state, _actor, w, top, since) {
     if (since === undefined || !since.covers(state.floor)) writeWhole(state.registers, w);
     else writeRecent(state.recent, w, top, since);
   },
-  read(r, context, mods) {
+  read(r, _actor, context, mods) {
     const form = r.byte();
-    if (form !== RECENT) return { registers: readWhole(form, r), recent: [], floor: mods };
-    const state: UniqueState = { registers: new Registers(), recent: [], floor: new VersionVector() };
-    readRecent(state, r, context);
-    return state;
+    const state = form === RECENT ? readRecent(r, context) : { registers: readWhole(form, r), recent: [], floor: mods };
+    return state.registers.used === 0 ? undefined : state;
   },
-  canonical: ({ registers }, _actors, w) => writeWhole(registers, w),
+  canonical: ({ registers }, w) => writeWhole(registers, w),
 };
+
+/** Whether the change at a position has a dot that `since` does not cover. */
+function isNew(recent: readonly number[], i: number, since: VersionVector): boolean {
+  return (recent[i + DOT] as number) > since.get(recent[i + ACTOR] as number);
+}
+
+function countNew(recent: readonly number[], since: VersionVector): number {
+  let count = 0;
+  for (let i = 0; i < recent.length; i += STRIDE) if (isNew(recent, i, since)) count++;
+  return count;
+}
 
 function writeRecent(recent: readonly number[], w: Writer, top: VersionVector, since: VersionVector): void {
   w.byte(RECENT);
-  // Whether the change at this position has a dot that `since` does not cover.
-  const isNew = (i: number): boolean => (recent[i + DOT] as number) > since.get(recent[i + ACTOR] as number);
-  let count = 0;
-  for (let i = 0; i < recent.length; i += STRIDE) if (isNew(i)) count++;
-  w.uint(count);
+  w.uint(countNew(recent, since));
   for (let i = 0; i < recent.length; i += STRIDE) {
-    if (!isNew(i)) continue;
+    if (!isNew(recent, i, since)) continue;
     const actor = recent[i + ACTOR] as number;
     w.uint(recent[i] as number);
     w.uint(actor);
@@ -104,7 +119,8 @@ function writeRecent(recent: readonly number[], w: Writer, top: VersionVector, s
   }
 }
 
-function readRecent(state: UniqueState, r: Reader, context: WireContext): void {
+function readRecent(r: Reader, context: WireContext): UniqueState {
+  const state = emptyPart();
   const count = r.count(3);
   if (count > MAX_RECENT_CHANGES)
     throw new MerganserError('MALFORMED_MESSAGE', `${count} changed registers are over the limit`);
@@ -113,6 +129,7 @@ function readRecent(state: UniqueState, r: Reader, context: WireContext): void {
     const actor = context.actor(r.uint());
     raiseRegister(state, entry, actor, readDot(r, actor, context));
   }
+  return state;
 }
 
 /** Chooses the sparse or the dense encoding by the number of registers in use. */
@@ -186,19 +203,46 @@ function checkEntry(entry: number): number {
 /** Whether adding the element would raise a register. */
 export function wouldRaiseRegister(slots: Slots, head: number, element: string): boolean {
   const entry = entryOf(element);
-  const state = contentOf<UniqueState>(slots, head);
-  return state === undefined || state.registers.rank(indexOf(entry)) < rankOf(entry);
+  for (const { registers } of partsOf<UniqueState>(slots, head).values())
+    if (registers.rank(indexOf(entry)) >= rankOf(entry)) return false;
+  return true;
+}
+
+/** Records a write, and adds a part if the sketch has none. Returns the new head. */
+function prepareWrite(slots: Slots, head: number, actor: number, dot: number): number {
+  const sketch = cellObject<Sketch<UniqueState>>(slots, head);
+  if (sketch !== undefined) sketch.cachedResult = undefined;
+  if (sketch !== undefined && sketch.parts.size > 0) return recordChange(slots, head, actor, dot);
+  return addPart(slots, recordWrite(slots, head, actor, dot), actor, emptyPart());
+}
+
+/** The part to which all actors write: that of the actor with the first name. */
+function firstPart(slots: Slots, head: number): UniqueState {
+  const parts = partsOf<UniqueState>(slots, head);
+  let first = -1;
+  for (const actor of parts.keys()) if (first === -1 || slots.actors.compare(actor, first) < 0) first = actor;
+  return parts.get(first) as UniqueState;
 }
 
 export function add(slots: Slots, head: number, actor: number, dot: number, element: string): number {
-  const newHead = prepareChange(slots, head, actor, dot, content);
-  raiseRegister(contentOf<UniqueState>(slots, newHead) as UniqueState, entryOf(element), actor, dot);
+  const newHead = prepareWrite(slots, head, actor, dot);
+  raiseRegister(firstPart(slots, newHead), entryOf(element), actor, dot);
   return newHead;
+}
+
+/** The registers of all parts together. The caller must not change them. */
+function jointRegisters(parts: Parts<UniqueState>): Registers {
+  const [largest = new Registers(), ...others] = [...parts.values()]
+    .map(({ registers }) => registers)
+    .sort((a, b) => b.used - a.used);
+  const all = others.length === 0 ? largest : largest.copy();
+  for (const registers of others) all.join(registers);
+  return all;
 }
 
 /** The registers of the estimate, for `addRegisters`. */
 export function registersOf(slots: Slots, head: number): Uint8Array {
-  return encodeRegisters(contentOf<UniqueState>(slots, head)?.registers ?? new Registers());
+  return encodeRegisters(jointRegisters(partsOf(slots, head)));
 }
 
 export function encodeRegisters(registers: Registers): Uint8Array {
@@ -216,8 +260,9 @@ export function decodeRegisters(bytes: Uint8Array): Registers {
 /** Adds all elements of another estimate. Errors: MALFORMED_MESSAGE; then nothing has changed. */
 export function addRegisters(slots: Slots, head: number, actor: number, dot: number, bytes: Uint8Array): number {
   const registers = decodeRegisters(bytes);
-  const newHead = prepareChange(slots, head, actor, dot, content);
-  const state = contentOf<UniqueState>(slots, newHead) as UniqueState;
+  if (registers.used === 0) return recordChange(slots, head, actor, dot);
+  const newHead = prepareWrite(slots, head, actor, dot);
+  const state = firstPart(slots, newHead);
   registers.forEach((entry) => raiseRegister(state, entry, actor, dot));
   return newHead;
 }
@@ -243,12 +288,8 @@ export class JointEstimate {
 
 /** The estimated number of distinct elements, as an integer. */
 export function count(slots: Slots, head: number): number {
-  return contentOf<UniqueState>(slots, head)?.registers.estimate() ?? 0;
+  const sketch = cellObject<Sketch<UniqueState>>(slots, head);
+  return sketch === undefined ? 0 : (sketch.cachedResult ??= jointRegisters(sketch.parts).estimate());
 }
 
-/** Deletes the content of this generation. */
-export function clear(slots: Slots, head: number, actor: number, dot: number): number {
-  return startNextGeneration(slots, head, actor, dot);
-}
-
-export const unique: Crdt = generational(13, 'unique', content);
+export const unique: Crdt = sketchType(13, 'unique', partType);

@@ -44,7 +44,8 @@ export function observedRemoveReference<Op, Value>(
   return { nothing: [], perform: change, merge: mergeDotted, shown };
 }
 
-function mergeDotted<Value>(
+/** Keeps the entries that both sides have, and those that the other side has not seen. */
+export function mergeDotted<Value>(
   one: readonly Dotted<Value>[],
   two: readonly Dotted<Value>[],
   seenByOne: Seen,

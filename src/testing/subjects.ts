@@ -40,7 +40,7 @@ function gaugeShares(events: readonly Event<GaugeOp>[]): Map<number, number> {
 /** The sum of the shares, each set by the last visible operation of its actor. */
 const gaugeSubject: Subject<GaugeOp> = {
   crdt: gauges.gauge,
-  draw: (random) => ({ share: random.between(-2, 9) }),
+  draw: (random) => ({ share: random.chance(40) ? 0 : random.between(-2, 9) }),
   perform: (slots, head, self, dot, op) => gauges.setShare(slots, head, self, dot, op.share),
   value: (slots, head) => gauges.value(slots, head),
   model(events, _order, hidden) {

@@ -42,9 +42,10 @@ export class Cell {
     return this;
   }
 
+  /** Merges as if neither side had seen the writes of the other. */
   merge(other: Cell): this {
     const { slots, head } = this;
-    this.head = this.#type.merge(slots, head, new VersionVector(), other.slots, other.head, other.top);
+    this.head = this.#type.merge(slots, head, new VersionVector(), other.slots, other.head, new VersionVector());
     return this;
   }
 }

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Corruption } from '../sync/corruption.js';
 import { Entries } from '../../src/crdt/log-entries.js';
-import { nextTime } from '../../src/crdt/log.js';
 import { pair } from '../sync/lab.js';
 
 type Pair = ReturnType<typeof pair>;
@@ -181,7 +180,8 @@ describe('a log', () => {
           .map(({ value }) => value),
       ),
     ).toEqual([last, last]);
-    expect(log.since(cursor).entries.map(({ value }) => value)).toEqual([25, 45, 90, 40, 60, 80]);
+    // 5 and 20 are beyond the cap, but no append has removed them yet.
+    expect(log.since(cursor).entries.map(({ value }) => value)).toEqual([25, 45, 90, 5, 20, 40, 60, 80]);
   });
 
   it('from a peer with unordered entries is refused', () => {
@@ -246,23 +246,18 @@ describe('a log', () => {
       lab.run(50);
       expect([values(a), values(b)]).toEqual([['after'], ['after']]);
     }
-    // An entry whose author had not seen the clear is removed, and does not affect the others.
+    // An entry whose author had not seen the clear stays as well.
     lab.cut(a, b);
     a.store.log('last').append('concurrent', { at: 30 });
     b.store.log('last').clear();
     b.store.log('last').append('after', { at: 10 });
     lab.link(a, b);
     lab.run(50);
-    expect([values(a), values(b)]).toEqual([['after'], ['after']]);
+    expect([values(a), values(b)]).toEqual([
+      ['after', 'concurrent'],
+      ['after', 'concurrent'],
+    ]);
     expect(a.store.digest()).toBe(b.store.digest());
-  });
-
-  it('finds the next representable time after each time', () => {
-    for (const time of [-1e15, -0.5, -0, 0, 1, 50, 1_700_000_000_000.25, 8.64e15]) {
-      const next = nextTime(time);
-      const between = (time + next) / 2;
-      expect([next > time, between === time || between === next]).toEqual([true, true]);
-    }
   });
 });
 

@@ -86,13 +86,14 @@ describe('a top', () => {
     expect(other.canonical()).toBe(one.canonical());
   });
 
-  it('loses concurrent counts when it is deleted', () => {
+  it('loses concurrent counts when it is deleted, except those that begin a table', () => {
     const one = count(cell(), 'a b');
     const other = cell().read(one.bytes());
-    one.head = clear(one.slots, one.head, 0, 3);
-    count(other, 'c', 10, 1);
-    one.merge(other);
-    expect(largest(one.slots, one.head, 9)).toEqual([]);
+    one.head = clear(one.slots, one.head, 1, 1);
+    count(other, 'c', 10, 0, 2);
+    expect(largest(one.slots, one.merge(other).head, 9)).toEqual([]);
+    count(other, 'd', 10, 1, 1);
+    expect(largest(one.slots, one.merge(other).head, 9)).toEqual([{ item: 'd', count: 1, error: 0 }]);
   });
 
   it('refuses counts that would be inexact, without any effect', () => {
@@ -105,11 +106,11 @@ describe('a top', () => {
 
   it('has a fixed encoding', () => {
     const one = count(cell(), 'ann bob ann cy', 2);
-    expect(one.hex()).toBe('01006001010060040103626f620203616e6e02000263790201');
+    expect(one.hex()).toBe('01006004010060040103626f620203616e6e02000263790201');
     expect(Buffer.from(one.bytes(new VersionVector([3]))).toString('hex')).toBe(
-      '01006001010060040103626f62010263790201',
+      '01006004010060040103626f62010263790201',
     );
-    expect(one.canonical()).toBe('00016101040103626f6203616e6e02000263790201');
+    expect(one.canonical()).toBe('016101040103626f6203616e6e02000263790201');
   });
 });
 

@@ -65,7 +65,8 @@ describe('a unique', () => {
       for (const each of places.toReversed()) {
         const single = cell();
         single.top.set(0, 10_000);
-        single.head = add(single.slots, 0, 0, each + 1, `caller ${each}`);
+        // The same dot makes these states versions of one part.
+        single.head = add(single.slots, 0, 0, 1, `caller ${each}`);
         other.merge(single);
       }
       expect(other.canonical()).toBe(one.canonical());
@@ -111,16 +112,16 @@ describe('a unique', () => {
 
   it('has a fixed encoding', () => {
     const one = addTo(cell(), 0, 3);
-    expect(one.hex()).toBe('010061010103c1f41782a806ffeb0f');
-    expect(Buffer.from(one.bytes(new VersionVector([1]))).toString('hex')).toBe('010061010002c1f4170062c39c1e0061');
-    expect(one.canonical()).toBe('000103c1f41782a806ffeb0f');
+    expect(one.hex()).toBe('0100610301000103c1f41782a806ffeb0f');
+    expect(Buffer.from(one.bytes(new VersionVector([1]))).toString('hex')).toBe('0100610301000002c1f4170062c39c1e0061');
+    expect(one.canonical()).toBe('0161010103c1f41782a806ffeb0f');
   });
 });
 
 describe('malformed registers', () => {
   const written = (...fields: readonly (number | Uint8Array)[]): Uint8Array => {
     const w = new Writer();
-    for (const field of [1, 0, 90, 1, ...fields]) {
+    for (const field of [1, 0, 90, 1, 1, 0, ...fields]) {
       if (typeof field === 'number') w.uint(field);
       else w.bytes(field);
     }
@@ -129,7 +130,7 @@ describe('malformed registers', () => {
 
   it.each([
     ['an unknown form', written(3)],
-    ['a generation beyond every possible deletion', written().map((byte, i) => (i === 3 ? 255 : byte))],
+    ['a deletion before the first dot', written(1, 1, 65).map((byte, i) => (i === 3 ? 11 : byte))],
     ['more registers than bytes', written(1, 1_000_000)],
     ['more registers than a sparse list may have', written(1, 2049, new Uint8Array(2100))],
     ['a rank of zero', written(1, 1, 64)],

@@ -30,8 +30,8 @@ describe('sketches', () => {
   it('lose concurrent changes when their key is deleted', () => {
     const { lab, a, b } = pair();
     a.store.unique('u').add('ann');
-    a.store.quantiles('q').add(1);
-    a.store.top('t').add('ann');
+    b.store.quantiles('q').add(1);
+    b.store.top('t').add('ann');
     lab.run(50);
     lab.cut(a, b);
     for (const key of ['u', 'q', 't']) a.store.delete(key);
@@ -44,6 +44,19 @@ describe('sketches', () => {
     b.store.top('t').add('cy');
     lab.run(50);
     expect(a.store.top('t').largest(9)).toEqual([{ item: 'cy', count: 1, error: 0 }]);
+    expect(a.store.digest()).toBe(b.store.digest());
+  });
+
+  it('of the types quantiles and top keep the concurrent changes of a node without earlier ones', () => {
+    const { lab, a, b } = pair();
+    a.store.quantiles('q').add(1);
+    a.store.top('t').add('ann');
+    lab.run(50);
+    for (const key of ['q', 't']) a.store.delete(key);
+    b.store.quantiles('q').add(2);
+    b.store.top('t').add('bob');
+    lab.run(50);
+    expect([a.store.quantiles('q').summary()?.sum, a.store.top('t').total()]).toEqual([2, 1]);
     expect(a.store.digest()).toBe(b.store.digest());
   });
 

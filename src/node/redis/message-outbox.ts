@@ -108,8 +108,11 @@ export class MessageOutbox {
     const receipts = this.#logs.receiptsOf(this.#node).members();
     const receivers = this.#receivers();
     for (const node of this.#stalls.keys()) if (!receivers.includes(node)) this.#stalls.delete(node);
+    const lastPosition = this.#log.lastPosition();
     const positionOf = (node: string): number => {
-      const receipt = Number(receipts.find(({ member }) => member === node)?.meta ?? 0);
+      const reported = Number(receipts.find(({ member }) => member === node)?.meta ?? 0);
+      // Positions can begin lower after a clear. A receipt beyond the end of the log is from before that clear.
+      const receipt = reported <= lastPosition ? reported : 0;
       return this.#stalledMs(node, receipt) < MAX_STALL_MS ? receipt : Number.POSITIVE_INFINITY;
     };
     return Math.min(...receivers.map(positionOf));

@@ -200,20 +200,21 @@ function writeStreamMetadata(stream: Stream, element: unknown): void {
   else group.setConsumer(rest.consumer as string, rest.seenAt as number, rest.activeAt as number | undefined);
 }
 
-/** The cap that a log has or had. */
-function storedCap(access: Access, key: string): number | undefined {
+/** The cap of a log, also of an expired one that is not removed yet. */
+function storedCap(key: string, access: Access): number | undefined {
   return logs.capOf(access.replica.slots, anyHeadOf(access, logs.log.tag, key));
 }
 
 /** A list of pairs: the time of an entry, and its value. */
 export const logFormat: KeyFormat<Log> = {
   setting: 'cap',
-  hasOtherSetting: ({ key, cap }, access) => differ(cap, storedCap(access, key)),
+  hasOtherSetting: ({ key, cap }, access) => differ(cap, storedCap(key, access)),
+  presentSetting: storedCap,
   optionsFor: ({ cap }) => ({ cap }),
   elements: {
     ...LIST,
     newCheck({ key, cap }, isReplacement, access) {
-      const checkCount = cap === undefined ? withinCap(key, storedCap(access, key)) : undefined;
+      const checkCount = cap === undefined ? withinCap(key, storedCap(key, access)) : undefined;
       if (!isReplacement) return checkCount;
       const checkSize = withinSize(key, cap ?? Number.POSITIVE_INFINITY, access.replica.maxCellBytes);
       return (element) => {

@@ -30,8 +30,7 @@ export interface KeyFormat<Handle = unknown> {
   /** The field of `PlainKey` that this type uses besides the value. */
   readonly setting?: 'scale' | 'cap' | 'keep';
   /**
-   * Whether the key has a setting that differs from that of `plain`. An import cannot change a setting,
-   * because most of them outlive the deletion of their key.
+   * Whether the key has a setting that differs from that of `plain`. An import cannot change a setting.
    */
   hasOtherSetting?(plain: PlainKey, access: Access): boolean;
   /** For a setting that ends with its key: the present value, which a replacement without the setting takes over. */

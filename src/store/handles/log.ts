@@ -121,7 +121,7 @@ export class Log<T = unknown> extends Handle {
     return type.size(this.access.replica.slots, this.head);
   }
 
-  /** Removes all visible entries. Concurrent entries with earlier times are lost as well. */
+  /** Removes all visible entries. Concurrent entries stay. */
   clear(options?: NoOptions): void {
     refuseOptions(options);
     const cell = this.readableCell();
@@ -133,7 +133,7 @@ export class Log<T = unknown> extends Handle {
 
 /**
  * A log of Merganser itself. Each append is placed after the entries that its node shows, whatever the clock says. So
- * the *position* of an entry, its time with the lift (crdt/log.ts), never decreases from one append to the next.
+ * the *position* of an entry, its time with the lift (crdt/log.ts), can only decrease after the log was cleared.
  */
 export class ReservedLog<T = unknown> extends Log<T> {
   /** The position of the newest entry; 0 if there is none. */
@@ -149,8 +149,9 @@ export class ReservedLog<T = unknown> extends Log<T> {
     });
   }
 
-  /** Removes all entries except the newest `n`. Concurrent entries with earlier times are lost, as with `clear`. */
+  /** Removes all entries except the newest `n`. */
   keepNewest(n: number): void {
+    if (n === 0) return this.clear();
     if (this.size() <= n) return;
     const { slots, self } = this.access.replica;
     this.access.mutate(this.readableCell(), (head, dot) => type.keepNewest(slots, head, self, dot, n));

@@ -1,14 +1,11 @@
 /**
  * Model of the capped log, and the subject with which the tests use it (subject.ts). Entries are sorted by their id:
- * (time, actor, dot). The log shows the N entries with the largest ids, where N is the smallest cap that any append has
- * declared.
+ * (time, actor, dot). A clear removes the entries that its author has seen. An append removes those of them that are
+ * beyond its author's cap, which can include its own entry. The log shows the N remaining entries with the largest
+ * ids. N is the smallest cap among the last appends of the actors, except those that a clear has seen.
  *
- * A clear removes the entries up to an id, its *floor*: the id of the newest entry that its author could see. The
- * highest floor counts. An entry stays if its id is above that floor, or if its author knew that floor, because the
- * entry was then appended after the clear. To remove such a late entry, the next clear sets a slightly higher floor.
- *
- * Example: appends have the times 1, 5, 7 and 9, a clear has the floor 5, and the smallest cap is 1. The log shows the
- * entry with the time 9.
+ * Example: with the cap 1, `us` appends at the times 5 and 9, and `eu` at 7. The log shows the entry with the time 9.
+ * After a clear by `us` that has not seen the entry of `eu`, it shows that one.
  */
 import { toMilliseconds } from '../../base/hlc.js';
 import { DEFAULT_LOG_CAP } from '../../base/limits.js';
@@ -16,9 +13,9 @@ import type { Value } from '../../base/value.js';
 import * as type from '../../crdt/log.js';
 import { checkedSetting } from '../declared-setting.js';
 import type { Random } from '../random.js';
-import { type Dotted, has, type ReferenceType } from '../reference-type.js';
+import { type Dotted, mergeDotted, type ReferenceType } from '../reference-type.js';
 import type { OnStore, RecordedOp, Scene, Subject } from '../subject.js';
-import { type ActorOrder, type Event, seenBy } from './event.js';
+import { type ActorOrder, type Event, seenBy, sees, unobserved } from './event.js';
 
 export type LogOp =
   | {
@@ -28,8 +25,7 @@ export type LogOp =
       /** How far the store has moved the entry, to place it after entries from a clock that is ahead (crdt/log.ts). */
       readonly lift: number;
       readonly value: Value;
-      /** Undefined to use the log's cap. */
-      readonly cap: number | undefined;
+      readonly cap: number;
     }
   | { readonly kind: 'clear' };
 
@@ -45,133 +41,83 @@ function shownEntries<V>(sorted: readonly Content<V>[], cap: number): [number, V
   return sorted.slice(Math.max(0, sorted.length - cap)).map(({ time, lift, value }) => [time - lift, value]);
 }
 
-/** The smallest floating-point number above a positive one. A number has 52 bits after its leading one. */
-function justAfter(time: number): number {
-  return time + 2 ** (Math.floor(Math.log2(time)) - 52);
-}
-
 // The model.
 
-interface Id {
-  readonly time: number;
-  readonly actor: number;
-  readonly dot: number;
-}
-
+type Append = Event<Extract<LogOp, { kind: 'append' }>>;
 type Events = readonly Event<LogOp>[];
 
+/** Caches the results of `keptBy`. */
+const KEPT = new WeakMap<Event<LogOp>, readonly Append[]>();
+
 export function logModel(events: Events, order: ActorOrder): [number, Value][] {
-  const caps = events.map(({ op }) => (op.kind === 'append' ? (op.cap ?? Infinity) : Infinity));
-  return shownEntries(new UncappedLog(events, order).entries(events), Math.min(...caps));
+  const sorted = inOrder(remaining(events, order), order).map(({ op }) => op);
+  return shownEntries(sorted, capAfter(events));
 }
 
-/** The log without its cap. Floors are the same as with it, because no cap removes the newest entry. */
-class UncappedLog {
-  readonly #events: Events;
-  readonly #order: ActorOrder;
-  /** Caches the results of `#floorOf`. */
-  readonly #floors = new Map<Event<LogOp>, Id | undefined>();
+function appendsIn(events: Events): Append[] {
+  return events.filter((event): event is Append => event.op.kind === 'append');
+}
 
-  constructor(events: Events, order: ActorOrder) {
-    this.#events = events;
-    this.#order = order;
-  }
+function capAfter(events: Events): number {
+  const clears = events.filter(({ op }) => op.kind === 'clear');
+  const uncleared = unobserved(appendsIn(events), clears).toSorted((a, b) => a.dot - b.dot);
+  return Math.min(...new Map(uncleared.map(({ actor, op }) => [actor, op.cap])).values());
+}
 
-  /** The entries of a replica that has exactly these events, sorted. */
-  entries(visible: Events): (Id & Content)[] {
-    const floor = this.#highestFloor(visible);
-    const entries = visible.flatMap((event) => {
-      const { actor, dot, op } = event;
-      if (op.kind !== 'append') return [];
-      const entry = { ...op, actor, dot };
-      const stays = floor === undefined || this.#compare(entry, floor) > 0 || this.#knewFloor(event, floor);
-      return stays ? [entry] : [];
-    });
-    return entries.sort((a, b) => this.#compare(a, b));
-  }
+/** The appends whose entries no operation has removed. The latest operations include the removals of earlier ones. */
+function remaining(events: Events, order: ActorOrder): Append[] {
+  const latest = unobserved(events, events);
+  return appendsIn(events).filter((append) =>
+    latest.every(
+      (event) => (event !== append && !sees(event, append)) || keptBy(event, events, order).includes(append),
+    ),
+  );
+}
 
-  #knewFloor(append: Event<LogOp>, floor: Id): boolean {
-    const known = this.#highestFloor(seenBy(append, this.#events));
-    return known !== undefined && this.#compare(known, floor) === 0;
+/** The appends whose entries the author of an operation had after it. */
+function keptBy(event: Event<LogOp>, events: Events, order: ActorOrder): readonly Append[] {
+  if (event.op.kind === 'clear') return [];
+  if (!KEPT.has(event)) {
+    const seen = seenBy(event, events);
+    KEPT.set(event, inOrder([...remaining(seen, order), event as Append], order).slice(-capAfter([...seen, event])));
   }
+  return KEPT.get(event) as readonly Append[];
+}
 
-  /** Undefined if none of the events is a clear. */
-  #highestFloor(visible: Events): Id | undefined {
-    const floors = visible.flatMap((event) => (event.op.kind === 'clear' ? (this.#floorOf(event) ?? []) : []));
-    return floors.sort((a, b) => this.#compare(a, b)).at(-1);
-  }
-
-  #floorOf(clear: Event<LogOp>): Id | undefined {
-    if (!this.#floors.has(clear)) this.#floors.set(clear, this.#computeFloor(clear));
-    return this.#floors.get(clear);
-  }
-
-  #computeFloor(clear: Event<LogOp>): Id | undefined {
-    const seen = seenBy(clear, this.#events);
-    const previous = this.#highestFloor(seen);
-    const newest = this.entries(seen).at(-1);
-    if (newest === undefined) return previous;
-    if (previous === undefined || this.#compare(newest, previous) >= 0) return newest;
-    // All entries came after the previous clear, and lie below its floor.
-    return { time: justAfter(previous.time), actor: clear.actor, dot: clear.dot };
-  }
-
-  #compare(a: Id, b: Id): number {
-    return a.time - b.time || this.#order(a.actor, b.actor) || a.dot - b.dot;
-  }
+function inOrder(appends: readonly Append[], order: ActorOrder): Append[] {
+  return appends.toSorted((a, b) => a.op.time - b.op.time || order(a.actor, b.actor) || a.dot - b.dot);
 }
 
 // The reference implementation (reference-type.ts).
 
-type Entry = Dotted<Value> & Content;
-
 interface LogState {
-  readonly entries: readonly Entry[];
-  /** The highest floor of all clears. */
-  readonly floor: Entry | undefined;
-  /** The smallest declared cap. */
-  readonly cap: number;
+  readonly entries: readonly Dotted<Content>[];
+  /** The cap of each process's last append. */
+  readonly caps: readonly Dotted<number>[];
 }
 
-function compareEntries(a: Entry, b: Entry, order: ActorOrder): number {
-  return a.time - b.time || order(a.process, b.process) || a.n - b.n;
-}
-
-/** The entry with the largest id. */
-function highest(entries: readonly (Entry | undefined)[], order: ActorOrder): Entry | undefined {
-  const defined = entries.filter((entry) => entry !== undefined);
-  return defined.sort((a, b) => compareEntries(a, b, order)).at(-1);
-}
-
-/** The entries of one side that survive a merge. A side that has the winning floor has only entries that stay. */
-function entriesThatStay(side: LogState, floor: Entry | undefined, order: ActorOrder): readonly Entry[] {
-  if (floor === undefined) return side.entries;
-  const hasFloor = side.floor !== undefined && compareEntries(side.floor, floor, order) === 0;
-  return hasFloor ? side.entries : side.entries.filter((entry) => compareEntries(entry, floor, order) > 0);
+/** The entries within the cap, sorted. */
+function newestOf({ entries, caps }: LogState, order: ActorOrder): Dotted<Content>[] {
+  const sorted = entries.toSorted((a, b) => a.value.time - b.value.time || order(a.process, b.process) || a.n - b.n);
+  return sorted.slice(-Math.min(...caps.map(({ value }) => value)));
 }
 
 const reference: ReferenceType<LogOp, LogState> = {
-  nothing: { entries: [], floor: undefined, cap: Infinity },
-  perform({ entries, floor, cap }, op, id, order) {
-    if (op.kind === 'append') {
-      const entry = { ...id, time: op.time, lift: op.lift, value: op.value };
-      return { entries: [...entries, entry], floor, cap: Math.min(cap, op.cap ?? Infinity) };
-    }
-    const newest = highest(entries, order);
-    const areAllBelowFloor = floor !== undefined && newest !== undefined && compareEntries(newest, floor, order) <= 0;
-    const raised = areAllBelowFloor ? { ...floor, ...id, time: justAfter(floor.time) } : (newest ?? floor);
-    return { entries: [], floor: raised, cap };
+  nothing: { entries: [], caps: [] },
+  perform(state, op, id, order) {
+    if (op.kind === 'clear') return reference.nothing;
+    const caps = [...state.caps.filter(({ process }) => process !== id.process), { ...id, value: op.cap }];
+    return { entries: newestOf({ entries: [...state.entries, { ...id, value: op }], caps }, order), caps };
   },
-  merge(one, two, _seenByOne, _seenByTwo, order) {
-    const floor = highest([one.floor, two.floor], order);
-    const ofOne = entriesThatStay(one, floor, order);
-    const onlyOfTwo = entriesThatStay(two, floor, order).filter((entry) => !has(ofOne, entry));
-    return { entries: [...ofOne, ...onlyOfTwo], floor, cap: Math.min(one.cap, two.cap) };
-  },
-  shown({ entries, cap }, order) {
-    const sorted = entries.toSorted((a, b) => compareEntries(a, b, order));
-    return shownEntries(sorted, cap);
-  },
+  merge: (one, two, seenByOne, seenByTwo) => ({
+    entries: mergeDotted(one.entries, two.entries, seenByOne, seenByTwo),
+    caps: mergeDotted(one.caps, two.caps, seenByOne, seenByTwo),
+  }),
+  shown: (state, order) =>
+    shownEntries(
+      newestOf(state, order).map(({ value }) => value),
+      Infinity,
+    ),
 };
 
 // Operations through the handles of a store, for simulated clusters.
@@ -204,8 +150,7 @@ function appendAtRandom({ store, random, inspector, now, unique }: Scene, key: s
   const declaredCap = checkedSetting(wantedCap, existingCap, append);
   append(declaredCap);
   const time = (at ?? toMilliseconds(store.replica.clock.last)) + lift;
-  // The first append to a log declares the default if it has no cap of its own.
-  const cap = declaredCap ?? (existingCap === undefined ? DEFAULT_LOG_CAP : undefined);
+  const cap = existingCap ?? declaredCap ?? DEFAULT_LOG_CAP;
   return { kind: 'append', value, cap, time, lift };
 }
 
@@ -242,7 +187,7 @@ export const logSubject: Subject<LogOp> = {
   draw,
   perform(slots, head, self, dot, op) {
     if (op.kind === 'clear') return type.size(slots, head) === 0 ? undefined : type.clear(slots, head, self, dot);
-    const { time, lift, value, cap = USUAL_CAP } = op;
+    const { time, lift, value, cap } = op;
     return type.append(slots, head, self, dot, { time: time - lift, lift, value, bytes: 1, cap });
   },
   value: (slots, head) => shownEntries(type.newest(slots, head, Infinity).flat(), Infinity),

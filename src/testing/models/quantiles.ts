@@ -1,5 +1,5 @@
 /**
- * Model of the type `quantiles`. It sorts the values that were added since the last clear (generation.ts), and picks
+ * Model of the type `quantiles`. It sorts the values that no clear has removed (sketch.ts), and picks
  * the exact quantile. It then rounds that value as the sketch does, to the representative of its bucket
  * (crdt/ddsketch.ts).
  */
@@ -7,7 +7,8 @@ import { keyOf, valueOf } from '../../crdt/ddsketch.js';
 import * as type from '../../crdt/quantiles.js';
 import type { OnStore, Subject } from '../subject.js';
 import type { ActorOrder, Event } from './event.js';
-import { byActor, lastGeneration, generationalReference } from './generation.js';
+import { byActor } from './generation.js';
+import { remainingWrites, sketchReference } from './sketch.js';
 
 export type QuantilesOp =
   /** Adds a value `n` times. */
@@ -21,8 +22,11 @@ export interface QuantilesValue extends Partial<type.Summary> {
   readonly shown: readonly number[];
 }
 
-export function quantilesModel(events: readonly Event<QuantilesOp>[], order: ActorOrder): QuantilesValue {
-  const added = byActor(lastGeneration(events), order);
+function quantilesOf(
+  writes: readonly Event<Extract<QuantilesOp, { kind: 'measure' }>>[],
+  order: ActorOrder,
+): QuantilesValue {
+  const added = byActor(writes, order);
   const values = added
     .flat()
     .flatMap(({ op }) => Array.from({ length: op.n }, () => op.value))
@@ -75,7 +79,7 @@ export const quantilesSubject: Subject<QuantilesOp> = {
     ...type.summary(slots, head),
     shown: type.valuesAt(slots, head, SHARES) ?? [],
   }),
-  model: quantilesModel,
+  model: (events, order) => quantilesOf(remainingWrites(events, order, 'own'), order),
   onStore,
-  reference: generationalReference(quantilesModel),
+  reference: sketchReference<QuantilesOp>(quantilesOf, 'own'),
 };

@@ -1,6 +1,6 @@
 /**
  * Model of the type `top`, which uses the Space-Saving algorithm. Each actor has a list of limited length, into which
- * the model replays its counts since the last clear (generation.ts). If the list is full, a new item replaces the item
+ * the model replays its counts that no clear has removed (sketch.ts). If the list is full, a new item replaces the item
  * with the lowest count and inherits that count as its possible error. The lists of all actors are then added up.
  *
  * Example: a list for two items has ann 5 and bob 2. Counting cy once replaces bob by cy 3, with an error of 2.
@@ -10,7 +10,8 @@ import type { Estimate } from '../../crdt/space-saving.js';
 import * as type from '../../crdt/top.js';
 import type { OnStore, Subject } from '../subject.js';
 import type { ActorOrder, Event } from './event.js';
-import { byActor, lastGeneration, generationalReference } from './generation.js';
+import { byActor } from './generation.js';
+import { remainingWrites, sketchReference } from './sketch.js';
 
 export type TopOp =
   | { readonly kind: 'count'; readonly item: string; readonly n: number; readonly capacity: number }
@@ -51,8 +52,8 @@ function estimateOf(item: string, lists: readonly List[]): Estimate {
   return { item, count, error };
 }
 
-export function topModel(events: readonly Event<TopOp>[], order: ActorOrder): TopValue {
-  const counts = byActor(lastGeneration(events), order);
+function topOf(writes: readonly Event<Extract<TopOp, { kind: 'count' }>>[], order: ActorOrder): TopValue {
+  const counts = byActor(writes, order);
   const lists = counts.map((own) => own.reduce((list, { op }) => listAfter(list, op), EMPTY_LIST));
   const total = counts.flat().reduce((sum, { op }) => sum + op.n, 0);
   const names = new Set(lists.flatMap(({ items }) => items.map(({ item }) => item)));
@@ -89,7 +90,7 @@ export const topSubject: Subject<TopOp> = {
     return type.top.isLive(slots, head) ? type.clear(slots, head, self, dot) : undefined;
   },
   value: (slots, head) => ({ total: type.total(slots, head), items: type.largest(slots, head, MAX_TOP_ITEMS) }),
-  model: topModel,
+  model: (events, order) => topOf(remainingWrites(events, order, 'own'), order),
   onStore,
-  reference: generationalReference(topModel),
+  reference: sketchReference<TopOp>(topOf, 'own'),
 };

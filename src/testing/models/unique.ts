@@ -1,6 +1,6 @@
 /**
  * Model of the type `unique`, a HyperLogLog sketch. The hash of an element selects one of its registers and a rank.
- * Each register has the highest rank among the elements that were added since the last clear (generation.ts). Adding an
+ * Each register has the highest rank among the elements that no clear has removed (sketch.ts). Adding an
  * element that raises no register is not an operation.
  */
 import { indexOf, entryOf, entryWith, rankOf, Registers } from '../../crdt/hyperloglog.js';
@@ -8,7 +8,7 @@ import * as type from '../../crdt/unique.js';
 import type { Random } from '../random.js';
 import type { OnStore, Subject } from '../subject.js';
 import type { Event } from './event.js';
-import { lastGeneration, generationalReference } from './generation.js';
+import { remainingWrites, sketchReference } from './sketch.js';
 
 export type UniqueOp =
   | {
@@ -26,9 +26,9 @@ export function elementNamed(n: number): string {
 /** Caches the register and rank of each element, in one number, by the number of the element. */
 const ENTRIES: number[] = [];
 
-export function uniqueModel(events: readonly Event<UniqueOp>[]): number {
+function estimateOf(writes: readonly Event<Extract<UniqueOp, { kind: 'note' }>>[]): number {
   const ranks = new Map<number, number>();
-  for (const { op } of lastGeneration(events)) {
+  for (const { op } of writes) {
     for (let n = op.first; n < op.first + op.count; n++) {
       const entry = (ENTRIES[n] ??= entryOf(elementNamed(n)));
       ranks.set(indexOf(entry), Math.max(ranks.get(indexOf(entry)) ?? 0, rankOf(entry)));
@@ -80,17 +80,12 @@ export const uniqueSubject: Subject<UniqueOp> = {
   },
   perform(slots, head, self, dot, op) {
     if (op.kind === 'clear') return type.unique.isLive(slots, head) ? type.clear(slots, head, self, dot) : undefined;
-    let result = head;
-    let hasChanged = false;
-    for (let n = op.first; n < op.first + op.count; n++) {
-      if (!type.wouldRaiseRegister(slots, result, elementNamed(n))) continue;
-      result = type.add(slots, result, self, dot, elementNamed(n));
-      hasChanged = true;
-    }
-    return hasChanged ? result : undefined;
+    const elements = Array.from({ length: op.count }, (_, i) => elementNamed(op.first + i));
+    if (!elements.some((element) => type.wouldRaiseRegister(slots, head, element))) return undefined;
+    return elements.reduce((newHead, element) => type.add(slots, newHead, self, dot, element), head);
   },
   value: (slots, head) => type.count(slots, head),
-  model: uniqueModel,
+  model: (events, order) => estimateOf(remainingWrites(events, order, 'shared')),
   onStore,
-  reference: generationalReference(uniqueModel),
+  reference: sketchReference<UniqueOp>(estimateOf, 'shared'),
 };

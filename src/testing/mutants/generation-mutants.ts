@@ -1,20 +1,20 @@
 /**
  * Known bugs of sketches, docs and bounded counters, which the laws must detect (mutant.ts). These types are deleted as
- * a whole: a deletion begins a new *generation*, which replaces the earlier ones. Most of them keep the data of each
- * actor apart: as a *part* of a sketch, a *log* of a doc, or a *row* of a bounded counter.
+ * a whole. Most of them keep the data of each actor apart: as a *part* of a sketch, a *log* of a doc, or a *row* of a
+ * bounded counter. The deletion of a doc or bounded counter begins a new *generation*, which replaces the earlier ones.
  */
 import { cellObject } from '../../crdt/cell-object.js';
+import { hasDotsBeyond } from '../../crdt/chain.js';
 import { Buckets } from '../../crdt/ddsketch.js';
 import type { Bounds, Row } from '../../crdt/escrow.js';
-import { contentOf } from '../../crdt/generation.js';
 import { indexOf, MAX_RANK, type Registers, rankOf } from '../../crdt/hyperloglog.js';
-import type { PartsByActor } from '../../crdt/single-writer.js';
+import { partsOf } from '../../crdt/sketch.js';
 import { Table } from '../../crdt/space-saving.js';
 import { performAs } from '../models/doc.js';
 import type { QuantilesValue } from '../models/quantiles.js';
 import { SUBJECTS } from '../subjects.js';
 import type { Subject } from '../subject.js';
-import { type Merging, merging, type Mutant, writing } from './mutant.js';
+import { broken, type Merging, merging, type Mutant, NOTHING, writing } from './mutant.js';
 
 const { unique, quantiles, top, doc, bounded } = SUBJECTS;
 
@@ -38,14 +38,14 @@ interface BoundedState {
 function changingParts<P>(
   subject: Subject<unknown>,
   spoil: (merged: P, mine: P, theirs: P) => void,
+  copy = (part: P): P => (part as { copy(): P }).copy(),
 ): Mutant['subject'] {
   return merging(subject, ({ slots, head, otherSlots, otherHead }) => {
-    const [mine, theirs] = [contentOf<PartsByActor<P>>(slots, head), contentOf<PartsByActor<P>>(otherSlots, otherHead)];
-    const copies = new Map([...(mine ?? [])].map(([actor, part]) => [actor, (part as { copy(): P }).copy()]));
+    const [mine, theirs] = [partsOf<P>(slots, head), partsOf<P>(otherSlots, otherHead)];
+    const copies = new Map([...mine].map(([actor, part]) => [actor, copy(part)]));
     return (merged) => {
-      const parts = contentOf<PartsByActor<P>>(slots, merged);
-      for (const [actor, part] of parts ?? []) {
-        const [before, after] = [copies.get(actor), theirs?.get(actor)];
+      for (const [actor, part] of partsOf<P>(slots, merged)) {
+        const [before, after] = [copies.get(actor), theirs.get(actor)];
         if (before !== undefined && after !== undefined) spoil(part, before, after);
       }
       return merged;
@@ -56,8 +56,8 @@ function changingParts<P>(
 /** Replaces each actor's part after a merge. */
 function replacingParts<P>(subject: Subject<unknown>, change: (part: P) => P): Mutant['subject'] {
   return merging(subject, ({ slots }) => (merged) => {
-    const parts = contentOf<PartsByActor<P>>(slots, merged);
-    for (const [actor, part] of parts ?? []) parts?.set(actor, change(part));
+    const parts = partsOf<P>(slots, merged) as Map<number, P>;
+    for (const [actor, part] of parts) parts.set(actor, change(part));
     return merged;
   });
 }
@@ -123,25 +123,22 @@ function changingRows(change: (mine: Row, theirs: Row) => Row): Mutant['subject'
 export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   'unique: additive merge': {
     bug: 'a merge adds the ranks of a register instead of taking the larger one',
-    subject: merging(unique, ({ slots, head, otherSlots, otherHead }) => {
-      const twice: number[] = [];
-      const mine = contentOf<Sketch>(slots, head)?.registers;
-      contentOf<Sketch>(otherSlots, otherHead)?.registers.forEach((place) => {
-        const rank = mine?.rank(indexOf(place)) ?? 0;
-        if (rank > 0) twice.push(indexOf(place) * 64 + Math.min(MAX_RANK, rank + rankOf(place)));
-      });
-      return (merged) => {
-        for (const place of twice) contentOf<Sketch>(slots, merged)?.registers.raise(place);
-        return merged;
-      };
-    }),
+    subject: changingParts<Sketch>(
+      unique,
+      (merged, mine, theirs) =>
+        theirs.registers.forEach((entry) => {
+          const rank = mine.registers.rank(indexOf(entry));
+          merged.registers.raise(indexOf(entry) * 64 + Math.min(MAX_RANK, rank + rankOf(entry)));
+        }),
+      ({ registers }) => ({ registers: registers.copy() }),
+    ),
   },
   'unique: deleted items return': {
-    bug: 'a deletion does not remove items that its node had not seen, although other replicas drop them',
+    bug: 'a part that arrives after a deletion takes over the items of the deleted part',
     subject: merging(unique, ({ slots, head }) => {
-      const before = contentOf<Sketch>(slots, head)?.registers.copy();
+      const before = [...partsOf<Sketch>(slots, head).values()].map(({ registers }) => registers.copy());
       return (merged) => {
-        if (before !== undefined) contentOf<Sketch>(slots, merged)?.registers.join(before);
+        for (const part of partsOf<Sketch>(slots, merged).values()) for (const old of before) part.registers.join(old);
         return merged;
       };
     }),
@@ -165,8 +162,8 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
       ...quantiles,
       value(slots, head) {
         const value = quantiles.value(slots, head) as QuantilesValue;
-        const parts = contentOf<PartsByActor<Buckets>>(slots, head);
-        if (parts === undefined || parts.size === 0) return value;
+        const parts = partsOf<Buckets>(slots, head);
+        if (parts.size === 0) return value;
         return { ...value, sum: [...parts.values()].reduce((sum, part) => sum + part.sum, 0) };
       },
     },
@@ -184,16 +181,16 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
     bug: 'a merge drops the item with the lowest count, although other replicas keep it',
     subject: replacingParts(top, shortened),
   },
-  'top: ignores deletions': {
-    bug: 'a merge does not adopt the later generation of the other side',
-    subject: merging(top, ({ slots, head }) => {
-      const number = cellObject<{ number: number }>(slots, head)?.number;
-      return (merged) => {
-        const state = cellObject<{ number: number }>(slots, merged);
-        if (state !== undefined && number !== undefined) state.number = number;
+  'top: dropped parts return': {
+    bug: 'a replica that has dropped the ghost of a sketch accepts the deleted parts again',
+    subject: broken(top, (type) => ({
+      merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
+        const context = head === 0 ? NOTHING : localContext;
+        const merged = type.merge(slots, head, context, otherSlots, otherHead, otherContext);
+        slots.hasNewDots = hasDotsBeyond(otherSlots, otherHead, localContext);
         return merged;
-      };
-    }),
+      },
+    })),
   },
   'doc: one Yjs client': {
     bug: 'all nodes edit as the same Yjs client, so their operations have the same names',

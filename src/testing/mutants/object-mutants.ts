@@ -1,24 +1,16 @@
 /**
  * Known bugs of logs and windows, which the laws must detect (mutant.ts). The state of these types is a JavaScript
- * object; crdt/log.ts and crdt/window.ts explain the fields that the bugs modify.
+ * object; crdt/log-state.ts and crdt/window.ts explain the fields that the bugs modify.
  */
 import { cellObject, objectInCell } from '../../crdt/cell-object.js';
-import { compareIds, Entries, type Entry, type Id } from '../../crdt/log-entries.js';
-import type { Slots } from '../../crdt/slots.js';
-import type { Subject } from '../subject.js';
+import { Entries } from '../../crdt/log-entries.js';
+import { capIn, type LogState } from '../../crdt/log-state.js';
 import { SUBJECTS } from '../subjects.js';
-import { broken, type Merging, merging, type Mutant, writing } from './mutant.js';
+import { broken, type Merging, merging, type Mutant, NOTHING, writing } from './mutant.js';
 
 const { log, window } = SUBJECTS;
 
 /** The fields that the bugs modify. */
-interface LogState {
-  cap: number;
-  lift: number;
-  floor: Id | undefined;
-  entries: Entries;
-}
-
 interface Contribution {
   keep: number;
   drops: readonly unknown[];
@@ -40,91 +32,47 @@ function both<State>({
   return mine === undefined || theirs === undefined ? undefined : [mine, theirs];
 }
 
-/** Entries without duplicates, in the order of the log. */
-function inOrder(entries: readonly Entry[], slots: Slots): Entries {
-  const once = entries.filter((entry, i) => !has(entries.slice(0, i), entry));
-  return Entries.of(once.sort((a, b) => compareIds(slots, a, b)));
-}
-
-function has(entries: readonly Entry[], { actor, n }: Entry): boolean {
-  return entries.some((entry) => entry.actor === actor && entry.n === n);
-}
-
-/** Keeps the larger of two settings. */
-function largest<State extends object>(subject: Subject<unknown>, setting: keyof State): Subject<unknown> {
-  return merging(subject, (sides) => {
-    const settings = (both<State>(sides) ?? []).map((state) => state[setting] as number);
-    return (merged) => {
-      const state = cellObject<State>(sides.slots, merged);
-      if (state !== undefined && settings.length > 0) Object.assign(state, { [setting]: Math.max(...settings) });
-      return merged;
-    };
-  });
-}
-
 export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
-  'log: truncation removes entries': {
-    bug: 'an entry that the other side has truncated counts as removed',
-    subject: merging(log, (sides) => {
-      const { slots, localContext, otherContext } = sides;
-      const states = both<LogState>(sides);
-      const [mine, theirs] = states === undefined ? [[], []] : states.map(({ entries }) => entries.all());
-      const seenByMe = localContext.clone();
-      return (merged) => {
-        const state = cellObject<LogState>(slots, merged);
-        if (state === undefined || states === undefined) return merged;
-        const kept = state.entries.all().filter((entry) => {
-          const removedThere = !has(theirs as Entry[], entry) && entry.n <= otherContext.get(entry.actor);
-          const removedHere = !has(mine as Entry[], entry) && entry.n <= seenByMe.get(entry.actor);
-          return !removedThere && !removedHere;
-        });
-        state.entries = Entries.of(kept);
-        return merged;
-      };
+  'log: merges remove entries': {
+    bug: 'a merge removes the entries beyond the cap, although a concurrent clear brings them into view elsewhere',
+    subject: merging(log, ({ slots }) => (merged) => {
+      const state = cellObject<LogState>(slots, merged);
+      if (state !== undefined) state.entries = Entries.of(state.entries.all().slice(-capIn(slots, merged, state)));
+      return merged;
     }),
   },
-  'log: clears one actor': {
-    bug: 'a clear removes only the entries of the actor that cleared the log',
-    subject: merging(log, (sides) => {
-      const all = (both<LogState>(sides) ?? []).flatMap(({ entries }) => entries.all());
-      return (merged) => {
-        const state = cellObject<LogState>(sides.slots, merged);
-        if (state?.floor === undefined) return merged;
-        const { actor } = state.floor;
-        state.entries = inOrder([...state.entries.all(), ...all.filter((entry) => entry.actor !== actor)], sides.slots);
-        return merged;
-      };
+  'log: trims by time alone': {
+    bug: 'an append removes all entries before a time, including those that its node had not seen',
+    subject: writing(log, ({ slots, head, top }) => {
+      const state = cellObject<LogState>(slots, head);
+      if (state !== undefined) state.trims = state.trims.map(({ below }) => ({ below, dots: top }));
+    }),
+  },
+  'log: sends no trims': {
+    bug: 'a message does not say which entries the appends have removed',
+    subject: writing(log, ({ slots, head }) => {
+      const state = cellObject<LogState>(slots, head);
+      if (state !== undefined) state.trims = [];
     }),
   },
   'log: the largest cap': {
-    bug: 'of two caps, a merge keeps the larger one, although the other side has already dropped entries',
-    subject: largest<LogState>(log, 'cap'),
-  },
-  'log: the smallest lift': {
-    bug: 'of two lifts, a merge keeps the smaller one, so replicas place new entries differently',
+    bug: 'of two caps of an actor, a merge keeps the larger one instead of the later one',
     subject: merging(log, (sides) => {
-      const lifts = (both<LogState>(sides) ?? []).map(({ lift }) => lift);
+      const before = both<LogState>(sides)?.[0].caps.slice();
       return (merged) => {
-        const state = cellObject<LogState>(sides.slots, merged);
-        if (state !== undefined && lifts.length > 0) state.lift = Math.min(...lifts);
+        const caps = cellObject<LogState>(sides.slots, merged)?.caps ?? [];
+        before?.forEach((cap, actor) => (caps[actor] = Math.max(cap, caps[actor] ?? 0)));
         return merged;
       };
     }),
   },
-  'log: ignores clears': {
-    bug: 'a merge does not adopt the floor of the other side',
-    subject: merging(log, (sides) => {
-      const states = both<LogState>(sides);
-      const mine = states?.[0].floor;
-      const all = (states ?? []).flatMap(({ entries }) => entries.all());
-      return (merged) => {
-        const state = cellObject<LogState>(sides.slots, merged);
-        if (state === undefined || states === undefined || state.floor === mine) return merged;
-        state.floor = mine;
-        state.entries = inOrder(all, sides.slots);
-        return merged;
-      };
-    }),
+  'log: dropped clears are lost': {
+    bug: 'a replica keeps the entries that the other side has cleared, if that side has dropped the ghost',
+    subject: broken(log, (type) => ({
+      merge: (slots, head, localContext, otherSlots, otherHead) =>
+        type.merge(slots, head, localContext, otherSlots, otherHead, NOTHING),
+      forget: (_slots, head) => head,
+    })),
   },
   'log: forwards nothing': {
     bug: 'a merge never reports that the log has changed, so it is not forwarded',

@@ -306,6 +306,14 @@ it('publishers wait for a stalled node again after the log was cleared', async (
   expect(send(80)).toBe(true);
 });
 
+it('publishers wait for a node whose receipt is from before a clear, and beyond the end of the log', async () => {
+  const { logs, send } = await aStalledOutbox();
+  const { node } = logs.store.replica;
+  logs.receiptsOf(node).join('silent', Date.now() + 3_600_000);
+  logs.logOf(node).clear();
+  expect(send(80)).toBe(true);
+});
+
 it('publishers ignore a node that sends no receipt for a minute, until it sends one', async () => {
   const { logs, send } = await aStalledOutbox();
   expect([send(1), send(80)]).toEqual([false, false]);

@@ -107,12 +107,12 @@ const PLANTED: Record<string, (bad: Corruption) => void> = {
       logs: new Map([...page.logs].map(([actor, log]) => [actor, log.map((one) => ({ ...one, bytes: WRONG }))])),
     })),
   'a sketch that lost what was added': (bad) =>
-    bad.change(bad.cell('quantiles', 'waits'), (state: object) => ({ ...state, content: new Map() })),
+    bad.change(bad.cell('quantiles', 'waits'), (state: object) => ({ ...state, parts: new Map() })),
   'a presence that lost a member': (bad) => bad.setValue(bad.cell('presence', 'room', 'a'), 'a', 0),
   'a member of which something else is said': (bad) =>
     bad.change(bad.cell('presence', 'room', 'a'), (one: object) => ({ ...one, meta: 'gone' })),
   'a table of what is frequent that was lost': (bad) =>
-    bad.change(bad.cell('top', 'agents'), (state: object) => ({ ...state, content: new Map() })),
+    bad.change(bad.cell('top', 'agents'), (state: object) => ({ ...state, parts: new Map() })),
 };
 
 describe('a comparison', () => {

@@ -1,0 +1,172 @@
+/**
+ * Deletion without a permanent tombstone, for logs and sketches. Beside its last dot (cell-object.ts), each actor's slot
+ * has a *mark*: the actor's writes to the cell up to this dot are deleted. A slot is *empty* if its mark equals its dot.
+ *
+ * Example: `us` has written with the dots 3 and 5, and `eu` deletes the key. The slot of `us` then has the dot 5 and
+ * the mark 5. If `us` has meanwhile written with the dot 8, merging gives the dot 8 and the mark 5.
+ *
+ * A mark covers only writes that the deleting replica had seen. So the version vector can stand in for it: if a replica
+ * has no slot of an actor, or an empty one, then all writes of that actor to the cell that it has seen are deleted.
+ * A cell whose slots are all empty is therefore a ghost. Dropping it changes no later merge, whichever replicas still
+ * have it, and whichever writes arrive late.
+ *
+ * Invariant: every message has all slots of the cell, also a delta.
+ * Encoding: count, then for each slot its actor, the distance of its dot below `top`, and that of its mark below the dot.
+ * Source: causal contexts in place of tombstones (Almeida, Shoker, Baquero, JPDC 2018).
+ */
+import type { Reader, Writer } from '../base/bytes.js';
+import { MerganserError } from '../base/error.js';
+import { objectInCell, removeObject, writeMods } from './cell-object.js';
+import { actorsInOrder } from './chain.js';
+import { checkNewInChain, readDot, writeActor } from './chain-codec.js';
+import type { Crdt, WireContext } from './crdt.js';
+import { CELL, NO_SLOT, type Slots } from './slots.js';
+import { VersionVector } from './version-vector.js';
+
+/** An actor, a dot and a mark. */
+const MIN_SLOT_BYTES = 3;
+const NO_CONTEXT = new VersionVector();
+
+/** Whether this is the slot of an actor with writes that are not deleted. */
+export function hasWrites(slots: Slots, slot: number): boolean {
+  return slot !== NO_SLOT && slots.actor(slot) !== CELL && slots.value(slot) < slots.dot(slot);
+}
+
+/** The dot up to which the actor's writes are deleted; infinite if the cell has no other writes of it. */
+export function markOf(slots: Slots, head: number, actor: number): number {
+  const slot = slots.find(head, actor);
+  return hasWrites(slots, slot) ? slots.value(slot) : Number.POSITIVE_INFINITY;
+}
+
+/** Records a write. Returns the new head. */
+export function recordWrite(slots: Slots, head: number, actor: number, dot: number): number {
+  return record(slots, head, actor, dot, dot - 1);
+}
+
+/** Records a change that leaves no content under this actor. Returns the new head. */
+export function recordChange(slots: Slots, head: number, actor: number, dot: number): number {
+  return record(slots, head, actor, dot, dot);
+}
+
+/** @param mark the new mark, if the actor's slot is missing or empty */
+function record(slots: Slots, head: number, actor: number, dot: number, mark: number): number {
+  const slot = slots.find(head, actor);
+  if (slot === NO_SLOT) return slots.push(head, actor, dot, mark);
+  if (!hasWrites(slots, slot)) slots.setValue(slot, mark);
+  slots.setDot(slot, dot);
+  return head;
+}
+
+/** Deletes all writes that this replica has seen. Returns the new head. */
+export function clear(slots: Slots, head: number, actor: number, dot: number): number {
+  const newHead = removeObject(slots, recordChange(slots, head, actor, dot));
+  for (let slot = newHead; slot !== NO_SLOT; slot = slots.next(slot)) slots.setValue(slot, slots.dot(slot));
+  return newHead;
+}
+
+export function isGhost(slots: Slots, head: number): boolean {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (hasWrites(slots, slot)) return false;
+  return true;
+}
+
+/** The slots of one side of a merge, and the version vector of its replica. */
+export interface Side {
+  readonly slots: Slots;
+  readonly head: number;
+  readonly context: VersionVector;
+}
+
+/**
+ * Merges the slots of the other side into the local ones. Frees the object of a ghost. Returns the new head.
+ * @param scope whether a mark deletes only the writes up to it, or also the later ones that continued them
+ * @param onDeleted called with each actor that has lost local writes
+ */
+export function mergeMarks(
+  { slots, head, context }: Side,
+  other: Side,
+  scope: 'seen writes' | 'whole run',
+  onDeleted: (actor: number) => void,
+): number {
+  const raiseMark = (slot: number, mark: number): void => {
+    if (mark > slots.value(slot))
+      slots.setValue(slot, scope === 'whole run' ? slots.dot(slot) : Math.min(mark, slots.dot(slot)));
+  };
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    if (!hasWrites(slots, slot)) continue;
+    const actor = slots.actor(slot);
+    const theirMark = knownMark(other.slots, other.slots.find(other.head, actor), other.context.get(actor));
+    if (theirMark <= slots.value(slot)) continue;
+    raiseMark(slot, theirMark);
+    onDeleted(actor);
+  }
+  let newHead = head;
+  for (let theirs = other.head; theirs !== NO_SLOT; theirs = other.slots.next(theirs)) {
+    const actor = other.slots.actor(theirs);
+    if (actor === CELL) continue;
+    const dot = other.slots.dot(theirs);
+    if (dot > context.get(actor)) slots.hasNewDots = true;
+    const mine = slots.find(newHead, actor);
+    if (mine !== NO_SLOT && dot <= slots.dot(mine)) continue;
+    // The later slot replaces the earlier one, whose mark still counts.
+    const myMark = knownMark(slots, mine, context.get(actor));
+    if (mine === NO_SLOT) newHead = slots.insert(newHead, actor, dot, 0);
+    const slot = slots.find(newHead, actor);
+    slots.setDot(slot, dot);
+    slots.setValue(slot, other.slots.value(theirs));
+    raiseMark(slot, myMark);
+  }
+  return isGhost(slots, newHead) ? removeObject(slots, newHead) : newHead;
+}
+
+/** The dot up to which a replica knows an actor's writes as deleted. @param seen its last dot of that actor */
+function knownMark(slots: Slots, slot: number, seen: number): number {
+  if (slot === NO_SLOT) return seen;
+  return hasWrites(slots, slot) ? slots.value(slot) : Math.max(slots.dot(slot), seen);
+}
+
+export function writeMarks(slots: Slots, head: number, w: Writer, top: VersionVector): void {
+  writeMods(slots, head, w, top, (slot) => w.uint(slots.dot(slot) - slots.value(slot)));
+}
+
+/** Returns the head. Errors: MALFORMED_MESSAGE. */
+export function readMarks(slots: Slots, r: Reader, context: WireContext): number {
+  let head = NO_SLOT;
+  for (let left = r.count(MIN_SLOT_BYTES); left > 0; left--) {
+    const actor = context.actor(r.uint());
+    checkNewInChain(slots, head, actor);
+    const dot = readDot(r, actor, context);
+    const mark = dot - r.uint();
+    if (mark < 0) throw new MerganserError('MALFORMED_MESSAGE', 'the mark of a deletion is negative');
+    head = slots.push(head, actor, dot, mark);
+  }
+  return head;
+}
+
+/** Encodes the last dot of each actor with writes. Empty slots differ between replicas, because some are dropped. */
+export function writeLastWrites(slots: Slots, head: number, w: Writer): void {
+  for (const actor of actorsInOrder(slots, head)) {
+    const slot = slots.find(head, actor);
+    if (!hasWrites(slots, slot)) continue;
+    writeActor(slots, actor, w);
+    w.uint(slots.dot(slot));
+  }
+}
+
+/**
+ * The part of the `Crdt` interface that types with marks share.
+ * @param copy returns an independent copy of the cell's object
+ * @param merge merges the other side into the local one, and returns the new head
+ */
+export function objectWithMarks<T>(
+  copy: (object: T) => T,
+  merge: (local: Side, other: Side) => number,
+): ReturnType<typeof objectInCell> & Pick<Crdt, 'hasGhosts' | 'merge'> {
+  return {
+    ...objectInCell(copy),
+    hasGhosts: true,
+    isGhost,
+    merge: (slots, head, context, otherSlots, otherHead, otherContext) =>
+      merge({ slots, head, context }, { slots: otherSlots, head: otherHead, context: otherContext }),
+    forget: (slots, head, context) => merge({ slots, head, context: NO_CONTEXT }, { slots, head: NO_SLOT, context }),
+  };
+}

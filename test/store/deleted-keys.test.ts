@@ -1,0 +1,175 @@
+import { describe, expect, it } from 'vitest';
+import { replicate } from '../../property-tests/store/exchange.js';
+import { cellObject } from '../../src/crdt/cell-object.js';
+import type { Engine } from '../../src/store/engine.js';
+import type { ReplicatorOptions } from '../../src/sync/options.js';
+import { Replicas, type State } from '../../src/testing/replicas.js';
+import { SUBJECTS } from '../../src/testing/subjects.js';
+import { EPOCH_MS, Lab, type LabNode } from '../sync/lab.js';
+import { store } from './a-store.js';
+
+const KEY = 'call/1';
+
+/** For each type, a write that raises the result of a read by one. */
+const TYPES = {
+  log: {
+    // Later writes have earlier times, so that no deletion may remove entries by their time.
+    write: (to: Engine, n: number) => to.log(KEY).append(n, { at: EPOCH_MS - n }),
+    read: (from: Engine) => from.log(KEY).size(),
+  },
+  unique: {
+    write: (to: Engine, n: number) => to.unique(KEY).add(`${n}`),
+    read: (from: Engine) => from.unique(KEY).count(),
+  },
+  top: {
+    write: (to: Engine, n: number) => to.top(KEY).add(`${n}`),
+    read: (from: Engine) => from.top(KEY).total(),
+  },
+  quantiles: {
+    write: (to: Engine, n: number) => to.quantiles(KEY).add(n),
+    read: (from: Engine) => from.quantiles(KEY).summary()?.count ?? 0,
+  },
+} as const;
+
+function linked(options: Partial<ReplicatorOptions> = {}): { lab: Lab; us: LabNode; eu: LabNode } {
+  const lab = new Lab();
+  const [us, eu] = [lab.start('us', options), lab.start('eu', options)];
+  lab.link(us, eu);
+  lab.run(100);
+  return { lab, us, eu };
+}
+
+function cellCounts(...nodes: readonly LabNode[]): number[] {
+  return nodes.map((node) => node.store.replica.cells.cellsOfKey(KEY).length);
+}
+
+describe.each(['log', 'unique', 'top', 'quantiles'] as const)('a deleted %s', (type) => {
+  const { write, read } = TYPES[type];
+
+  /** Two linked nodes that have both written the key. */
+  function written(options?: Partial<ReplicatorOptions>): ReturnType<typeof linked> {
+    const { lab, us, eu } = linked(options);
+    write(us.store, 1);
+    write(eu.store, 2);
+    lab.run(100);
+    return { lab, us, eu };
+  }
+
+  /** The result of a read if both nodes have the same result, digest and version. */
+  function sharedResult(us: LabNode, eu: LabNode): number | 'different' {
+    const [one, other] = [us, eu].map(({ store: db }) => `${read(db)} ${db.digest()} ${db.version(KEY)}`);
+    return one === other ? read(us.store) : 'different';
+  }
+
+  it('keeps no content, at its writer and at other replicas', () => {
+    const [us, eu, late] = [store('us'), store('eu'), store('late')];
+    write(us, 1);
+    replicate(us, eu);
+    us.delete(KEY);
+    for (const other of [eu, late]) replicate(us, other);
+    const contents = [us, eu, late].map(({ replica: { cells, slots } }) =>
+      cells.cellsOfKey(KEY).map((cell) => cellObject(slots, cells.head(cell))),
+    );
+    expect(contents).toEqual([[undefined], [undefined], [undefined]]);
+  });
+
+  it('leaves nothing behind after it has expired', () => {
+    const { lab, us, eu } = written();
+    us.store.expire(KEY, 100);
+    lab.run(8000);
+    expect(cellCounts(us, eu)).toEqual([0, 0]);
+  });
+
+  it('keeps the writes that follow two concurrent deletions', () => {
+    const { lab, us, eu } = written();
+    for (const node of [us, eu]) node.store.delete(KEY);
+    write(us.store, 3);
+    write(eu.store, 4);
+    lab.run(100);
+    expect(sharedResult(us, eu)).toBe(2);
+  });
+
+  it('can be written at once by a node that has dropped its ghost and by one that has not', () => {
+    const { lab, us, eu } = written();
+    // A watcher keeps the cell.
+    us.store.watch(type, KEY, () => {});
+    us.store.delete(KEY);
+    lab.run(3000);
+    expect(cellCounts(us, eu)).toEqual([1, 0]);
+    write(us.store, 3);
+    write(eu.store, 4);
+    lab.run(100);
+    expect(sharedResult(us, eu)).toBe(2);
+  });
+
+  it.each([0, 1])('does not return from a node that has missed the deletion; writes since: %i', (writes) => {
+    const { lab, us, eu } = written({ maxGhosts: 0 });
+    lab.cut(us, eu);
+    us.store.delete(KEY);
+    lab.run(3000);
+    expect(cellCounts(us)).toEqual([0]);
+    if (writes > 0) write(us.store, 3);
+    // This write is concurrent with the deletion. Only a log keeps it.
+    write(eu.store, 4);
+    lab.link(us, eu);
+    lab.run(5000);
+    const result = writes + (type === 'log' ? 1 : 0);
+    expect(sharedResult(us, eu)).toBe(result);
+    expect(cellCounts(us, eu)).toEqual(result === 0 ? [0, 0] : [1, 1]);
+  });
+});
+
+it('a deleted log can return with a larger cap', () => {
+  const { lab, us, eu } = linked();
+  us.store.log(KEY, { cap: 1 }).append('old');
+  lab.run(100);
+  us.store.delete(KEY);
+  for (const value of ['a', 'b']) us.store.log(KEY, { cap: 2 }).append(value);
+  lab.run(100);
+  expect([eu.store.log(KEY).size(), eu.store.digest()]).toEqual([2, us.store.digest()]);
+});
+
+describe('a gauge whose shares are all zero', () => {
+  it('leaves nothing behind', () => {
+    const { lab, us, eu } = linked();
+    for (const share of [1, 0]) {
+      for (const node of [us, eu]) node.store.gauge(KEY).set(share);
+      lab.run(3000);
+    }
+    expect(cellCounts(us, eu)).toEqual([0, 0]);
+  });
+
+  it('is not revived by, or at, a replica that still has an earlier share of zero', () => {
+    const replicas = new Replicas(SUBJECTS.gauge, 3);
+    const [writer, early, late] = replicas.states as [State, State, State];
+    for (const [share, receiver] of [
+      [0, early],
+      [4, late],
+    ] as const) {
+      replicas.perform(writer, { share }, true);
+      replicas.receive(receiver, replicas.pack(writer));
+    }
+    replicas.perform(writer, { share: 0 }, true);
+    replicas.dropGhost(writer);
+    replicas.receive(early, replicas.pack(writer));
+    const [fromEarly, fromLate] = [replicas.pack(early), replicas.pack(late)];
+    replicas.receive(early, fromLate);
+    replicas.receive(late, fromEarly);
+    expect([early, late].map(({ slots, head }) => SUBJECTS.gauge.value(slots, head))).toEqual([0, 0]);
+  });
+
+  it.each([0, 10])('does not get a share back from a node that was away and has the share %i', (share) => {
+    const { lab, us, eu } = linked({ maxGhosts: 0 });
+    us.store.gauge(KEY).set(1);
+    lab.run(100);
+    lab.cut(us, eu);
+    us.store.gauge(KEY).set(0);
+    lab.run(3000);
+    expect(cellCounts(us)).toEqual([0]);
+    eu.store.gauge(KEY).set(share);
+    lab.link(us, eu);
+    lab.run(5000);
+    expect([us, eu].map((node) => node.store.gauge(KEY).value())).toEqual([share, share]);
+    expect(us.store.digest()).toBe(eu.store.digest());
+  });
+});
