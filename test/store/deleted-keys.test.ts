@@ -1,9 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
+import { Reader, Writer } from '../../src/base/bytes.js';
 import { cellObject } from '../../src/crdt/cell-object.js';
+import type { StateParts } from '../../src/crdt/crdt.js';
+import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { Engine } from '../../src/store/engine.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';
-import { Replicas, type State } from '../../src/testing/replicas.js';
+import { canonical, Replicas, type State } from '../../src/testing/replicas.js';
 import { SUBJECTS } from '../../src/testing/subjects.js';
 import { EPOCH_MS, Lab, type LabNode } from '../sync/lab.js';
 import { store } from './a-store.js';
@@ -127,6 +130,33 @@ it('a deleted log can return with a larger cap', () => {
   for (const value of ['a', 'b']) us.store.log(KEY, { cap: 2 }).append(value);
   lab.run(100);
   expect([eu.store.log(KEY).size(), eu.store.digest()]).toEqual([2, us.store.digest()]);
+});
+
+it.each(['log', 'top'] as const)('a %s that is deleted and written between its parts arrives as it is then', (type) => {
+  const { crdt } = SUBJECTS[type];
+  const db = store();
+  const { slots, cells, vv } = db.replica;
+  const head = (): number => cells.head(cells.findKey(crdt.tag, KEY));
+  let staged = 0;
+  /** Merges a message as a staging area does. */
+  const stage = (w: Writer): void => {
+    const part = crdt.read(slots, new Reader(w.finish()), { actor: (actor) => actor, top: vv });
+    staged = crdt.merge(slots, staged, new VersionVector(), slots, part, new VersionVector());
+  };
+  for (let n = 1; n <= 20; n++) TYPES[type].write(db, n);
+  const sent = vv.clone();
+  const parts = crdt.divide?.(slots, head(), undefined, 10) as StateParts;
+  for (let i = 0, hasMore = true; hasMore; i++) {
+    if (i === 1) db.delete(KEY);
+    if (i === 2) TYPES[type].write(db, 100);
+    const w = new Writer();
+    hasMore = parts.writeNext(head(), w, vv);
+    stage(w);
+  }
+  const changes = new Writer();
+  crdt.write(slots, head(), changes, vv, sent);
+  stage(changes);
+  expect([TYPES[type].read(db), canonical(crdt, slots, staged)]).toEqual([1, canonical(crdt, slots, head())]);
 });
 
 describe('a gauge whose shares are all zero', () => {

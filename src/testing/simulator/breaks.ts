@@ -105,6 +105,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'keep-deleted-objects': {
     bug: 'a log or sketch keeps what the other side has deleted, if that side has dropped the ghost and used the name again',
     bias: { types: ['log', 'unique', 'top', 'quantiles'], faults: ['cut', 'break'], shape: 'mesh', isBusy: true },
+    from: 37,
     introduce: changingType('*', (type) => ({
       merge: (slots, head, localContext, otherSlots, otherHead) =>
         type.merge(slots, head, localContext, otherSlots, otherHead, new VersionVector()),
