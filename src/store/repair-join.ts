@@ -18,7 +18,7 @@ import { VersionVector } from '../crdt/version-vector.js';
 import type { Replica } from './replica.js';
 
 /** The causal context of a replica that has seen no writes. */
-const NOTHING = new VersionVector();
+export const NOTHING: VersionVector = new VersionVector();
 /** Results of a comparison between the local version of some content and the other one. */
 const KEEP_LOCAL = 0;
 const TAKE_OTHER = -1;

@@ -20,6 +20,7 @@ import { NO_CELL } from '../../store/cells.js';
 import { dropImpossible, repair } from '../../store/repair.js';
 import type { Replica } from '../../store/replica.js';
 import type { Link } from '../link.js';
+import { readVector, writeVector } from '../wire/message.js';
 
 /** Larger states are not repaired. */
 const MAX_STATE_BYTES = 1 << 20;
@@ -39,8 +40,8 @@ const CEILING = new Ceiling();
 const WHOLE_STATE = undefined;
 
 /**
- * Deletes the slots of a cell that cannot be valid, and returns its encoded state; undefined if it has none, or if the
- * state is too large.
+ * Deletes the slots of a cell that cannot be valid, and encodes the ghost floor and the cell's state. Returns undefined
+ * if the cell has no state, or if it is too large.
  */
 export function encodeForRepair(replica: Replica, path: CellPath): Uint8Array | undefined {
   const { cells, slots } = replica;
@@ -54,6 +55,7 @@ export function encodeForRepair(replica: Replica, path: CellPath): Uint8Array | 
   const head = cells.head(cell);
   if (head === NO_SLOT || isTooLarge(replica, cell)) return undefined;
   const w = new Writer();
+  writeVector(w, replica.ghostFloor);
   replica.type(cell).write(slots, head, w, CEILING, WHOLE_STATE);
   return w.length <= MAX_STATE_BYTES ? w.finish() : undefined;
 }
@@ -81,7 +83,9 @@ export function mergeForRepair(
   if (type === undefined) return false;
   const peerSlots = new Slots(actors);
   const actor = (remote: number): number => link.actors.toLocal(remote);
-  const peerHead = type.read(peerSlots, new Reader(state), { top: CEILING, actor });
+  const r = new Reader(state);
+  const ghostFloor = readVector(r, link.actors);
+  const peerHead = type.read(peerSlots, r, { top: CEILING, actor });
   // Writes that this replica has not seen will arrive in a frame, or do not exist.
   if (peerHead === NO_SLOT || hasDotsBeyond(peerSlots, peerHead, vv)) return false;
   const cell = findOrCreate(replica, path);
@@ -92,7 +96,7 @@ export function mergeForRepair(
     replica.resolveTree(cell);
     if (isTooLarge(replica, cell)) return false;
     const before = cellDigest(replica, cell);
-    repair(replica, cell, peerSlots, peerHead, { peer: peerActor, mayGuess });
+    repair(replica, cell, { slots: peerSlots, head: peerHead, ghostFloor }, { peer: peerActor, mayGuess });
     const after = cellDigest(replica, cell);
     return before.high !== after.high || before.low !== after.low;
   });

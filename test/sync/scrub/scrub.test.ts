@@ -1,10 +1,11 @@
 /** Damages the memory of one replica. Comparisons must find, name and repair the damage without harm to other writes. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { Entries } from '../../../src/crdt/log-entries.js';
 import * as Y from 'yjs';
+import type { Engine } from '../../../src/store/engine.js';
 import type { Member } from '../../../src/sync/membership/member.js';
 import { Corruption } from '../corruption.js';
-import { Lab, type LabNode } from '../lab.js';
+import { EPOCH_MS, Lab, type LabNode, pair } from '../lab.js';
 
 interface World {
   readonly lab: Lab;
@@ -254,6 +255,61 @@ describe('a comparison', () => {
     lab.cut(a, b);
     expect(compare(lab, a, false)).toEqual({ compared: false, differing: 0, reason: 'there is no connection' });
     expect(a.replicator.peers(lab.now)[0]?.agreement.state).toBe('unknown');
+  });
+});
+
+describe('a repair between a node that has dropped a ghost and one that has not', () => {
+  /** For each type: a write, and damage to what `b` has written. */
+  const TYPES: Record<string, [write: (db: Engine) => unknown, plant: (bad: Corruption) => void]> = {
+    counter: [(db) => db.increment('k', 3), (bad) => bad.setValue(bad.cell('counter', 'k'), 'b', 1)],
+    gauge: [(db) => db.gauge('k').set(3), (bad) => bad.setValue(bad.cell('gauge', 'k'), 'b', 1)],
+    set: [(db) => db.set('k').add('x'), (bad) => bad.setValue(bad.cell('set', 'k', 'x'), 'b', 0)],
+    register: [(db) => db.register('k').set('x'), (bad) => bad.setValue(bad.cell('register', 'k'), 'b', 0)],
+    map: [
+      (db) => db.map('k').add('tags', 'x'),
+      (bad) => bad.setValue(bad.below(bad.field('k', 'set', 'tags'), 'x'), 'b', 0),
+    ],
+    sorted: [(db) => db.sorted('k').increment('x', 3), (bad) => bad.setValue(bad.cell('sorted', 'k', 'x'), 'b', 1)],
+    window: [(db) => db.window('k').add(3, EPOCH_MS), losing('window', { contributions: new Map() })],
+    log: [(db) => db.log('k').append('x'), losing('log', { entries: new Entries() })],
+    unique: [(db) => db.unique('k').add('x'), losing('unique', { parts: new Map() })],
+    quantiles: [(db) => db.quantiles('k').add(3), losing('quantiles', { parts: new Map() })],
+    top: [(db) => db.top('k').add('x'), losing('top', { parts: new Map() })],
+  };
+
+  function losing(type: string, empty: object): (bad: Corruption) => void {
+    return (bad) => bad.change(bad.cell(type, 'k'), (state: object) => ({ ...state, ...empty }));
+  }
+
+  it.each(Object.entries(TYPES))('does not copy the damage of a %s', (type, [write, plant]) => {
+    const { lab, a, b } = pair();
+    vi.spyOn(a.store.replica.ghosts, 'collect').mockReturnValue(0);
+    write(a.store);
+    lab.run(100);
+    if (type === 'gauge') a.store.gauge('k').set(0);
+    else a.store.delete('k');
+    lab.run(3000);
+    expect(b.store.replica.cells.cellsOfKey('k')).toEqual([]);
+    write(b.store);
+    lab.run(100);
+    const right = b.store.digest();
+    plant(new Corruption(a.store));
+    expect(compare(lab, a, true).differing).toBe(1);
+    expect([a.store.digest(), b.store.digest()]).toEqual([right, right]);
+  });
+
+  it('repeats a removal that a node has lost, if that node cannot have dropped its ghost', () => {
+    const { lab, a, b } = pair();
+    for (const { store } of [a, b]) vi.spyOn(store.replica.ghosts, 'collect').mockReturnValue(0);
+    b.store.set('k').add('x');
+    lab.run(100);
+    a.store.set('k').delete('x');
+    lab.run(100);
+    const bad = new Corruption(b.store);
+    bad.dropSlot(bad.cell('set', 'k', 'x'), 'a');
+    bad.setValue(bad.cell('set', 'k', 'x'), 'b', 1);
+    expect(compare(lab, a, true).differing).toBe(1);
+    expect([a, b].map(({ store }) => store.set('k').has('x'))).toEqual([false, false]);
   });
 });
 
