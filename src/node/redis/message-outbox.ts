@@ -42,6 +42,8 @@ export class MessageOutbox {
   #bytes = 0;
   /** By the node. */
   readonly #stalls = new Map<string, Stall>();
+  /** By the node: a receipt from before a clear. It must not count when the new positions have passed it. */
+  readonly #staleReceipts = new Map<string, number>();
 
   constructor(logs: MessageLogs) {
     this.#logs = logs;
@@ -100,6 +102,7 @@ export class MessageOutbox {
   #forgetBatches(): void {
     this.#batches.length = 0;
     this.#stalls.clear();
+    this.#staleReceipts.clear();
     this.#bytes = 0;
   }
 
@@ -112,7 +115,8 @@ export class MessageOutbox {
     const positionOf = (node: string): number => {
       const reported = Number(receipts.find(({ member }) => member === node)?.meta ?? 0);
       // Positions can begin lower after a clear. A receipt beyond the end of the log is from before that clear.
-      const receipt = reported <= lastPosition ? reported : 0;
+      if (reported > lastPosition) this.#staleReceipts.set(node, reported);
+      const receipt = reported === this.#staleReceipts.get(node) ? 0 : reported;
       return this.#stalledMs(node, receipt) < MAX_STALL_MS ? receipt : Number.POSITIVE_INFINITY;
     };
     return Math.min(...receivers.map(positionOf));

@@ -314,6 +314,24 @@ it('publishers wait for a node whose receipt is from before a clear, and beyond 
   expect(send(80)).toBe(true);
 });
 
+it.each([0, 10])('a receipt from before a clear never counts, if it arrives after %i new messages', (before) => {
+  let now = Date.now();
+  const engine = new Engine({ node: 'us', incarnation: 1, clock: () => now });
+  const logs = new MessageLogs(engine, { ...realTimers, after: () => () => undefined });
+  const outbox = new MessageOutbox(logs);
+  const send = (count: number): void => {
+    for (let i = 0; i < count; i++) outbox.send(['channel', 'news', ''.padEnd(60_000)]);
+  };
+  logs.subscribers.join('silent');
+  send(before);
+  logs.receiptsOf('us').join('silent', now + 1000);
+  send(10);
+  // The positions pass the receipt.
+  now += 2000;
+  send(60);
+  expect(logs.logOf('us').size()).toBe(before + 70);
+});
+
 it('publishers ignore a node that sends no receipt for a minute, until it sends one', async () => {
   const { logs, send } = await aStalledOutbox();
   expect([send(1), send(80)]).toEqual([false, false]);
