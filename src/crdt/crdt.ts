@@ -134,7 +134,8 @@ export interface Crdt {
   /**
    * For types whose state can take seconds to encode. Divides what `write` would encode now into parts of about
    * `partBytes`, whose merge is that state. Returns undefined for a short state. The type must not be `causal`: the
-   * receiver merges the parts without contexts.
+   * receiver merges the parts without contexts. It needs none for dropped ghosts, because a cell in transfer is never
+   * dropped.
    */
   readonly divide?: (
     slots: Slots,

@@ -12,7 +12,8 @@
  * The sketch can only be deleted as a whole (sketch.ts). All actors write to the same part, so that the registers are
  * kept once. It has several parts only if actors began it at the same time; later writes then go to the first of them.
  * Not guaranteed: membership tests and removal of single elements.
- * Cost: for each part, the registers and up to 512 recent changes of 24 bytes.
+ * Cost: for each part, the registers and up to 512 recent changes of 24 bytes. The first count after a change
+ * combines all parts.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  */

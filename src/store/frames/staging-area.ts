@@ -46,7 +46,7 @@ const IN_HOME_WHOLE = -3;
 /** Cost of skipping an unlisted cell, relative to processing a listed one. */
 export const UNLISTED_COST: number = 1 / 64;
 
-/** Types that arrive in parts are not `causal`, so their merge needs no context. */
+/** Parts merge without a context: their types are not `causal`, and the sender drops no ghost during its transfer. */
 const NO_CONTEXT = new VersionVector();
 
 /** The replica for which a frame arrives. */
