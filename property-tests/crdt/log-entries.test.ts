@@ -38,7 +38,7 @@ class ListAndArray {
     const kind = random.below(10);
     if (kind < 3) this.#append(random.below(random.pick([5, 1500])));
     else if (kind < 6) this.#mergeIn(random.below(300), random.pick([2, 1000]));
-    else if (kind < 7) this.#shift(random.below(900));
+    else if (kind < 7) this.#removeOldest(random.below(900));
     else if (kind < 8 && this.array.length > 0) this.#removeBelow(random.below(this.array.length));
     else if (kind < 9) this.copies.push([this.list.clone(), this.array.slice()]);
     else this.list = Entries.of(this.array);
@@ -83,17 +83,21 @@ class ListAndArray {
     this.array = [...this.array, ...more].sort((a, b) => compareIds(this.slots, a, b));
   }
 
-  #shift(count: number): void {
-    for (let i = 0; i < count && this.array.length > 0; i++)
-      this.#same('shift', [this.list.shift()], [this.array.shift()]);
+  #removeOldest(count: number): void {
+    const [found, expected] = [new VersionVector(), new VersionVector()];
+    for (const { actor, n } of this.array.splice(0, count)) expected.raise(actor, n);
+    this.list.keepNewest(this.array.length, found);
+    this.#same('the removed dots', found.equals(expected), true);
   }
 
   /** Removes all or some of the entries before a position, or of all entries. */
   #removeBelow(at: number): void {
     const end = this.random.chance(30) ? this.array.length : at;
-    const keptActor = this.random.below(ACTORS + 1);
-    this.list.removeWhere(this.slots, this.array[end], ({ actor }) => actor !== keptActor);
-    this.array = this.array.filter(({ actor }, i) => i >= end || actor === keptActor);
+    const last = Array.from({ length: ACTORS }, (_, actor) =>
+      this.random.pick([0, this.random.below(this.dots.get(actor) + 1), Infinity]),
+    );
+    this.list.removeUpTo(this.slots, this.array[end], (actor) => last[actor] as number);
+    this.array = this.array.filter(({ actor, n }, i) => i >= end || n > (last[actor] as number));
   }
 
   look(): void {
@@ -114,7 +118,8 @@ class ListAndArray {
     }
     const isNew = (entry: Entry): boolean => entry.n > covered.get(entry.actor);
     this.#same('newerThan', list.newerThan(covered), array.filter(isNew));
-    this.#same('allNewerThan', list.allNewerThan(covered), array.every(isNew));
+    const oldestBytes = array.slice(0, n).reduce((sum, { bytes }) => sum + bytes, 0);
+    this.#same('bytesOfOldest', list.bytesOfOldest(n), oldestBytes);
   }
 
   copiesStay(): void {

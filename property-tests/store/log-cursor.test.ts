@@ -3,7 +3,8 @@
  * and crash, which loses writes that no other replica has; a restarted replica may reuse the actor of its previous incarnation.
  *
  * A reader must never receive an entry twice, and must receive each entry visible at the replica that it asks, except for entries that were
- * already hidden (cut or cleared) where it asked before. `missed` must report entries that were cut before it asked.
+ * already hidden (cut or cleared) where it asked before. `missed` must report exactly the entries that were cut before it asked,
+ * also those that another replica has cut before it sent them.
  */
 import { describe, expect, it, vi } from 'vitest';
 import type * as issuers from '../../src/base/issuers.js';
@@ -46,10 +47,8 @@ vi.mock('../../src/store/tokens/log-cursor.js', async (original) => {
 interface Node {
   readonly index: number;
   readonly store: Engine;
-  /** All entries that ever arrived here. */
+  /** All entries whose appends this replica has seen, also if it never received the entry. */
   readonly seen: Set<string>;
-  /** All entries that were ever visible here. */
-  readonly shown: Set<string>;
 }
 
 interface Reader {
@@ -108,7 +107,7 @@ class World {
   #start(index: number): Node {
     const node = NAMES[index] as string;
     const store = new Engine({ node, incarnation: this.#incarnation++, clock: () => this.#now });
-    return { index, store, seen: new Set(), shown: new Set() };
+    return { index, store, seen: new Set() };
   }
 
   #append(node: Node): void {
@@ -118,15 +117,10 @@ class World {
     // Adds dots that belong to no entry.
     if (this.#random.chance(40)) node.store.increment('other');
     node.seen.add(value);
-    this.#recordShown(node);
   }
 
   #clear(node: Node): void {
     if (this.#clears) node.store.log(KEY).clear();
-  }
-
-  #recordShown(node: Node): void {
-    for (const value of shownBy(node)) node.shown.add(value);
   }
 
   #send(from: Node, to: Node): void {
@@ -142,7 +136,6 @@ class World {
     sendIncarnations(from, to);
     to.store.replica.apply([frame.decodeFor(to.store)]);
     for (const value of seen) to.seen.add(value);
-    this.#recordShown(to);
   }
 
   #replicate(from: Node, to: Node): void {
@@ -174,7 +167,8 @@ class World {
     for (const value of shown) check(reader.received.has(value) || reader.hidden.has(value), `${value} is skipped`);
     const news = [...node.seen].filter((value) => !reader.received.has(value) && !reader.hidden.has(value));
     for (const value of news) reader.hidden.add(value);
-    const cut = news.some((value) => node.shown.has(value));
+    const cut = news.length > 0;
+    check(cut || !page.missed, 'missed entries are reported although the reader lacks none');
     if (reader.cursor !== undefined && !this.#clears && cut) check(page.missed, 'entries were cut but not reported');
     if (this.#cap === 1000) check(!page.missed, 'missed entries are reported although nothing was cut');
     reader.cursor = page.cursor;

@@ -5,6 +5,7 @@
  *   caps      one for each actor that is not cleared. If there is none, nothing follows
  *   lift
  *   count     of the trims that the receiver lacks, and for each of them its id and its dots
+ *   dots      of the last entry of each actor that a trim has removed; only after at least one trim
  *   count     of the entries that the receiver lacks, and for each of them, in ascending order:
  *     id      time, actor, and the dot as its distance below `top`, the sender's version vector
  *     lift    only if the log has one
@@ -70,13 +71,17 @@ function writeWith(
 ): void {
   writeMarks(slots, head, w, top);
   if (isGhost(slots, head)) return;
-  const { caps, lift, trims } = cellObject<LogState>(slots, head) ?? emptyLog();
+  const { caps, lift, trims, droppedByCap } = cellObject<LogState>(slots, head) ?? emptyLog();
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (hasWrites(slots, slot)) w.uint(caps[slots.actor(slot)] ?? MAX_LOG_CAP);
   w.uint(lift);
   const lacking = trims.filter(({ dots }) => since?.covers(dots) !== true);
   w.uint(lacking.length);
-  for (const trim of lacking) writeTrim(trim, w, top);
+  for (const { below, dots } of lacking) {
+    writeId(below, w, top);
+    writeDots(dots, w, top);
+  }
+  if (lacking.length > 0) writeDots(droppedByCap, w, top);
   w.uint(entries.length);
   for (const entry of entries) {
     writeId(entry, w, top);
@@ -85,8 +90,7 @@ function writeWith(
   }
 }
 
-function writeTrim({ below, dots }: Trim, w: Writer, top: VersionVector): void {
-  writeId(below, w, top);
+function writeDots(dots: VersionVector, w: Writer, top: VersionVector): void {
   w.uint(dots.dots.reduce((count, dot) => count + (dot > 0 ? 1 : 0), 0));
   dots.dots.forEach((dot, actor) => {
     if (dot === 0) return;
@@ -96,13 +100,16 @@ function writeTrim({ below, dots }: Trim, w: Writer, top: VersionVector): void {
 }
 
 function readTrim(r: Reader, context: WireContext): Trim {
-  const below = readId(r, context);
+  return { below: readId(r, context), dots: readDots(r, context) };
+}
+
+function readDots(r: Reader, context: WireContext): VersionVector {
   const dots = new VersionVector();
   for (let left = r.count(MIN_DOT_BYTES); left > 0; left--) {
     const actor = context.actor(r.uint());
     dots.raise(actor, readDot(r, actor, context));
   }
-  return { below, dots };
+  return dots;
 }
 
 /** See `Crdt.divide`. Cost: the number of chunks of the log, and then that of each part's entries. */
@@ -146,6 +153,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
   const caps = readCaps(slots, head, r);
   const lift = r.uint();
   const trims = Array.from({ length: r.count(MIN_TRIM_BYTES) }, () => readTrim(r, context));
+  const droppedByCap = trims.length > 0 ? readDots(r, context) : new VersionVector();
   const count = r.count(MIN_ENTRY_BYTES);
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) {
@@ -162,7 +170,7 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     // A part of a long log can have entries that were cleared after the log was divided.
     if (n > markOf(slots, head, actor)) entries.push(entry);
   }
-  const state: LogState = { ...emptyLog(), caps, lift, trims, entries: Entries.of(entries), lastArrival: count };
+  const state: LogState = { caps, entries: Entries.of(entries), trims, lift, droppedByCap, lastArrival: count };
   return addObject(slots, head, state);
 }
 

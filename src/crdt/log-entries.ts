@@ -43,6 +43,8 @@ interface Chunk {
    * new entries.
    */
   dots: VersionVector | undefined;
+  /** By actor: no entry has a lower dot. Computed when `removeUpTo` first needs it. */
+  lowestDots: readonly number[] | undefined;
   /** Another list uses the chunk as well, so it must be copied before a change. */
   isShared: boolean;
 }
@@ -146,23 +148,33 @@ export class Entries {
     return searched.filter((chunk) => !covered.covers(dotsIn(chunk)));
   }
 
-  /** Whether `covered` contains none of the entries. */
-  allNewerThan(covered: VersionVector): boolean {
-    return this.#chunks.every(({ entries }) => entries.every(({ actor, n }) => n > covered.get(actor)));
+  /** The sum of the `bytes` of the first `n` entries. */
+  bytesOfOldest(n: number): number {
+    let [bytes, left] = [0, n];
+    for (const { entries } of this.#chunks) {
+      if (left <= 0) break;
+      bytes += bytesOf(entries.slice(0, left));
+      left -= entries.length;
+    }
+    return bytes;
   }
 
   /**
-   * Removes some of the entries below an id, or of all entries. Cost: the number of these entries.
-   * @param isRemoved called at most twice for each of them
+   * Removes the entries of each actor up to a dot. Cost: a step for each chunk below the id, and one for each entry of
+   * the chunks that have such dots.
+   * @param below only the entries below this id are removed; undefined for no such limit
    */
-  removeWhere(slots: Slots, below: Id | undefined, isRemoved: (entry: Entry) => boolean): void {
+  removeUpTo(slots: Slots, below: Id | undefined, lastDotOf: (actor: number) => number): void {
     const isBelow = (entry: Entry | undefined): boolean =>
       entry !== undefined && (below === undefined || compareIds(slots, entry, below) < 0);
+    const isRemoved = ({ actor, n }: Entry): boolean => n <= lastDotOf(actor);
     // Usually, only the first entries are removed.
     if (below !== undefined) while (isBelow(this.first) && isRemoved(this.first as Entry)) this.shift();
     for (let at = 0; isBelow(this.#chunks[at]?.entries[0]);) {
-      const { entries } = this.#chunks[at] as Chunk;
-      const kept = entries.filter((entry) => !isBelow(entry) || !isRemoved(entry));
+      const chunk = this.#chunks[at] as Chunk;
+      const { entries } = chunk;
+      const isAffected = lowestDotsIn(chunk).some((dot, actor) => dot <= lastDotOf(actor));
+      const kept = isAffected ? entries.filter((entry) => !isBelow(entry) || !isRemoved(entry)) : entries;
       if (kept.length < entries.length) {
         this.#length -= entries.length - kept.length;
         this.#bytes -= bytesOf(entries) - bytesOf(kept);
@@ -172,17 +184,35 @@ export class Entries {
     }
   }
 
+  /** Removes all but the last `n` entries, and raises `removed` to their dots. */
+  keepNewest(n: number, removed: VersionVector): void {
+    while (this.#length > n) {
+      const { entries } = this.#chunks[0] as Chunk;
+      if (this.#length - entries.length < n) {
+        const first = this.shift();
+        removed.raise(first.actor, first.n);
+        continue;
+      }
+      for (const entry of entries) removed.raise(entry.actor, entry.n);
+      this.#length -= entries.length;
+      this.#bytes -= bytesOf(entries);
+      this.#removeFirstChunk();
+    }
+  }
+
   /** Removes and returns the first entry. The list must not be empty. */
   shift(): Entry {
     const { entries } = this.#ownedChunk(0);
     const first = entries.shift() as Entry;
-    if (entries.length === 0) {
-      this.#chunks.shift();
-      this.#frontChunks = Math.max(0, this.#frontChunks - 1);
-    }
+    if (entries.length === 0) this.#removeFirstChunk();
     this.#length--;
     this.#bytes -= first.bytes;
     return first;
+  }
+
+  #removeFirstChunk(): void {
+    this.#chunks.shift();
+    this.#frontChunks = Math.max(0, this.#frontChunks - 1);
   }
 
   /** Adds an entry that the list does not contain yet. */
@@ -198,6 +228,7 @@ export class Entries {
     const chunk = this.#ownedChunk(lastIndex);
     chunk.entries.push(entry);
     chunk.dots?.raise(entry.actor, entry.n);
+    chunk.lowestDots = undefined;
     this.#length++;
     this.#bytes += entry.bytes;
   }
@@ -264,6 +295,7 @@ export class Entries {
       entries: part,
       // The first search could compute these, but would take ten milliseconds in a log of a million entries.
       dots: part.length === CHUNK_LENGTH ? dotsOf(part) : undefined,
+      lowestDots: undefined,
       isShared: false,
     }));
     this.#frontChunks = Math.min(this.#frontChunks, at);
@@ -276,7 +308,12 @@ export class Entries {
   #ownedChunk(at: number): Chunk {
     const chunk = this.#chunks[at] as Chunk;
     if (!chunk.isShared) return chunk;
-    return (this.#chunks[at] = { entries: chunk.entries.slice(), dots: chunk.dots?.clone(), isShared: false });
+    return (this.#chunks[at] = {
+      entries: chunk.entries.slice(),
+      dots: chunk.dots?.clone(),
+      lowestDots: chunk.lowestDots,
+      isShared: false,
+    });
   }
 }
 
@@ -292,6 +329,13 @@ function bytesOf(entries: readonly Entry[]): number {
 
 function dotsIn(chunk: Chunk): VersionVector {
   return (chunk.dots ??= dotsOf(chunk.entries));
+}
+
+function lowestDotsIn(chunk: Chunk): readonly number[] {
+  if (chunk.lowestDots !== undefined) return chunk.lowestDots;
+  const lowest: number[] = [];
+  for (const { actor, n } of chunk.entries) lowest[actor] = Math.min(n, lowest[actor] ?? n);
+  return (chunk.lowestDots = lowest);
 }
 
 function dotsOf(entries: readonly Entry[]): VersionVector {

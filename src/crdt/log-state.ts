@@ -31,18 +31,13 @@ export interface LogState {
    * at least the lift of each entry. After a clear, it can differ between replicas.
    */
   lift: number;
-
-  // The other fields serve readers that follow the log. They are local and not replicated.
-
-  /** The sequence number of the entry that became visible last. */
-  lastArrival: number;
-  /** For each actor, the last entry that a trim removed here. */
-  readonly droppedByCap: VersionVector;
   /**
-   * The last dots of a merge that brought as many new entries as the cap allows. The sender may have dropped others
-   * before.
+   * For each actor, the last entry that a trim has removed, at any replica. It travels with the trims, and serves only
+   * readers that follow the log. Dots that were cleared since do not count.
    */
-  readonly possiblyDropped: VersionVector;
+  readonly droppedByCap: VersionVector;
+  /** The sequence number of the entry that became visible last. It is local, and not replicated. */
+  lastArrival: number;
 }
 
 const NO_TRIMS: readonly Trim[] = [];
@@ -53,9 +48,8 @@ export function emptyLog(): LogState {
     entries: new Entries(),
     trims: NO_TRIMS,
     lift: 0,
-    lastArrival: 0,
     droppedByCap: new VersionVector(),
-    possiblyDropped: new VersionVector(),
+    lastArrival: 0,
   };
 }
 
@@ -71,10 +65,7 @@ export function capIn(slots: Slots, head: number, { caps }: LogState): number {
 export function trimTo(slots: Slots, head: number, state: LogState, n: number): void {
   const { entries } = state;
   if (entries.length <= n) return;
-  while (entries.length > n) {
-    const removed = entries.shift();
-    state.droppedByCap.raise(removed.actor, removed.n);
-  }
+  entries.keepNewest(n, state.droppedByCap);
   const below = entries.first as Entry;
   const only = state.trims.length === 1 ? state.trims[0] : undefined;
   // Usually the new trim includes the only one. Reusing it saves an allocation in each append to a full log.
@@ -89,11 +80,11 @@ export function trimTo(slots: Slots, head: number, state: LogState, n: number): 
 export function applyTrim(slots: Slots, state: LogState, trim: Trim): void {
   if (state.trims.some((known) => includes(slots, known, trim))) return;
   addTrim(slots, state, copyTrim(trim));
-  state.entries.removeWhere(slots, trim.below, ({ actor, n }) => {
-    if (n > trim.dots.get(actor)) return false;
-    state.droppedByCap.raise(actor, n);
-    return true;
-  });
+  removeTrimmed(slots, state, trim);
+}
+
+export function removeTrimmed(slots: Slots, { entries }: LogState, { below, dots }: Trim): void {
+  entries.removeUpTo(slots, below, (actor) => dots.get(actor));
 }
 
 function addTrim(slots: Slots, state: LogState, trim: Trim): void {
@@ -120,14 +111,10 @@ export function isObsolete(slots: Slots, head: number, { dots }: Trim): boolean 
   return dots.dots.every((dot, actor) => dot <= markOf(slots, head, actor));
 }
 
-/** Removes what the marks of the actors cover (deletion-marks.ts). Cost: visits all entries. */
+/** Removes what the marks of the actors cover (deletion-marks.ts). */
 export function removeCleared(slots: Slots, head: number, state: LogState): void {
-  state.entries.removeWhere(slots, undefined, ({ actor, n }) => n <= markOf(slots, head, actor));
+  state.entries.removeUpTo(slots, undefined, (actor) => markOf(slots, head, actor));
   state.trims = state.trims.filter((trim) => !isObsolete(slots, head, trim));
-  // Readers do not miss entries that were cleared.
-  for (const { dots } of [state.droppedByCap, state.possiblyDropped])
-    for (let actor = 0; actor < dots.length; actor++)
-      if ((dots[actor] as number) <= markOf(slots, head, actor)) dots[actor] = 0;
 }
 
 /** A copy that later changes of the state do not affect. */
@@ -138,6 +125,5 @@ export function copyState(state: LogState): LogState {
     entries: state.entries.clone(),
     trims: state.trims.map(copyTrim),
     droppedByCap: state.droppedByCap.clone(),
-    possiblyDropped: state.possiblyDropped.clone(),
   };
 }

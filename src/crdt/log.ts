@@ -3,7 +3,7 @@
  * hybrid clock does. An append that is older than these N may never be shown.
  *
  * Only operations remove entries, and only those that their replica has seen. A clear removes all of them
- * (deletion-marks.ts), and an append those beyond the cap (log-state.ts). The version vector can therefore stand in for
+ * (deletion-marks.ts), and an append those beyond its cap (log-state.ts). The version vector can therefore stand in for
  * the records of these removals, and a cleared log is a ghost.
  *
  * A merge removes nothing by itself. If it leaves more than N entries, the oldest ones are *hidden* until the next
@@ -13,7 +13,8 @@
  * receives both entries, and shows that of 12:00. After the clear it shows that of 11:59, like the other regions.
  *
  * Cap: each append declares one. The smallest counts, among the last appends of the actors that are not cleared. An
- * append that was too old to be kept counts as well, so a log can be empty without being a ghost.
+ * append that was too old to be kept counts as well, so a log can be empty without being a ghost. The next append then
+ * clears it first, which ends its cap.
  *
  * Lift: after a single append with a clock that was far ahead, its entry would remain the newest for years, or hide all
  * new entries. An append that finds the log's latest time too far ahead of its own clock is therefore placed just after
@@ -22,7 +23,8 @@
  * append in 2026 is stored with a time just after it and a lift of five years, and readers see 2026.
  *
  * Following: readers pass the dots that they know. `since` returns all other entries, also hidden ones, which a
- * clear can bring into view. `mayMissEntries` tells whether the cap dropped entries before the reader got them.
+ * clear can bring into view. `hasMissedEntries` tells whether the cap dropped entries before the reader got them, here or
+ * at another replica.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -32,9 +34,9 @@
 import { MAX_AHEAD_MS } from '../base/limits.js';
 import type { LazyValue } from '../base/value.js';
 import { addObject, cellObject } from './cell-object.js';
-import { joinDotsInto, hasDotsBeyond } from './chain.js';
+import { hasDotsBeyond } from './chain.js';
 import type { Crdt } from './crdt.js';
-import { isGhost, markOf, mergeMarks, objectWithMarks, recordWrite, type Side } from './deletion-marks.js';
+import { clear, isGhost, markOf, mergeMarks, objectWithMarks, recordWrite, type Side } from './deletion-marks.js';
 import { canonical, canonicalInSteps, canonicalVersion, divide, read, write } from './log-codec.js';
 import type { Entry, EntryParts } from './log-entries.js';
 import {
@@ -46,13 +48,14 @@ import {
   isTrimmed,
   type LogState,
   removeCleared,
+  removeTrimmed,
   trimTo,
 } from './log-state.js';
 import { NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 
 export type { Entry };
-export { clear } from './deletion-marks.js';
+export { clear };
 
 /** A time with this lift is still a safe integer. */
 const MAX_LIFT_MS: number = 2 ** 52 - 1;
@@ -78,7 +81,7 @@ export interface NewEntry {
   readonly value: LazyValue;
   /** The result of `entryBytes` (log-codec.ts). */
   readonly bytes: number;
-  /** The number of entries to keep. */
+  /** The number of entries to keep: the result of `capOf`, if there is one. */
   readonly cap: number;
 }
 
@@ -89,16 +92,16 @@ export function append(
   dot: number,
   { time, lift, value, bytes, cap }: NewEntry,
 ): number {
-  let newHead = recordWrite(slots, head, actor, dot);
-  let state = cellObject<LogState>(slots, newHead);
-  if (state === undefined) {
+  let state = cellObject<LogState>(slots, head);
+  let newHead = recordWrite(slots, state?.entries.length === 0 ? clear(slots, head, actor, dot) : head, actor, dot);
+  if (state === undefined || state.entries.length === 0) {
     state = emptyLog();
     newHead = addObject(slots, newHead, state);
   }
   state.caps[actor] = cap;
   state.lift = Math.max(state.lift, lift);
   state.entries.add(slots, { time: time + lift, actor, n: dot, lift, value, bytes, arrival: ++state.lastArrival });
-  trimTo(slots, newHead, state, capIn(slots, newHead, state));
+  trimTo(slots, newHead, state, cap);
   return newHead;
 }
 
@@ -122,18 +125,19 @@ export function size(slots: Slots, head: number): number {
 }
 
 /** Whether one more entry of this length would make the log grow beyond `maxBytes`. */
-export function wouldExceed(slots: Slots, head: number, bytes: number, maxBytes: number): boolean {
+export function wouldExceed(slots: Slots, head: number, bytes: number, cap: number, maxBytes: number): boolean {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined) return false;
   const { entries } = state;
   if (entries.bytes + bytes <= maxBytes) return false;
-  const growth = bytes - (entries.length < capIn(slots, head, state) ? 0 : (entries.first as Entry).bytes);
+  const growth = bytes - entries.bytesOfOldest(entries.length + 1 - cap);
   return growth > 0 && entries.bytes + growth > maxBytes;
 }
 
+/** The cap; undefined if the log has no entries. */
 export function capOf(slots: Slots, head: number): number | undefined {
   const state = cellObject<LogState>(slots, head);
-  return state === undefined ? undefined : capIn(slots, head, state);
+  return state === undefined || state.entries.length === 0 ? undefined : capIn(slots, head, state);
 }
 
 /**
@@ -145,12 +149,10 @@ export function since(slots: Slots, head: number, covered: VersionVector): Entry
   return cellObject<LogState>(slots, head)?.entries.partsNewerThan(covered) ?? [];
 }
 
-/** Whether the cap dropped, or may have dropped, entries that `covered` does not contain. */
-export function mayMissEntries(slots: Slots, head: number, covered: VersionVector): boolean {
-  const state = cellObject<LogState>(slots, head);
-  if (state === undefined) return false;
-  if (!covered.covers(state.droppedByCap)) return true;
-  return !covered.covers(state.possiblyDropped) && state.entries.allNewerThan(covered);
+/** Whether the cap dropped entries that `covered` does not contain. Entries that a clear has seen do not count. */
+export function hasMissedEntries(slots: Slots, head: number, covered: VersionVector): boolean {
+  const dropped = cellObject<LogState>(slots, head)?.droppedByCap.dots ?? [];
+  return dropped.some((dot, actor) => dot > covered.get(actor) && dot > markOf(slots, head, actor));
 }
 
 function merge(local: Side, other: Side): number {
@@ -170,9 +172,7 @@ function merge(local: Side, other: Side): number {
   }
   mine.lift = Math.max(mine.lift, theirs.lift);
   for (const trim of theirs.trims) if (!isObsolete(slots, head, trim)) applyTrim(slots, mine, trim);
-  // If all entries of a full log are new here, the sender's cap may have dropped others that never arrive.
-  const mayHaveGap = theirs.entries.length >= capIn(slots, head, mine) && theirs.entries.allNewerThan(local.context);
-  if (mayHaveGap) joinDotsInto(other.slots, other.head, mine.possiblyDropped);
+  mine.droppedByCap.join(theirs.droppedByCap);
   const lacksClear = theirs.caps.some(
     (_, actor) => markOf(other.slots, other.head, actor) < markOf(slots, head, actor),
   );
@@ -194,17 +194,17 @@ function lastDot({ slots, head }: Side, actor: number): number {
 
 /** Adds the received entries that no operation has removed. @param lacksClear whether their sender lacked a clear */
 function addEntries(slots: Slots, head: number, mine: LogState, theirs: LogState, lacksClear: boolean): void {
-  const isRemoved = (entry: Entry): boolean =>
-    entry.n <= markOf(slots, head, entry.actor) || isTrimmed(slots, mine, entry);
   if (mine.entries.length > 0) {
-    const kept = theirs.entries.all().filter((entry) => !isRemoved(entry));
+    const isKept = (entry: Entry): boolean =>
+      entry.n > markOf(slots, head, entry.actor) && !isTrimmed(slots, mine, entry);
+    const kept = theirs.entries.all().filter(isKept);
     mine.lastArrival = mine.entries.addAll(slots, kept, mine.lastArrival);
     return;
   }
   // An empty log shares the entries. Adding a million of them one by one would block a joining node.
   mine.entries = theirs.entries.clone();
   mine.lastArrival = theirs.lastArrival;
-  for (const { below } of mine.trims) mine.entries.removeWhere(slots, below, isRemoved);
+  for (const trim of mine.trims) removeTrimmed(slots, mine, trim);
   if (lacksClear) removeCleared(slots, head, mine);
 }
 

@@ -132,6 +132,37 @@ it('a deleted log can return with a larger cap', () => {
   expect([eu.store.log(KEY).size(), eu.store.digest()]).toEqual([2, us.store.digest()]);
 });
 
+it.each([50, undefined])('a log that a concurrent, too old append has left empty gets the new cap %s', (cap) => {
+  const { lab, us, eu } = linked();
+  us.store.log(KEY, { cap: 1 }).append('new');
+  lab.run(100);
+  eu.store.log(KEY).append('old', { at: EPOCH_MS - 1000 });
+  us.store.delete(KEY);
+  lab.run(100);
+  for (const value of ['a', 'b']) us.store.log(KEY, cap === undefined ? {} : { cap }).append(value);
+  lab.run(100);
+  expect([eu.store.log(KEY).size(), eu.store.digest()]).toEqual([2, us.store.digest()]);
+});
+
+it('the deletion of a unique that both regions know wins over a concurrent add, whoever has begun it', () => {
+  // The letters are the names of the deleting node, the adding node, and a third one.
+  for (const names of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
+    for (const beginners of ['a', 'b', 'c', 'ab', 'ac', 'bc', 'abc']) {
+      const all = names.split('').map((name) => store(name));
+      const [deleting, adding] = all as [Engine, Engine];
+      const synchronise = (): void => {
+        for (const from of all) for (const to of all) if (from !== to) replicate(from, to);
+      };
+      for (const db of all) if (beginners.includes(db.replica.node)) db.unique(KEY).add(db.replica.node);
+      synchronise();
+      deleting.delete(KEY);
+      adding.unique(KEY).add('concurrent');
+      replicate(adding, deleting);
+      synchronise();
+      expect([names, beginners, ...all.map(TYPES.unique.read)]).toEqual([names, beginners, 0, 0, 0]);
+    }
+});
+
 it.each(['log', 'top'] as const)('a %s that is deleted and written between its parts arrives as it is then', (type) => {
   const { crdt } = SUBJECTS[type];
   const db = store();

@@ -40,8 +40,8 @@ export interface LogPage<T> {
   /** Entries in the order in which they became visible in this replica. */
   readonly entries: LogEntry<T>[];
   /**
-   * Whether the cap removed, or may have removed, entries after the cursor before this call. Cleared entries do not
-   * count. Also true if this replica cannot tell, because it was away and received only later entries.
+   * Whether the cap removed entries after the cursor before this call, also at another node before they could arrive
+   * here. Cleared entries do not count.
    */
   readonly missed: boolean;
   /** The cursor for the next call, at this node or another one. */
@@ -78,9 +78,9 @@ export class Log<T = unknown> extends Handle {
       );
     }
     const bytes = entryBytes(storable);
-    if (type.wouldExceed(slots, cells.head(cell), bytes, maxCellBytes))
-      throw this.tooLarge('clear it, use several logs or a stream');
     const cap = existing ?? this.#cap ?? DEFAULT_LOG_CAP;
+    if (type.wouldExceed(slots, cells.head(cell), bytes, cap, maxCellBytes))
+      throw this.tooLarge('clear it, use several logs or a stream');
     const time = at ?? this.access.now();
     this.access.mutate(cell, (head, dot) => {
       // The lift is an offset that crdt/log.ts adds to the stored time; `toLogEntry` subtracts it again.
@@ -103,7 +103,8 @@ export class Log<T = unknown> extends Handle {
   /**
    * The entries that were not yet visible at the node that returned the cursor, when it did so. A reader that passes
    * each cursor to the next call receives every entry once, however late it arrives, and learns if entries are missing.
-   * Returns all entries without a cursor. Errors: BAD_CURSOR for a damaged cursor or one of another log.
+   * Returns all entries without a cursor. After concurrent appends, they can be more than the cap.
+   * Errors: BAD_CURSOR for a damaged cursor or one of another log.
    */
   since(cursor?: string, options?: NoOptions): LogPage<T> {
     refuseOptions(options);
@@ -121,7 +122,7 @@ export class Log<T = unknown> extends Handle {
     return type.size(this.access.replica.slots, this.head);
   }
 
-  /** Removes all visible entries. Concurrent entries stay. */
+  /** Removes all entries that this replica has, also those beyond the cap. Concurrent entries stay. */
   clear(options?: NoOptions): void {
     refuseOptions(options);
     const cell = this.readableCell();
@@ -172,7 +173,7 @@ function* pageSince<E>(
   // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
   const { covered: received, foreign } = readCursor(cursor, key, actors);
   const parts = type.since(slots, head, received);
-  const missed = cursor !== undefined && cursor !== '' && type.mayMissEntries(slots, head, received);
+  const missed = cursor !== undefined && cursor !== '' && type.hasMissedEntries(slots, head, received);
   // The next cursor covers what the reader had, and every write that this log has now.
   const covered = received.clone();
   joinDotsInto(slots, head, covered);

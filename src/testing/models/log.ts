@@ -1,8 +1,9 @@
 /**
  * Model of the capped log, and the subject with which the tests use it (subject.ts). Entries are sorted by their id:
  * (time, actor, dot). A clear removes the entries that its author has seen. An append removes those of them that are
- * beyond its author's cap, which can include its own entry. The log shows the N remaining entries with the largest
- * ids. N is the smallest cap among the last appends of the actors, except those that a clear has seen.
+ * beyond its cap, which can include its own entry. The log shows the N remaining entries with the largest
+ * ids. N is the smallest cap among the last appends of the actors, except those that a clear has seen. An
+ * append to a log without entries also counts as a clear.
  *
  * Example: with the cap 1, `us` appends at the times 5 and 9, and `eu` at 7. The log shows the entry with the time 9.
  * After a clear by `us` that has not seen the entry of `eu`, it shows that one.
@@ -46,20 +47,21 @@ function shownEntries<V>(sorted: readonly Content<V>[], cap: number): [number, V
 type Append = Event<Extract<LogOp, { kind: 'append' }>>;
 type Events = readonly Event<LogOp>[];
 
-/** Caches the results of `keptBy`. */
+/** Caches the results of `foundBy` and `keptBy`. */
+const FOUND = new WeakMap<Event<LogOp>, readonly Append[]>();
 const KEPT = new WeakMap<Event<LogOp>, readonly Append[]>();
 
 export function logModel(events: Events, order: ActorOrder): [number, Value][] {
   const sorted = inOrder(remaining(events, order), order).map(({ op }) => op);
-  return shownEntries(sorted, capAfter(events));
+  return shownEntries(sorted, capAfter(events, order));
 }
 
 function appendsIn(events: Events): Append[] {
   return events.filter((event): event is Append => event.op.kind === 'append');
 }
 
-function capAfter(events: Events): number {
-  const clears = events.filter(({ op }) => op.kind === 'clear');
+function capAfter(events: Events, order: ActorOrder): number {
+  const clears = events.filter((event) => event.op.kind === 'clear' || foundBy(event, events, order).length === 0);
   const uncleared = unobserved(appendsIn(events), clears).toSorted((a, b) => a.dot - b.dot);
   return Math.min(...new Map(uncleared.map(({ actor, op }) => [actor, op.cap])).values());
 }
@@ -74,13 +76,17 @@ function remaining(events: Events, order: ActorOrder): Append[] {
   );
 }
 
+/** The appends whose entries the author of an operation had before it. */
+function foundBy(event: Event<LogOp>, events: Events, order: ActorOrder): readonly Append[] {
+  if (!FOUND.has(event)) FOUND.set(event, remaining(seenBy(event, events), order));
+  return FOUND.get(event) as readonly Append[];
+}
+
 /** The appends whose entries the author of an operation had after it. */
 function keptBy(event: Event<LogOp>, events: Events, order: ActorOrder): readonly Append[] {
   if (event.op.kind === 'clear') return [];
-  if (!KEPT.has(event)) {
-    const seen = seenBy(event, events);
-    KEPT.set(event, inOrder([...remaining(seen, order), event as Append], order).slice(-capAfter([...seen, event])));
-  }
+  if (!KEPT.has(event))
+    KEPT.set(event, inOrder([...foundBy(event, events, order), event as Append], order).slice(-event.op.cap));
   return KEPT.get(event) as readonly Append[];
 }
 
@@ -96,26 +102,28 @@ interface LogState {
   readonly caps: readonly Dotted<number>[];
 }
 
-/** The entries within the cap, sorted. */
-function newestOf({ entries, caps }: LogState, order: ActorOrder): Dotted<Content>[] {
-  const sorted = entries.toSorted((a, b) => a.value.time - b.value.time || order(a.process, b.process) || a.n - b.n);
-  return sorted.slice(-Math.min(...caps.map(({ value }) => value)));
+/** The newest `n` entries, sorted. */
+function newestOf(entries: LogState['entries'], n: number, order: ActorOrder): Dotted<Content>[] {
+  return entries.toSorted((a, b) => a.value.time - b.value.time || order(a.process, b.process) || a.n - b.n).slice(-n);
 }
 
 const reference: ReferenceType<LogOp, LogState> = {
   nothing: { entries: [], caps: [] },
   perform(state, op, id, order) {
     if (op.kind === 'clear') return reference.nothing;
-    const caps = [...state.caps.filter(({ process }) => process !== id.process), { ...id, value: op.cap }];
-    return { entries: newestOf({ entries: [...state.entries, { ...id, value: op }], caps }, order), caps };
+    const otherCaps = state.entries.length === 0 ? [] : state.caps.filter(({ process }) => process !== id.process);
+    return {
+      entries: newestOf([...state.entries, { ...id, value: op }], op.cap, order),
+      caps: [...otherCaps, { ...id, value: op.cap }],
+    };
   },
   merge: (one, two, seenByOne, seenByTwo) => ({
     entries: mergeDotted(one.entries, two.entries, seenByOne, seenByTwo),
     caps: mergeDotted(one.caps, two.caps, seenByOne, seenByTwo),
   }),
-  shown: (state, order) =>
+  shown: ({ entries, caps }, order) =>
     shownEntries(
-      newestOf(state, order).map(({ value }) => value),
+      newestOf(entries, Math.min(...caps.map(({ value }) => value)), order).map(({ value }) => value),
       Infinity,
     ),
 };

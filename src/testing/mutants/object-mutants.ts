@@ -66,6 +66,17 @@ export const OBJECT_MUTANTS: Readonly<Record<string, Mutant>> = {
       };
     }),
   },
+  'log: the smallest lift': {
+    bug: 'of two lifts, a merge keeps the smaller one, so a replica forwards entries without their lifts',
+    subject: merging(log, (sides) => {
+      const lifts = both<LogState>(sides)?.map(({ lift }) => lift);
+      return (merged) => {
+        const state = cellObject<LogState>(sides.slots, merged);
+        if (state !== undefined && lifts !== undefined) state.lift = Math.min(...lifts);
+        return merged;
+      };
+    }),
+  },
   'log: dropped clears are lost': {
     bug: 'a replica keeps the entries that the other side has cleared, if that side has dropped the ghost',
     subject: broken(log, (type) => ({
