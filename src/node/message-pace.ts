@@ -6,7 +6,7 @@
  * 5 ms in each turn has only 200 turns, and would stay seconds behind.
  *
  * So each socket gets one message per turn, and further ones until its share of the time is used up. Usually that is
- * MIN_MS. If sockets have used up their shares, they divide as much time in the next turn as all other work took.
+ * USUAL_MS. If sockets have used up their shares, they divide as much time in the next turn as all other work took.
  *
  * Example: an application keeps its embedded node busy for 20 ms per turn, and a peer sends 5 ms of work meanwhile. The
  * node processes 2 ms of it, and the rest in the next turn, in which it may take 20 ms.
@@ -17,9 +17,11 @@
  */
 import type { RawData, WebSocket } from 'ws';
 
-/** The time for all sockets with a backlog together, in milliseconds per turn. */
-const MIN_MS = 2;
+/** Milliseconds per turn: the usual share of a socket, and the most for all sockets together. */
+const USUAL_MS = 2;
 const MAX_MS = 25;
+/** A message counts as at least this many milliseconds, because the time in which ws parses it is not measured. */
+const MIN_MESSAGE_MS = 0.01;
 
 /** The part of ws that emits messages. */
 interface Receiver {
@@ -31,7 +33,7 @@ export class MessagePace {
   readonly #usedMs = new Map<Receiver, number>();
   #totalMs = 0;
   /** The time that each socket may use in this turn. */
-  #shareMs = MIN_MS;
+  #shareMs = USUAL_MS;
   /** When the first message of this turn began. */
   #beganAt = 0;
 
@@ -47,12 +49,14 @@ export class MessagePace {
       const usedBefore = this.#usedMs.get(receiver) ?? 0;
       this.#usedMs.set(receiver, usedBefore);
       receive(data);
-      const ms = performance.now() - start;
+      const ms = Math.max(performance.now() - start, MIN_MESSAGE_MS);
       this.#usedMs.set(receiver, usedBefore + ms);
       this.#totalMs += ms;
       const hasTimeLeft = usedBefore + ms < this.#shareMs && this.#totalMs < MAX_MS;
       receiver._allowSynchronousEvents = hasTimeLeft && !socket.isPaused;
     });
+    // Their time is not measured either, so a flood of them gets one per turn.
+    for (const event of ['ping', 'pong']) socket.on(event, () => (receiver._allowSynchronousEvents = false));
   }
 
   /** Runs before the messages that were held back, and computes the shares for them. */
@@ -63,7 +67,7 @@ export class MessagePace {
       if (ms >= this.#shareMs) backlogs++;
     }
     const otherWorkMs = performance.now() - this.#beganAt - this.#totalMs;
-    this.#shareMs = backlogs === 0 ? MIN_MS : Math.min(Math.max(otherWorkMs, MIN_MS), MAX_MS) / backlogs;
+    this.#shareMs = backlogs === 0 ? USUAL_MS : Math.min(Math.max(otherWorkMs, USUAL_MS), MAX_MS) / backlogs;
     this.#usedMs.clear();
     this.#totalMs = 0;
   }

@@ -18,14 +18,19 @@ function sendAtOnce(socket: unknown, send: () => void): void {
   tcp.uncork();
 }
 
+function sendMessages(sender: WebSocket): void {
+  for (let i = 0; i < MESSAGES; i++) sender.send(Uint8Array.of(i));
+}
+
 /**
- * Sends MESSAGES to each of several sockets at once. Returns for each socket how many it has processed in each turn.
+ * Sends messages to each of several sockets at once. Returns for each socket how many it has processed in each turn.
  * @param receive is called with each message, and returns its time in milliseconds
  */
 async function countsPerTurn(
   sockets: number,
   otherWorkMs: number,
   receive: (socket: WebSocket) => number,
+  send = sendMessages,
 ): Promise<number[][]> {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1', allowSynchronousEvents: false });
   atTheEnd(() => server.close());
@@ -46,7 +51,7 @@ async function countsPerTurn(
   await Promise.all(senders.map((sender) => once(sender, 'open')));
   for (const sender of senders)
     sendAtOnce(sender, () => {
-      for (let i = 0; i < MESSAGES; i++) sender.send(Uint8Array.of(i));
+      send(sender);
       sender.close();
     });
   return Promise.all(results);
@@ -68,6 +73,33 @@ describe('a backlog of messages', () => {
   it('shares that time equally with the backlogs of other sockets', async () => {
     const all = await countsPerTurn(2, 20, () => 0.5);
     expect(all.map((counts) => counts.slice(3, 7))).toEqual([0, 1].map(() => [20, 20, 20, 20]));
+  });
+
+  it('counts each message as 0.01 ms or more', async () => {
+    const [counts] = await countsPerTurn(
+      1,
+      0,
+      () => 0,
+      (sender) => {
+        for (let i = 0; i < 1000; i++) sender.send('');
+      },
+    );
+    expect(Math.max(...(counts as number[]))).toBeLessThanOrEqual(201);
+  });
+
+  it.each(['ping', 'pong'] as const)('waits for the next turn after a %s', async (control) => {
+    const [counts] = await countsPerTurn(
+      1,
+      0,
+      () => 0,
+      (sender) => {
+        for (let i = 0; i < 10; i++) {
+          sender.send('');
+          sender[control]();
+        }
+      },
+    );
+    expect(counts).toHaveLength(10);
   });
 
   it('waits for the next turn after a message that has paused the socket', async () => {
