@@ -156,7 +156,7 @@ export function* addToCopy(access: Access, move: Move): Steps<boolean> {
   if (type === undefined || !canAddToCopy(type) || !(yield* ADDITIONS[type]?.(access, move) ?? [])) return false;
   const [copiedTime, time] = [expiryTime(snapshot, type, from), expiryTime(access, type, from)];
   if (time !== copiedTime && expiryTime(access, type, to) === copiedTime)
-    access.guard.withLastMemory(() => setExpiry(access, to, dataTypeOf(type).crdt.tag, time));
+    setExpiry(access, to, dataTypeOf(type).crdt.tag, time);
   return true;
 }
 

@@ -123,15 +123,17 @@ export class KeyImport {
       this.#keysInImport.delete(others.key);
       try {
         // Others may have replaced the mark with an expiry. `exist` also remembers their writes for another `abandon`.
-        if (others.exist()) this.#markPart(others.key);
+        if (others.exist()) this.#markPart(others);
       } finally {
         others.end();
       }
     }
   }
 
-  /** Marks a key as incomplete, if it exists and has elements. */
-  #markPart(key: string): void {
+  /** Marks a key as incomplete, if it exists, has elements, and still has the type that the import gave it. */
+  #markPart(others: OtherWrites): void {
+    if (others.haveTakenName()) return;
+    const { key } = others;
     const type = this.#store.type(key);
     const hasParts = type !== undefined && dataTypeOf(type).format?.elements !== undefined;
     if (hasParts && !isIncomplete(this.#access, key)) markIncomplete(this.#access, key);
@@ -327,7 +329,7 @@ export class KeyImport {
       isComplete = !isIncomplete(snapshot, key);
       return true;
     } finally {
-      if (!isComplete) this.#markPart(key);
+      if (!isComplete) this.#markPart(others);
     }
   }
 

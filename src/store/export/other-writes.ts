@@ -16,6 +16,8 @@ export class OtherWrites {
   readonly #store: WatchedStore;
   #watch: KeyWatch | undefined;
   #exist = false;
+  /** The type of the key after the last successful step of the import. */
+  #ownType: string | undefined;
 
   constructor(store: WatchedStore, key: string) {
     this.#store = store;
@@ -30,22 +32,28 @@ export class OtherWrites {
     return (this.#exist = this.#watch.hasChanged());
   }
 
-  /** Watches the key until the next step of the import, or until `end`. */
+  /** Whether others have removed the import's part, and have created a key of another type under its name. */
+  haveTakenName(): boolean {
+    return this.exist() && this.#store.type(this.key) !== this.#ownType;
+  }
+
+  /** Must be called after a successful step of the import. Watches the key until the next step, or until `end`. */
   watch(): void {
+    this.#ownType = this.#store.type(this.key);
     this.#watch ??= this.#store.keyWatches.add(this.key);
   }
 
   /** Runs a step of the import, and then watches the key, unless the first step has failed. */
   watchAfter<T>(step: () => T): T {
-    let hasContent = this.#watch !== undefined;
+    const hasContent = this.#watch !== undefined;
     this.exist();
     this.end();
     try {
       const result = step();
-      hasContent = true;
+      this.watch();
       return result;
     } finally {
-      if (hasContent) this.watch();
+      if (hasContent) this.#watch ??= this.#store.keyWatches.add(this.key);
     }
   }
 

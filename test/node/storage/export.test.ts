@@ -481,6 +481,18 @@ it('a part that stays because a client has set its expiry is written anew by the
   expect(db.set('k').size()).toBe(2);
 });
 
+it('a key of another type that a client has created in place of a part keeps its expiry and content', async () => {
+  const db = store();
+  const keys = db.importKeys(false, false);
+  finish(keys.add({ key: 'k', type: 'set', value: ['a'], more: true }));
+  db.delete('k');
+  db.map('k').set('mine', 1);
+  db.expire('k', 5000);
+  finish(keys.abandon());
+  await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a","b"]}'), MERGE);
+  expect([db.type('k'), db.ttl('k')]).toEqual(['map', 5000]);
+});
+
 it('the removal of a part keeps a write of its last pause if it is given up and begun again', () => {
   const db = store();
   const keys = db.importKeys(false, false);
