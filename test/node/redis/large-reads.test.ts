@@ -207,12 +207,15 @@ it('a transaction sets the expiry of a key after a write to it has lacked memory
   expect(engine.ttl('new')).toBeLessThanOrEqual(60_000);
 });
 
-it.each(['LRANGE list 0 -1', 'COPY numbers copy'])('no key expires after a refused %s', async (command) => {
-  for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`);
-  refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
-  await transaction(command, `EXPIRE ${command.split(' ')[1]} 0`);
-  expect(await call('EXISTS list numbers')).toBe(2);
-});
+it.each(['LRANGE list 0 -1', 'LPOP list 1000', 'COPY numbers copy'])(
+  'no key expires after a refused %s',
+  async (command) => {
+    for (let i = 0; i < 600; i++) engine.list('numbers').append(`${i}`);
+    refuseIf((bytes) => bytes > 500_000, 'checkLastRoomForCommand');
+    await transaction(command, `EXPIRE ${command.split(' ')[1]} 0`);
+    expect(await call('EXISTS list numbers')).toBe(2);
+  },
+);
 
 it('a transaction does not delete a list whose reply was too long', async () => {
   for (let i = 0; i < 70; i++) engine.list('list').append(TEXT.repeat(10));
