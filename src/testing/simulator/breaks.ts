@@ -54,7 +54,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H7',
     bug: 'a restarted node reuses its earlier actor without asking the other nodes how many of its dots they have',
     bias: { types: ['counter', 'set', 'register'], faults: ['crash', 'slow link', 'cut'], shape: 'mesh' },
-    from: 611,
+    from: 707,
     introduce: ({ replicator, store: { replica } }) => {
       replicator.actorReuse.tick = () => {
         const { actors, node, vv } = replica;
@@ -75,21 +75,21 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H8',
     bug: 'the receiver of a full frame does not adopt its ghost floor, so it cannot forward the removals below it',
     bias: { types: ['set', 'register'], faults: ['crash', 'cut', 'break'], shape: 'mesh', isBusy: true },
-    from: 767,
+    from: 3008,
     introduce: changingFrames((frame) => ({ ...frame, ghostFloor: new VersionVector() })),
   },
   'full-as-delta': {
     hole: 'H8',
     bug: 'cells that a full frame omits are kept, so removed data returns',
     bias: { types: ['set', 'register'], faults: ['crash', 'cut', 'break'], shape: 'mesh' },
-    from: 450,
+    from: 581,
     introduce: changingFrames((frame) => ({ ...frame, removesOmitted: false })),
   },
   'forward-visible-changes': {
     hole: 'H1',
     bug: 'a cell is forwarded only if its visible value changed, so removals of elements that never arrived stop here',
     bias: { types: ['set', 'register'], faults: ['cut', 'slow link', 'pause'], shape: 'mesh' },
-    from: 841,
+    from: 947,
     introduce: changingType('*', (type) => ({
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
         const before = new Writer();
@@ -105,7 +105,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'keep-deleted-objects': {
     bug: 'a log or sketch keeps what the other side has deleted, if that side has dropped the ghost and used the name again',
     bias: { types: ['log', 'unique', 'top', 'quantiles'], faults: ['cut', 'break'], shape: 'mesh', isBusy: true },
-    from: 37,
+    from: 196,
     introduce: changingType('*', (type) => ({
       merge: (slots, head, localContext, otherSlots, otherHead) =>
         type.merge(slots, head, localContext, otherSlots, otherHead, new VersionVector()),
@@ -155,7 +155,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
         scrubMs: Infinity,
       },
     },
-    from: 98,
+    from: 538,
     introduce: ({ store: { replica } }) => {
       replica.isInTransfer = () => false;
     },
@@ -163,7 +163,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'collect-unstable': {
     bug: 'the base of a counter reset is dropped once the connected peers have it, although other members lack it',
     bias: { types: ['counter'], faults: ['crash', 'cut', 'break'], shape: 'mesh' },
-    from: 339,
+    from: 722,
     introduce: ({ store: { replica } }) => {
       const { ghosts } = replica;
       const collect = ghosts.collect.bind(ghosts);
@@ -172,6 +172,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   },
   'keep-only-winner': {
     bug: 'a register keeps only the winner of concurrent writes, so removing the winner also removes the others',
+    from: 9,
     introduce: changingType('register', (type) => ({
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
         const merged = type.merge(slots, head, localContext, otherSlots, otherHead, otherContext);
@@ -236,7 +237,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'ignore-leaving': {
     bug: 'the announcement that a node leaves does not refute a suspicion, so nodes without a connection to it count it as down',
     bias: { types: ['counter'], faults: ['leave'], shape: 'line', writePercent: 5, faultPercent: 15 },
-    from: 422,
+    from: 487,
     introduce: ({ replicator: { membership } }) => {
       const { members } = membership;
       const note = members.update.bind(members);
@@ -246,6 +247,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   },
   'no-rollback': {
     bug: 'the writes of a transaction that throws are kept',
+    from: 7,
     introduce: ({ store }) => {
       store.transaction = (work) => work(store) as never;
     },

@@ -88,7 +88,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
   'drop-before-disk': {
     bug: 'removals are dropped from memory before the journal has them: a restart brings back what was removed',
     bias: { types: ['set', 'register'], faults: ['crash', 'old disk'], shape: 'mesh', isBusy: true },
-    from: 7,
+    from: 15,
     introduce: dropBeforeDisk,
   },
   'forward-everything': {

@@ -32,7 +32,7 @@ export const TYPE_BREAKS: Readonly<Record<string, Break>> = {
   'spend-unpublished': {
     bug: 'a node spends rights of a bounded counter before another node knows the new limit, and spends them again after a crash',
     bias: { ...BOUNDED, faults: ['crash'], writePercent: 70, faultPercent: 3 },
-    from: 107,
+    from: 108,
     introduce: ({ store: { replica } }) => {
       replica.cluster.ensureBackedUp = () => true;
     },
