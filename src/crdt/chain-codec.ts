@@ -128,6 +128,7 @@ export function writeDot(w: Writer, actor: number, dot: number, top: VersionVect
 export function readDot(r: Reader, actor: number, context: WireContext): number {
   const dot = context.top.get(actor) - r.uint();
   if (dot < 0) throw new MerganserError('MALFORMED_MESSAGE', 'a dot is not positive');
+  context.highestDots?.raise(actor, dot);
   return dot;
 }
 

@@ -45,6 +45,8 @@ export interface WireContext {
    * is short for a recent one: with `top` at 1000, dot 998 is written as 2 (`readDot`).
    */
   readonly top: VersionVector;
+  /** If present, receives the highest dot of each actor that was read, for a reader whose `top` does not limit them. */
+  readonly highestDots?: VersionVector;
 }
 
 /** The parts of a state that are still to be encoded (`Crdt.divide`). */

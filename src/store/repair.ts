@@ -6,8 +6,9 @@
  *
  * Rules, in this order:
  *   1. A slot with a dot beyond the version vector is invalid and deleted.
- *   2. If one side knows strictly more operations on the cell, the other side lost some and takes over its state. A
- *      removal does not count if the other side may have dropped its ghost (ghosts.ts), as healthy replicas do.
+ *   2. If one side knows strictly more operations on the cell, the other side lost some and takes over its state. But
+ *      if these are only removals that the other side may have dropped with a ghost (ghosts.ts), either side can be
+ *      the damaged one. The rule then applies only if guessing is allowed.
  *   3. Otherwise the states are joined: per actor the later dot wins, and at equal dots the live entry, because a
  *      removal always has a dot of its own.
  *   4. Equal dots with different contents cannot be decided from two replicas. If guessing is allowed, the author's
@@ -52,26 +53,27 @@ export function dropImpossible(replica: Replica, cell: number): void {
   replica.reindex(cell);
 }
 
-/** The state of a cell at one replica, and the ghost floor of that replica. */
-export interface RepairSide {
-  readonly slots: Slots;
-  readonly head: number;
-  readonly ghostFloor: VersionVector;
-}
-
-/** Joins another replica's state of the cell into the local one. The other state is consumed. */
-export function repair(replica: Replica, cell: number, other: RepairSide, options: RepairOptions): void {
-  const { cells, slots, ghostFloor } = replica;
+/** Joins another replica's state of the cell into the local one. `otherHead` is consumed. */
+export function repair(
+  replica: Replica,
+  cell: number,
+  otherSlots: Slots,
+  otherHead: number,
+  options: RepairOptions,
+): void {
+  const { cells, slots } = replica;
   dropImpossible(replica, cell);
   slots.home = homeOf(cell);
-  const type = replica.type(cell);
   const head = cells.head(cell);
-  const local = { slots, head, ghostFloor };
-  const [hasLost, hasOtherLost] = [hasLostOperations(type, local, other), hasLostOperations(type, other, local)];
-  // Rule 2. If only the other replica has lost operations, the local state stays, and that replica takes it over.
-  if (hasLost || !hasOtherLost) {
-    const join = new StateJoin(replica, type, other.slots, options);
-    cells.setHead(cell, hasLost && !hasOtherLost ? join.replace(head, other.head) : join.join(head, other.head));
+  const [mine, theirs] = [modsOf(slots, head), modsOf(otherSlots, otherHead)];
+  // Rule 2. If the local state knows more, it stays, and the other replica takes it over.
+  const knowsMore = mine.covers(theirs) && !theirs.covers(mine);
+  if (!knowsMore) {
+    const type = replica.type(cell);
+    const knowsLess = theirs.covers(mine) && !mine.covers(theirs);
+    if (knowsLess && !options.mayGuess && mayHaveDroppedRest(replica, cell, otherSlots, otherHead)) return;
+    const join = new StateJoin(replica, type, otherSlots, options);
+    cells.setHead(cell, knowsLess ? join.replace(head, otherHead) : join.join(head, otherHead));
   }
   // The other state may have an expiry, and `reindex` ignores expiries until this flag is set.
   slots.mayExpire = true;
@@ -79,27 +81,30 @@ export function repair(replica: Replica, cell: number, other: RepairSide, option
   replica.reindex(cell);
 }
 
-/** Whether a side lacks an operation that the other one knows, and cannot have dropped it with a ghost. */
-function hasLostOperations(type: Crdt, side: RepairSide, other: RepairSide): boolean {
-  const known = modsOf(side);
-  return modsOf(other).dots.some((dot, actor) => {
-    if (dot <= known.get(actor)) return false;
-    return dot > side.ghostFloor.get(actor) || hasContentOf(type, other, actor) || hasContentOf(type, side, actor);
+/** Whether all operations that only the other state has are removals that this replica may have dropped with a ghost. */
+function mayHaveDroppedRest(replica: Replica, cell: number, otherSlots: Slots, otherHead: number): boolean {
+  const { cells, slots, ghostFloor } = replica;
+  const [type, head] = [replica.type(cell), cells.head(cell)];
+  const mine = modsOf(slots, head);
+  return modsOf(otherSlots, otherHead).dots.every((dot, actor) => {
+    if (dot <= mine.get(actor)) return true;
+    const hasContent = hasContentOf(type, otherSlots, otherHead, actor) || hasContentOf(type, slots, head, actor);
+    return dot <= ghostFloor.get(actor) && !hasContent;
   });
 }
 
 /** Whether a state has more of an actor than traces of removals: it is no ghost without the writes of all others. */
-function hasContentOf(type: Crdt, side: RepairSide, actor: number): boolean {
-  const others = modsOf(side);
+function hasContentOf(type: Crdt, slots: Slots, head: number, actor: number): boolean {
+  const others = modsOf(slots, head);
   if (others.get(actor) === 0) return false;
   others.set(actor, 0);
-  const temporary = new Slots(side.slots.actors);
-  const copy = type.merge(temporary, NO_SLOT, NOTHING, side.slots, side.head, NOTHING);
+  const temporary = new Slots(slots.actors);
+  const copy = type.merge(temporary, NO_SLOT, NOTHING, slots, head, NOTHING);
   return !type.isGhost(temporary, type.forget(temporary, copy, others));
 }
 
 /** The last dot of each actor that has changed the cell. */
-function modsOf({ slots, head }: RepairSide): VersionVector {
+function modsOf(slots: Slots, head: number): VersionVector {
   const mods = new VersionVector();
   joinDotsInto(slots, head, mods);
   return mods;

@@ -20,7 +20,6 @@ import { NO_CELL } from '../../store/cells.js';
 import { dropImpossible, repair } from '../../store/repair.js';
 import type { Replica } from '../../store/replica.js';
 import type { Link } from '../link.js';
-import { readVector, writeVector } from '../wire/message.js';
 
 /** Larger states are not repaired. */
 const MAX_STATE_BYTES = 1 << 20;
@@ -40,8 +39,8 @@ const CEILING = new Ceiling();
 const WHOLE_STATE = undefined;
 
 /**
- * Deletes the slots of a cell that cannot be valid, and encodes the ghost floor and the cell's state. Returns undefined
- * if the cell has no state, or if it is too large.
+ * Deletes the slots of a cell that cannot be valid, and returns its encoded state; undefined if it has none, or if the
+ * state is too large.
  */
 export function encodeForRepair(replica: Replica, path: CellPath): Uint8Array | undefined {
   const { cells, slots } = replica;
@@ -55,7 +54,6 @@ export function encodeForRepair(replica: Replica, path: CellPath): Uint8Array | 
   const head = cells.head(cell);
   if (head === NO_SLOT || isTooLarge(replica, cell)) return undefined;
   const w = new Writer();
-  writeVector(w, replica.ghostFloor);
   replica.type(cell).write(slots, head, w, CEILING, WHOLE_STATE);
   return w.length <= MAX_STATE_BYTES ? w.finish() : undefined;
 }
@@ -83,11 +81,10 @@ export function mergeForRepair(
   if (type === undefined) return false;
   const peerSlots = new Slots(actors);
   const actor = (remote: number): number => link.actors.toLocal(remote);
-  const r = new Reader(state);
-  const ghostFloor = readVector(r, link.actors);
-  const peerHead = type.read(peerSlots, r, { top: CEILING, actor });
+  const highestDots = new VersionVector();
+  const peerHead = type.read(peerSlots, new Reader(state), { top: CEILING, actor, highestDots });
   // Writes that this replica has not seen will arrive in a frame, or do not exist.
-  if (peerHead === NO_SLOT || hasDotsBeyond(peerSlots, peerHead, vv)) return false;
+  if (peerHead === NO_SLOT || hasDotsBeyond(peerSlots, peerHead, vv) || !vv.covers(highestDots)) return false;
   const cell = findOrCreate(replica, path);
   // A guess must know which writes the peer has made itself.
   const peerActor = link.process && actors.actorOfIncarnation(link.process.node, link.process.incarnation);
@@ -96,7 +93,7 @@ export function mergeForRepair(
     replica.resolveTree(cell);
     if (isTooLarge(replica, cell)) return false;
     const before = cellDigest(replica, cell);
-    repair(replica, cell, { slots: peerSlots, head: peerHead, ghostFloor }, { peer: peerActor, mayGuess });
+    repair(replica, cell, peerSlots, peerHead, { peer: peerActor, mayGuess });
     const after = cellDigest(replica, cell);
     return before.high !== after.high || before.low !== after.low;
   });

@@ -314,7 +314,7 @@ it('publishers wait for a node whose receipt is from before a clear, and beyond 
   expect(send(80)).toBe(true);
 });
 
-it.each([0, 10])('a receipt from before a clear never counts, if it arrives after %i new messages', (before) => {
+it.each([0, 10])('a receipt from before a clear does not count, if it arrives after %i new messages', (before) => {
   let now = Date.now();
   const engine = new Engine({ node: 'us', incarnation: 1, clock: () => now });
   const logs = new MessageLogs(engine, { ...realTimers, after: () => () => undefined });

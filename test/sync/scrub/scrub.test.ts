@@ -1,6 +1,7 @@
 /** Damages the memory of one replica. Comparisons must find, name and repair the damage without harm to other writes. */
 import { describe, expect, it, vi } from 'vitest';
 import { Entries } from '../../../src/crdt/log-entries.js';
+import type { LogState } from '../../../src/crdt/log-state.js';
 import * as Y from 'yjs';
 import type { Engine } from '../../../src/store/engine.js';
 import type { Member } from '../../../src/sync/membership/member.js';
@@ -281,8 +282,17 @@ describe('a repair between a node that has dropped a ghost and one that has not'
     return (bad) => bad.change(bad.cell(type, 'k'), (state: object) => ({ ...state, ...empty }));
   }
 
-  it.each(Object.entries(TYPES))('does not copy the damage of a %s', (type, [write, plant]) => {
-    const { lab, a, b } = pair();
+  /** Two nodes that compare their data in the background. */
+  function scrubbing(): Omit<World, 'bad'> {
+    const lab = new Lab();
+    const [a, b] = [lab.start('a', { scrubMs: 1000 }), lab.start('b', { scrubMs: 1000 })];
+    lab.link(a, b);
+    lab.run(50);
+    return { lab, a, b };
+  }
+
+  it.each(Object.entries(TYPES))('does not copy the damage of a %s in the background', (type, [write, plant]) => {
+    const { lab, a, b } = scrubbing();
     vi.spyOn(a.store.replica.ghosts, 'collect').mockReturnValue(0);
     write(a.store);
     lab.run(100);
@@ -294,12 +304,31 @@ describe('a repair between a node that has dropped a ghost and one that has not'
     lab.run(100);
     const right = b.store.digest();
     plant(new Corruption(a.store));
+    lab.run(15_000);
+    expect(b.store.digest()).toBe(right);
+    expect(a.replicator.peers(lab.now)[0]?.agreement.state).toBe('DIFFERENT');
+  });
+
+  it('brings back no removed value that the other node has revived, and removes it when it may guess', () => {
+    const { lab, a, b } = scrubbing();
+    // The ghost of `k` stays, but the ghost floor covers its removal.
+    for (const { store } of [a, b]) vi.spyOn(store.replica.ghosts, 'collect').mockReturnValue(0);
+    b.store.set('k').add('x');
+    lab.run(100);
+    a.store.set('k').delete('x');
+    lab.run(100);
+    for (const { store } of [a, b]) store.replica.ghostFloor.join(store.replica.vv);
+    const bad = new Corruption(b.store);
+    bad.dropSlot(bad.cell('set', 'k', 'x'), 'a');
+    bad.setValue(bad.cell('set', 'k', 'x'), 'b', 1);
+    lab.run(15_000);
+    expect(a.store.set('k').has('x')).toBe(false);
     expect(compare(lab, a, true).differing).toBe(1);
-    expect([a.store.digest(), b.store.digest()]).toEqual([right, right]);
+    expect([a, b].map(({ store }) => store.set('k').has('x'))).toEqual([false, false]);
   });
 
   it('repeats a removal that a node has lost, if that node cannot have dropped its ghost', () => {
-    const { lab, a, b } = pair();
+    const { lab, a, b } = scrubbing();
     for (const { store } of [a, b]) vi.spyOn(store.replica.ghosts, 'collect').mockReturnValue(0);
     b.store.set('k').add('x');
     lab.run(100);
@@ -308,9 +337,23 @@ describe('a repair between a node that has dropped a ghost and one that has not'
     const bad = new Corruption(b.store);
     bad.dropSlot(bad.cell('set', 'k', 'x'), 'a');
     bad.setValue(bad.cell('set', 'k', 'x'), 'b', 1);
-    expect(compare(lab, a, true).differing).toBe(1);
+    lab.run(15_000);
     expect([a, b].map(({ store }) => store.set('k').has('x'))).toEqual([false, false]);
   });
+});
+
+it('a repair ignores a log that names a write which does not exist', () => {
+  const { lab, a, b } = pair();
+  for (let i = 0; i < 5; i++) a.store.log('k', { cap: 3 }).append(i);
+  lab.run(200);
+  const bad = new Corruption(a.store);
+  bad.change(bad.cell('log', 'k'), (state: LogState) => {
+    state.droppedByCap.set(a.store.replica.self, 1000);
+    return { ...state, entries: Entries.of(state.entries.all().slice(1)) };
+  });
+  expect(compare(lab, a, true).differing).toBe(1);
+  const log = b.store.log('k');
+  expect(log.since(log.since().cursor).missed).toBe(false);
 });
 
 describe('with a store whose comparison in the background takes longer than the interval', () => {
