@@ -38,5 +38,7 @@ export function commandOf(build: string): string {
 /** Loads the parts of a build that the simulator runs. */
 export async function releaseOf(build: string): Promise<Release> {
   const { href } = pathToFileURL(join(build, 'dist', 'testing', 'simulator', 'release.js'));
-  return ((await import(/* @vite-ignore */ href)) as { readonly CURRENT: Release }).CURRENT;
+  const { CURRENT } = (await import(/* @vite-ignore */ href)) as { readonly CURRENT: Release };
+  // A copy, because the simulator tells releases apart by their identity, and may itself run from this build.
+  return { ...CURRENT };
 }
