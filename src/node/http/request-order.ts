@@ -4,6 +4,7 @@
  * A client may send many requests at once (pipelining), and Node.js reports them in the same turn of the event loop. If
  * all were executed in that turn, 64 kB of requests could occupy the node for seconds, and fill its memory with
  * answers. Even parsing them all would delay other clients, so the parser stops at the first request beyond the limit.
+ * One request per turn would be too few for a node with long turns, so waiting requests continue for `TURN_MS` in each.
  *
  * Invariant: a request is executed only when its response is the next one that the connection sends. For other
  * responses, Node.js does not emit `close` when the connection ends, and the code that cleans up after requests relies
@@ -12,6 +13,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../base/error.js';
+import { TURN_MS } from '../clients/turn-queue.js';
 import { noteProgress, TEXT_BYTES, unfinishedHeadBytes } from './unfinished-head.js';
 import { unreadBytes } from './unread-body.js';
 
@@ -34,6 +36,7 @@ const waitingAt = new WeakMap<Socket, Map<IncomingMessage, number>>();
  * @param refused receives the reason for each connection that is closed because too many of its requests wait
  */
 export function inOrder(execute: RequestListener, refused: (error: MerganserError) => void): RequestListener {
+  const runSoon = turnLimiter();
   return (request, response) => {
     noteProgress(request.socket);
     // A response has a socket from the time at which all earlier ones were sent.
@@ -47,8 +50,7 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
       return void socket.destroy();
     }
     response.once('socket', () => {
-      // In a later turn, so that other connections are served in between.
-      setImmediate(() => {
+      runSoon(() => {
         waiting.delete(request);
         if (socket.destroyed) return;
         // Removes the short idle timeout that `closeWhenIdle` has set if the earlier request was refused.
@@ -56,6 +58,22 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
         execute(request, response);
       });
     });
+  };
+}
+
+/**
+ * Returns a function that runs work after the present callback. From `TURN_MS` after its first call in a turn, the work
+ * waits for a later turn instead, so that other connections are served in between.
+ */
+function turnLimiter(): (work: () => void) => void {
+  let endsAt: number | undefined;
+  return (work) => {
+    if (endsAt === undefined) {
+      endsAt = performance.now() + TURN_MS;
+      setImmediate(() => (endsAt = undefined));
+    }
+    if (performance.now() < endsAt) process.nextTick(work);
+    else setImmediate(work);
   };
 }
 

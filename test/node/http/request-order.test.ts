@@ -10,6 +10,7 @@ import { closeWhenIdle, createHttpServer } from '../../../src/node/http/server.j
 import { silentLog } from '../../../src/node/log.js';
 import { aClosedNode, aToken } from '../access/credentials.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
+import { TimedLoop } from '../timed-loop.js';
 
 /** A busy machine may take long. */
 const BUSY = { timeout: 100_000 };
@@ -29,6 +30,28 @@ async function pipeline(
   });
   return socket;
 }
+
+it.each([
+  { requestMs: 0, turns: 1 },
+  { requestMs: 1.1, turns: 5 },
+])('30 pipelined requests of $requestMs ms take $turns turns of the event loop', async ({ requestMs, turns }) => {
+  const loop = new TimedLoop(20);
+  const executedIn: number[] = [];
+  const execute = (_: IncomingMessage, response: ServerResponse): void => {
+    executedIn.push(loop.turn);
+    loop.now += requestMs;
+    response.end();
+  };
+  const server = createServer(inOrder(execute, () => undefined));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  atTheEnd(() => {
+    server.closeAllConnections();
+    server.close();
+  });
+  await pipeline(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 30, ['GET / HTTP/1.1']);
+  await vi.waitFor(() => expect(executedIn).toHaveLength(30), BUSY);
+  expect(new Set(executedIn).size).toBe(turns);
+});
 
 it('a request is executed when the earlier ones of its connection are answered', async () => {
   const executed: ServerResponse[] = [];
