@@ -21,7 +21,7 @@ const TIMEOUT_MS = 70_000;
 const COLOURS = { equal: 'green', DIFFERENT: 'red', 'not comparable yet': 'yellow' } as const;
 
 const REPAIR_CONSEQUENCE =
-  'If two replicas hold different values for the same write, the repair has to guess: it keeps the value of the node that wrote it, or the larger number. A correct value can be lost.';
+  'If two replicas hold different values for the same write, the repair has to guess: it keeps the value of the node that wrote it, or the larger number, or the state that has the trace of an old deletion. A correct value can be lost.';
 
 export async function verify({
   at = [DEFAULT_ADDRESS],

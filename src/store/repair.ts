@@ -71,7 +71,8 @@ export function repair(
   if (!knowsMore) {
     const type = replica.type(cell);
     const knowsLess = theirs.covers(mine) && !mine.covers(theirs);
-    if (knowsLess && !options.mayGuess && mayHaveDroppedRest(replica, cell, otherSlots, otherHead)) return;
+    const isUndecided = knowsLess && head !== NO_SLOT && mayHaveDroppedRest(replica, cell, otherSlots, otherHead);
+    if (isUndecided && !options.mayGuess) return;
     const join = new StateJoin(replica, type, otherSlots, options);
     cells.setHead(cell, knowsLess ? join.replace(head, otherHead) : join.join(head, otherHead));
   }

@@ -4,7 +4,8 @@
  * A client may send many requests at once (pipelining), and Node.js reports them in the same turn of the event loop. If
  * all were executed in that turn, 64 kB of requests could occupy the node for seconds, and fill its memory with
  * answers. Even parsing them all would delay other clients, so the parser stops at the first request beyond the limit.
- * One request per turn would be too few for a node with long turns, so waiting requests continue for `TURN_MS` in each.
+ * One request per turn would be too few for a node with long turns, so the waiting requests of all connections together
+ * continue for about `TURN_MS` in each.
  *
  * Invariant: a request is executed only when its response is the next one that the connection sends. For other
  * responses, Node.js does not emit `close` when the connection ends, and the code that cleans up after requests relies

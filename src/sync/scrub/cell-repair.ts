@@ -67,7 +67,8 @@ function isTooLarge(replica: Replica, cell: number): boolean {
 /**
  * Joins a peer's state of a cell into the local one. Returns whether anything changed. Errors: MALFORMED_MESSAGE.
  * @param mayGuess whether to repair also one write with two contents, such as `us:5` with the values 3 and 7. Two
- *   replicas cannot tell which is damaged. The guess prefers the replica that made the write, or else the larger value
+ *   replicas cannot tell which is damaged. The guess prefers the replica that made the write, or else the larger value.
+ *   It also decides if only one side has the trace of an old removal (store/repair.ts, rule 2)
  */
 export function mergeForRepair(
   replica: Replica,
