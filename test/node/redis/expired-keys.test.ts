@@ -66,14 +66,15 @@ it.each([2, 1000])('a write of the SDK that creates no key leaves the %i fields 
 it('a copy that is refused, or a RESTORE that creates no key, leaves the fields of an expired one', async () => {
   const { url, store, writers } = await withHiddenMap(2);
   const client = await RawClient.open(url);
-  store.log('k', { cap: 5 }).append(1);
+  // The scale of a counter outlives its deletion.
+  store.counter('k', { scale: 2 }).increment(1);
   store.delete('k');
-  store.log('log', { cap: 6 }).append(1);
+  store.counter('price', { scale: 3 }).increment(1);
   await client.call('SET', 'text', 'a');
   const restore = "return redis.call('RESTORE', 'k', 1, redis.call('DUMP', 'text'), 'ABSTTL')";
   const requests = {
-    'refused COPY': () => client.call('COPY', 'log', 'k'),
-    'refused RENAME': () => client.call('RENAME', 'log', 'k'),
+    'refused COPY': () => client.call('COPY', 'price', 'k'),
+    'refused RENAME': () => client.call('RENAME', 'price', 'k'),
     'RESTORE of an expired key': async () => expect.soft(await client.call('EVAL', restore, '0')).toBe('OK'),
     COPY: () => client.call('COPY', 'text', 'k'),
   };
