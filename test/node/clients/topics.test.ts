@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
 import { joinBytes } from '../../../src/base/byte-array.js';
 import { MerganserError } from '../../../src/base/error.js';
@@ -17,6 +17,12 @@ import { Engine } from '../../../src/store/engine.js';
 import { ManualTimers } from '../manual-timers.js';
 
 const HOUR_MS = 3_600_000;
+
+// A topic holds back changes after a slow read, so a busy machine would otherwise change the results.
+beforeEach(() => {
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
+  return () => clock.mockRestore();
+});
 
 /** Records the values sent to a subscriber of a window while time passes. */
 class Board {
@@ -202,7 +208,7 @@ it('a live query for which others leave no room begins when they end, and plain 
 
 it('a large value that changes constantly is read at most half of the time', () => {
   let now = 0;
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
+  vi.spyOn(performance, 'now').mockImplementation(() => now);
   const timers = new ManualTimers();
   const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
   const topics = new Topics({ store, internalErrors: new InternalErrors(silentLog), timers });
@@ -220,7 +226,6 @@ it('a large value that changes constantly is read at most half of the time', () 
   expect(changed).not.toHaveBeenCalled();
   timers.pass(1);
   expect(changed).toHaveBeenCalledOnce();
-  clock.mockRestore();
 });
 
 it('a new subscriber is charged for its share of a live query, not for all of it', () => {
