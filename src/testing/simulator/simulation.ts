@@ -18,7 +18,7 @@ import type { Break } from './break.js';
 import { CheckFailed } from './check-failed.js';
 import { Checks } from './checks.js';
 import { type Release, releaseFor } from './release.js';
-import { Transfers } from './transfers.js';
+import { isHealthyMesh, Transfers } from './transfers.js';
 import {
   beginLeaving,
   evict,
@@ -60,6 +60,11 @@ const HEALING_STEPS = 4000;
 const HEALING_STEP_MS = 10;
 /** The shortest time without messages after which the world counts as silent. */
 const QUIET_MS = 600;
+/**
+ * The nodes of a healthy mesh link for this many steps before they write. If two nodes dial each other, the second link
+ * can replace the first. That loses frames like a fault, and P9 measures transfers without faults.
+ */
+const LINKING_STEPS = 30;
 /** Distance between the incarnations of consecutive processes. A process can take a later one in between. */
 const INCARNATION_STEP = 100;
 
@@ -90,6 +95,7 @@ export class Simulation implements World {
   readonly #restartsAt: number[] = [];
   #lastIncarnation = 0;
   /** Whether the world is healing, so that no new faults occur. */
+  #mayWrite = false;
   #isHealing = false;
   /** Number of steps since the last message other than a heartbeat or a comparison. */
   #quietSteps = 0;
@@ -113,7 +119,10 @@ export class Simulation implements World {
 
   /** Runs the world to its end. Throws CheckFailed. */
   run(): void {
+    for (let i = 0; i < LINKING_STEPS && isHealthyMesh(this.plan); i++) this.#step();
+    this.#mayWrite = true;
     for (let i = 0; i < this.plan.steps; i++) this.#step();
+    this.#mayWrite = false;
     this.#heal();
     // A node needs up to twice `lateAfterMs` to notice that a peer lacks a change.
     const quietMs = Math.max(QUIET_MS, 2.25 * this.plan.times.lateAfterMs);
@@ -278,7 +287,7 @@ export class Simulation implements World {
       this.#handleOutputs(process);
       return this.#stopProcess(process);
     }
-    if (!this.#isHealing && random.chance(plan.writePercent) && process.takesWrites(random)) this.#write(process);
+    if (this.#mayWrite && random.chance(plan.writePercent) && process.takesWrites(random)) this.#write(process);
     if (this.#isHealing || random.chance(70)) this.#tick(process);
   }
 

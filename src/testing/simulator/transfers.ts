@@ -16,6 +16,11 @@ const MAX_RATIO = 1.1;
 const MIN_CHANGES = 200;
 const MIN_NODES = 4;
 
+/** Whether P9 applies to a world: a mesh of regions without faults. */
+export function isHealthyMesh({ faults, isMesh, nodes, regions }: Plan): boolean {
+  return faults.size === 0 && isMesh && new Set(regions).size === nodes && nodes >= MIN_NODES;
+}
+
 export class Transfers {
   /** Transferred changes that the receiver lacked. */
   #needed = 0;
@@ -36,9 +41,8 @@ export class Transfers {
   }
 
   /** P9, for a fault-free mesh of regions. Adds to `statistics`. */
-  check({ faults, isMesh, nodes, regions }: Plan, statistics: Statistics): string | undefined {
-    const hasOneNodePerRegion = new Set(regions).size === nodes;
-    if (faults.size > 0 || !isMesh || !hasOneNodePerRegion || nodes < MIN_NODES) return undefined;
+  check(plan: Plan, statistics: Statistics): string | undefined {
+    if (!isHealthyMesh(plan)) return undefined;
     statistics.transferred = this.#transferred;
     statistics.needed = this.#needed;
     const times = this.#transferred / this.#needed;
