@@ -37,6 +37,11 @@ const INSPECTED_PER_MS = 1000;
 
 /** A pause because this node had no memory for a frame. The next pause is twice as long if memory is still short. */
 interface Postponement {
+  /**
+   * Whether freed memory has ended the pause early. The next pause is then not longer: collections of garbage would
+   * otherwise double it to a minute within seconds, and the peer's deletions would wait that long.
+   */
+  wasCutShort: boolean;
   /** Frames of this epoch and earlier ones are refused. */
   epoch: number;
   /** The end of the pause, and its length. */
@@ -115,8 +120,9 @@ export class ReceiveStream implements DecoderState {
     this.discard();
     if (this.joinRunningPause(epoch, now)) return;
     const previous = this.postponed;
-    const waitMs = previous === undefined ? firstMs : Math.min(LONGEST_WAIT * firstMs, 2 * previous.waitMs);
-    this.postponed = { epoch: Math.max(epoch, this.epoch), until: now + waitMs, waitMs, share };
+    const growth = previous?.wasCutShort === true ? 1 : 2;
+    const waitMs = previous === undefined ? firstMs : Math.min(LONGEST_WAIT * firstMs, growth * previous.waitMs);
+    this.postponed = { epoch: Math.max(epoch, this.epoch), until: now + waitMs, waitMs, share, wasCutShort: false };
   }
 
   /** If a pause is running, lets the NACK at its end refuse this epoch too. Returns whether a pause is running. */

@@ -313,7 +313,10 @@ export class Receiver {
     const { postponed } = stream;
     if (postponed === undefined) return;
     const wasMemoryFreed = this.#options.memory.share < postponed.share - FREED_FRACTION;
-    if (wasMemoryFreed) postponed.until = now;
+    if (wasMemoryFreed && now < postponed.until) {
+      postponed.until = now;
+      postponed.wasCutShort = true;
+    }
     if (now < postponed.until) return;
     // This NACK was delayed by the pause. It makes the peer send the frames again.
     if (stream.isRefused) this.#refuse(link, stream, postponed.epoch, now);

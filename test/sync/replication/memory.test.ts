@@ -73,6 +73,20 @@ it('requests postponed frames less and less often', () => {
   expect(b.closed).toEqual([]);
 });
 
+it('does not wait longer for deletions because garbage collections have made it try early', () => {
+  const { lab, a, b, memory } = pairWith();
+  Object.assign(memory, { room: 1000, share: 0.99 });
+  a.store.register('large').set(text);
+  for (let i = 0; i < 6; i++) {
+    lab.run(1500);
+    memory.share -= 0.15;
+  }
+  lab.run(1500);
+  a.store.delete('large');
+  lab.run(5000);
+  expect(b.replicator.peers(lab.now)).toMatchObject([{ postponed: false }]);
+});
+
 it('reports a shortage of memory and its end to its peers at once', () => {
   const { lab, a, memory } = pairWith();
   expect(a.replicator.fullMember).toBeUndefined();
