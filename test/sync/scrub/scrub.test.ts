@@ -309,18 +309,24 @@ describe('a repair between a node that has dropped a ghost and one that has not'
     expect(a.replicator.peers(lab.now)[0]?.agreement.state).toBe('DIFFERENT');
   });
 
-  it('brings back no removed value that the other node has revived, and removes it when it may guess', () => {
+  /** `a` has removed an element and keeps its ghost. `b` has lost the removal, and shows the element again. */
+  function withLostRemoval(): Omit<World, 'bad'> {
     const { lab, a, b } = scrubbing();
-    // The ghost of `k` stays, but the ghost floor covers its removal.
     for (const { store } of [a, b]) vi.spyOn(store.replica.ghosts, 'collect').mockReturnValue(0);
     b.store.set('k').add('x');
     lab.run(100);
     a.store.set('k').delete('x');
     lab.run(100);
-    for (const { store } of [a, b]) store.replica.ghostFloor.join(store.replica.vv);
     const bad = new Corruption(b.store);
     bad.dropSlot(bad.cell('set', 'k', 'x'), 'a');
     bad.setValue(bad.cell('set', 'k', 'x'), 'b', 1);
+    return { lab, a, b };
+  }
+
+  it('brings back no removed value that the other node has revived, and removes it when it may guess', () => {
+    const { lab, a, b } = withLostRemoval();
+    // The ghost of `k` stays, but the ghost floor covers its removal.
+    for (const { store } of [a, b]) store.replica.ghostFloor.join(store.replica.vv);
     lab.run(15_000);
     expect(a.store.set('k').has('x')).toBe(false);
     expect(compare(lab, a, true).differing).toBe(1);
@@ -328,15 +334,7 @@ describe('a repair between a node that has dropped a ghost and one that has not'
   });
 
   it('repeats a removal that a node has lost, if that node cannot have dropped its ghost', () => {
-    const { lab, a, b } = scrubbing();
-    for (const { store } of [a, b]) vi.spyOn(store.replica.ghosts, 'collect').mockReturnValue(0);
-    b.store.set('k').add('x');
-    lab.run(100);
-    a.store.set('k').delete('x');
-    lab.run(100);
-    const bad = new Corruption(b.store);
-    bad.dropSlot(bad.cell('set', 'k', 'x'), 'a');
-    bad.setValue(bad.cell('set', 'k', 'x'), 'b', 1);
+    const { lab, a, b } = withLostRemoval();
     lab.run(15_000);
     expect([a, b].map(({ store }) => store.set('k').has('x'))).toEqual([false, false]);
   });
