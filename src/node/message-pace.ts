@@ -1,9 +1,9 @@
 /**
  * Decides how many messages of a WebSocket are processed in one turn of the event loop, for peers and for editors.
  *
- * All of them would delay the clients: one read can return a dozen compressed parts of a large frame, with milliseconds
- * of work each. One per turn is too few: a peer sends up to a thousand frames per second, but a node whose clients take
- * 5 ms in each turn has only 200 turns, and would stay seconds behind.
+ * Processing all received messages at once would delay the clients: one read can return a dozen compressed parts of a
+ * large frame, with milliseconds of work each. One message per turn is too few: a peer sends up to a thousand frames
+ * per second, but a node whose clients take 5 ms in each turn has only 200 turns, and would stay seconds behind.
  *
  * So each socket gets one message per turn, and further ones until its share of the time is used up. Usually that is
  * USUAL_MS. If sockets have used up their shares, they divide as much time in the next turn as all other work took.
@@ -47,6 +47,7 @@ export class MessagePace {
         setImmediate(() => this.#endTurn());
       }
       const usedBefore = this.#usedMs.get(receiver) ?? 0;
+      // Set before `receive`, which can throw: an empty map would schedule `#endTurn` a second time.
       this.#usedMs.set(receiver, usedBefore);
       receive(data);
       const ms = Math.max(performance.now() - start, MIN_MESSAGE_MS);
@@ -55,7 +56,7 @@ export class MessagePace {
       const hasTimeLeft = usedBefore + ms < this.#shareMs && this.#totalMs < MAX_MS;
       receiver._allowSynchronousEvents = hasTimeLeft && !socket.isPaused;
     });
-    // Their time is not measured either, so a flood of them gets one per turn.
+    // The time for pings and pongs is not measured, so each of them ends the socket's share of this turn.
     for (const event of ['ping', 'pong']) socket.on(event, () => (receiver._allowSynchronousEvents = false));
   }
 

@@ -194,7 +194,7 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
 /** The keys of the requests that have lacked room in a transaction, or were not executed because of those. */
 class UnservedKeys {
   readonly #context: Context;
-  /** For each key, whether it may still get an expiry. Undefined while there are none. */
+  /** For each key, whether it may still get an expiry. Undefined until a request has lacked room. */
   #keys: Map<string, boolean> | undefined;
   #includesAll = false;
 
