@@ -11,7 +11,7 @@
  *
  * Invariant: a cell is not dropped while an open snapshot, or an unfinished frame from or to a peer, refers to
  * it by its number, or while it has watchers.
- * Cost: one number per ghost; `collect` examines each ghost once per round.
+ * Cost: one number per ghost.
  */
 import { hasDotsBeyond, joinDotsInto } from '../crdt/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
@@ -44,24 +44,27 @@ interface ReplicaParts {
 
 export class Ghosts {
   readonly #replica: ReplicaParts;
-  /** Ghosts that the current round has not examined yet. */
-  #unexamined: number[] = [];
-  /** Ghosts that the current round has examined and kept. */
-  #kept: number[] = [];
+  /**
+   * The ghosts form a queue: `#front` from the index `#next` on, then `#back`. New ghosts come last, because members
+   * have not acknowledged them yet. Under constant deletions, they would otherwise keep all older ones from their turn.
+   */
+  #front: number[] = [];
+  #next = 0;
+  #back: number[] = [];
 
   constructor(replica: ReplicaParts) {
     this.#replica = replica;
   }
 
   get count(): number {
-    return this.#unexamined.length + this.#kept.length;
+    return this.#front.length - this.#next + this.#back.length;
   }
 
   /** Lists the cell if it has become a ghost. Its GHOST flag must not be set. */
   addIfGhost(cell: number): void {
     if (!this.#isUnwatchedGhost(cell)) return;
     this.#replica.cells.setFlag(cell, GHOST, true);
-    this.#unexamined.push(cell);
+    this.#back.push(cell);
   }
 
   /**
@@ -78,20 +81,23 @@ export class Ghosts {
     const { cells, overlay } = this.#replica;
     const dropped = new Set<number>();
     for (let left = Math.min(limit, this.count); left > 0; left--) {
-      // Begins the next round.
-      if (this.#unexamined.length === 0) [this.#unexamined, this.#kept] = [this.#kept, this.#unexamined];
-      const cell = this.#unexamined.pop();
-      if (cell === undefined) break;
+      const cell = this.#dequeue();
       overlay?.resolve(cell);
       const acknowledged = this.#replica.type(cell).cumulative === true ? stable : seen;
       if (!this.#isUnwatchedGhost(cell)) cells.setFlag(cell, GHOST, false);
       else if (!this.#isReferenced(cell) && this.#isCovered(cell, acknowledged)) dropped.add(cell);
-      else this.#kept.push(cell);
+      else this.#back.push(cell);
     }
     if (dropped.size > 0) this.#drop(dropped);
-    // `pop` does not shrink the memory of an array.
-    if (this.count === 0) [this.#unexamined, this.#kept] = [[], []];
     return dropped.size;
+  }
+
+  /** The queue must not be empty. */
+  #dequeue(): number {
+    if (this.#front.length === 0) [this.#front, this.#back] = [this.#back, []];
+    const cell = this.#front[this.#next++] as number;
+    if (this.#next === this.#front.length) [this.#front, this.#next] = [[], 0];
+    return cell;
   }
 
   #isUnwatchedGhost(cell: number): boolean {

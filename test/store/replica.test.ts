@@ -51,6 +51,19 @@ describe('a replica', () => {
     expect([replica.ghostFloor.dots, db.size, db.type('s')]).toEqual([[4], 0, undefined]);
   });
 
+  it('forgets acknowledged removals although newer ones keep coming', () => {
+    const db = store();
+    const { replica } = db;
+    const remove = (key: string): void => {
+      db.register(key).set(1);
+      db.delete(key);
+    };
+    remove('old');
+    const acknowledged = replica.vv.clone();
+    remove('new');
+    expect(replica.ghosts.collect(acknowledged, NOTHING, 1)).toBe(1);
+  });
+
   it('forgets a counter only when no node can remain that has not seen its reset', () => {
     const db = store();
     const { replica } = db;

@@ -155,7 +155,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
         scrubMs: Infinity,
       },
     },
-    from: 538,
+    from: 63,
     introduce: ({ store: { replica } }) => {
       replica.isInTransfer = () => false;
     },
