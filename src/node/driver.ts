@@ -16,6 +16,7 @@
  *   no step for IDLE_MS        `step`, for heartbeats and timeouts
  *   work too large for a step  `#continueLargeWork`: does a few milliseconds of it in each turn. Example: merging a
  *                              frame of a million keys
+ *   writers outrun the cleanup `#cleanUp`, for as long as cleanup-pace.ts allows
  *
  * Invariants: a step never interrupts other code, so everything written in one turn (one callback of the event loop)
  * leaves together. Only the driver passes messages and the time to the replicator, and it carries out the outputs after
@@ -29,6 +30,7 @@ import type { Output } from '../sync/events.js';
 import type { Member } from '../sync/membership/member.js';
 import type { Membership } from '../sync/membership/membership.js';
 import type { Replicator } from '../sync/replicator.js';
+import { CleanupPace } from './cleanup-pace.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from './storage/journal.js';
 import type { MemberFile } from './storage/member-file.js';
@@ -87,10 +89,17 @@ export class Driver implements TransportEvents {
   #pauseMs = 0;
   /** The member that the next step asks for a confirmation (`hurry`). */
   #confirmer: Member | undefined;
+  /** Covers the removals that watchers have received. */
+  #notified = NO_REMOVALS;
+  readonly #cleanupPace: CleanupPace;
   #isStopped = false;
 
   constructor(options: DriverOptions) {
     this.#options = options;
+    this.#cleanupPace = new CleanupPace({
+      hasBacklog: () => options.store.hasExpiryBacklog || options.replicator.hasGhostBacklog,
+      runPortion: () => this.#cleanUp(),
+    });
   }
 
   start(): void {
@@ -108,6 +117,7 @@ export class Driver implements TransportEvents {
     clearImmediate(this.#nextNotification);
     clearImmediate(this.#nextLargeWork);
     clearInterval(this.#idleTimer);
+    this.#cleanupPace.stop();
   }
 
   /**
@@ -129,6 +139,7 @@ export class Driver implements TransportEvents {
     const tookMs = performance.now() - this.#steppedAt;
     this.#pauseMs = Math.min(flushMs, Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * tookMs));
     this.#notify();
+    this.#cleanupPace.noteStep(this.#steppedAt);
     // A comparison of replicas continues in the next turn of the event loop if a caller waits, or if it is behind.
     if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
   }
@@ -279,16 +290,27 @@ export class Driver implements TransportEvents {
     clearImmediate(this.#nextNotification);
     this.#nextNotification = undefined;
     // A watcher can remove elements. Their ghosts must stay until the next notification has reported that.
-    const droppable = this.#options.store.replica.vv.clone();
+    const notified = this.#options.store.replica.vv.clone();
     try {
       this.#options.store.notifyWatchers();
     } finally {
       // Also if a watcher of the embedding application throws: the application gets the error, and the step continues.
       this.#options.finishStep();
-      const { journal, isBackingUp } = this.#options;
-      if (journal !== undefined) droppable.meet(journal.encodedRemovals);
-      this.#options.replicator.collectGhosts(this.now(), isBackingUp() ? NO_REMOVALS : droppable);
+      this.#notified = notified;
+      this.#dropGhosts();
     }
+  }
+
+  #dropGhosts(): void {
+    const { journal, isBackingUp, replicator } = this.#options;
+    if (journal !== undefined) this.#notified.meet(journal.encodedRemovals);
+    replicator.collectGhosts(this.now(), isBackingUp() ? NO_REMOVALS : this.#notified);
+  }
+
+  /** Removes a portion of the expired keys and of the tombstones, outside a step. */
+  #cleanUp(): void {
+    this.#runReportingErrors(() => this.#options.store.removeExpiredKeys(this.now()));
+    this.#dropGhosts();
   }
 
   #runReportingErrors(work: () => void): void {

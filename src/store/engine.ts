@@ -508,10 +508,20 @@ export class Engine extends Store {
   readonly #backgroundTasks: readonly ((now: number) => void)[] = [
     (now) => this.rights.run(now),
     (now) => this.#presences.run(now),
-    (now) => this.#expiry.removeDueKeys(now),
+    (now) => this.removeExpiredKeys(now),
     (now) => catalogOf(this.#access).homes.run(now),
     () => this.updateIndexes(),
   ];
+
+  /** Removes a portion of the expired keys. @param now as for `runBackgroundWork` */
+  removeExpiredKeys(now: number): void {
+    this.#expiry.removeDueKeys(now);
+  }
+
+  /** Whether the last portion has left expired keys that can probably be removed now. */
+  get hasExpiryBacklog(): boolean {
+    return this.#expiry.hasBacklog;
+  }
 
   /** Runs one attempt of a caller that repeats `work`, so that its calls of `take` may wait for other nodes. */
   asWaiter<T>(waiter: Waiter, work: () => T): T {

@@ -217,6 +217,11 @@ export class Replicator {
     this.#ghostCollection.collect(now, journaled);
   }
 
+  /** Whether `collectGhosts` has left tombstones that it can probably drop now. */
+  get hasGhostBacklog(): boolean {
+    return this.#ghostCollection.hasBacklog;
+  }
+
   /** Sends the last changes and closes all links, because this node stops. */
   stop(now: number): void {
     const { replica } = this.#store;

@@ -2,12 +2,13 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { MerganserError } from '../../src/base/error.js';
 import { Driver } from '../../src/node/driver.js';
-import type { Engine } from '../../src/store/engine.js';
 import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
 import { Replicator } from '../../src/sync/replicator.js';
 import { Random } from '../../src/testing/random.js';
 import { store } from '../store/a-store.js';
 import { testIdentity } from '../../src/testing/identity.js';
+import { Engine } from '../../src/store/engine.js';
+import { TimedLoop } from './timed-loop.js';
 
 const KEYS = 20_000;
 const drivers: Driver[] = [];
@@ -107,6 +108,23 @@ describe('a driver', () => {
       driver.step();
     }
     expect(db.replica.ghosts.count).toBeLessThan(5000);
+  });
+
+  it.each([
+    ['deletes', undefined],
+    ['lets expire', { ttl: 1 }],
+  ])('keeps up with an application that %s more keys in each turn than a step removes', async (_, options) => {
+    const [turns, perTurn, turnMs] = [20, 5000, 500];
+    const loop = new TimedLoop(turnMs);
+    const db = new Engine({ node: 'a', incarnation: 1, clock: () => 1_700_000_000_000 + loop.now });
+    driverOf(db);
+    for (let i = 0; i < turns * perTurn; i++) {
+      db.register(`k${i}`).set(i, options);
+      if (options === undefined) db.delete(`k${i}`);
+      if (i % perTurn === 0) await new Promise(setImmediate);
+    }
+    const { expiryIndex, ghosts } = db.replica;
+    expect(expiryIndex.count + ghosts.count).toBeLessThanOrEqual((turns / 2) * perTurn);
   });
 
   it('reports an error of the background work, and completes the step', () => {

@@ -41,6 +41,17 @@ describe('keys that cannot be removed yet', () => {
     expect(calls).toBeLessThan(100);
   });
 
+  it('are no backlog, for which the node would slow down its application', () => {
+    const { db, pass } = timed();
+    const horizon = vi.spyOn(db.replica.cluster, 'horizon').mockReturnValue(undefined);
+    for (let i = 0; i < 5000; i++) db.register(`k${i}`).set(i, { ttl: 10 });
+    pass(200);
+    expect(db.hasExpiryBacklog).toBe(false);
+    horizon.mockRestore();
+    pass(100);
+    expect(db.hasExpiryBacklog).toBe(true);
+  });
+
   it('are hidden in time while a large key is being removed', () => {
     const { db, pass } = timed();
     for (let i = 0; i < 10_000; i++) db.set('large').add(`${i}`);
@@ -287,6 +298,21 @@ describe('an expiry', () => {
     db.set('s').add('new');
     pass(1000);
     expect([db.set('s').values(), db.ttl('s')]).toEqual([['new'], Infinity]);
+  });
+
+  it('of many sets removes a bounded number of elements per step', () => {
+    const { db, pass } = timed();
+    for (let key = 0; key < 20; key++) {
+      for (let i = 0; i < 500; i++) db.set(`s${key}`).add(`${i}`);
+      db.expire(`s${key}`, 50);
+    }
+    const removed = Array.from({ length: 20 }, () => {
+      const before = db.replica.ghosts.count;
+      pass(100);
+      return db.replica.ghosts.count - before;
+    });
+    expect(Math.max(...removed)).toBeLessThan(2000);
+    expect(db.replica.ghosts.count).toBeGreaterThanOrEqual(10_000);
   });
 
   it('of a million keys takes a few dozen bytes per key, and their removal a bounded number of keys per step', () => {

@@ -30,7 +30,7 @@
  * A key that was made permanent keeps its expiry cell, with the time NEVER. If the key then loses its last element, the
  * background work removes that cell too. No write can do so: two regions may each remove one of the last two elements.
  *
- * Cost: about a microsecond per key, and one dot; at most a few milliseconds per step.
+ * Cost: about a microsecond per register and some for each cell of another key; a few milliseconds per step.
  */
 import { MerganserError } from '../../base/error.js';
 import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
@@ -46,8 +46,10 @@ import { ContainerHandle } from '../handles/container.js';
 import { removeExpiry } from './key-expiry.js';
 import type { Replica } from '../replica.js';
 
-/** Maximum number of keys, or of elements of one large key, per call. */
-const KEYS_PER_CALL = 1000;
+/** A call ends after so many keys or removed cells. The removal of a large key may take as many again. */
+const CELLS_PER_CALL = 1000;
+/** Due keys are a backlog only if a key was removed within this time. Otherwise they wait for other members. */
+const PROGRESS_MS = 1000;
 /** A write removes expired keys with up to this many cells itself, in one step. */
 const CELLS_AT_ONCE = 500;
 /**
@@ -65,6 +67,8 @@ const OTHERS_AFTER_MS = 10_000;
 const UNREACHABLE_AFTER_MS = 5000;
 
 export class ExpiryCleanup {
+  /** Whether the last call of `removeDueKeys` has left keys that can probably be removed now. */
+  hasBacklog = false;
   readonly #replica: Replica;
   readonly #access: Access;
   /** The monotonic time of the current call of `removeDueKeys`. */
@@ -74,6 +78,8 @@ export class ExpiryCleanup {
    * counts from it.
    */
   #lastUnreachableAt = Number.NEGATIVE_INFINITY;
+  /** When the background work last removed something. */
+  #removedAt = Number.NEGATIVE_INFINITY;
   /** The removal that is in progress. A large container takes several calls of `removeDueKeys`. */
   #removal: { readonly key: string; readonly steps: Steps<void> } | undefined;
 
@@ -90,16 +96,27 @@ export class ExpiryCleanup {
   /** Runs one step of the background work. @param now milliseconds of a monotonic clock */
   removeDueKeys(now: number): void {
     this.#now = now;
-    const { changes, expiryIndex, cluster, overlay } = this.#replica;
+    this.hasBacklog = false;
+    const { changes, expiryIndex, overlay } = this.#replica;
     expiryIndex.updateClock(now);
     // The removals wait until large frames are merged. Readers see no expired key meanwhile, as they check the time.
     if (overlay !== undefined) return;
     if (this.#removal !== undefined) this.#continueInBackground();
+    const hasMoreKeys = this.#examineDueKeys();
+    if (hasMoreKeys) changes.requestStep();
+    this.hasBacklog = (hasMoreKeys || this.#removal !== undefined) && now - this.#removedAt < PROGRESS_MS;
+  }
+
+  /** Hides and removes a portion of the keys that are due. Returns whether more may be due. */
+  #examineDueKeys(): boolean {
+    const { expiryIndex, cluster, self, vv } = this.#replica;
     /** Computed once, and only if a key is due, because the computation visits all members. */
     let horizons: { readonly ofAll: Horizon | undefined; readonly ofLinked: Horizon | undefined } | undefined;
-    for (let left = KEYS_PER_CALL; left > 0; left--) {
+    // The removal of each cell takes a dot.
+    const lastDot = vv.get(self) + CELLS_PER_CALL;
+    for (let left = CELLS_PER_CALL; left > 0 && vv.get(self) < lastDot; left--) {
       const expiryCell = expiryIndex.takeDue();
-      if (expiryCell === NO_CELL) return;
+      if (expiryCell === NO_CELL) return false;
       if (!this.#hideKeyIfDue(expiryCell)) {
         this.#removeIfKeyIsGone(expiryCell);
         continue;
@@ -109,8 +126,7 @@ export class ExpiryCleanup {
       if (this.#removal !== undefined) expiryIndex.retryAfter(expiryCell, FIRST_RETRY_MS);
       else this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll);
     }
-    // More keys may be due.
-    changes.requestStep();
+    return true;
   }
 
   /** Whether an expiry cell is the key itself. */
@@ -153,6 +169,7 @@ export class ExpiryCleanup {
     const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs);
     const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), MAX_RETRY_MS);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
+    this.#removedAt = this.#now;
     if (this.#isRegister(expiryCell)) {
       const { self } = this.#replica;
       return this.#access.mutate(expiryCell, (head, dot) => registers.clear(slots, head, self, dot));
@@ -181,8 +198,9 @@ export class ExpiryCleanup {
 
   #continueInBackground(): void {
     const { key, steps } = this.#removal as { key: string; steps: Steps<void> };
+    this.#removedAt = this.#now;
     this.#withExpiredVisible(() => {
-      for (let left = KEYS_PER_CALL / ITEMS_PER_STEP; left > 0; left--) {
+      for (let left = CELLS_PER_CALL / ITEMS_PER_STEP; left > 0; left--) {
         if (this.#runOneStep(key, steps)) continue;
         this.#removal = undefined;
         return;

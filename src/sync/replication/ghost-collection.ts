@@ -28,6 +28,8 @@ export interface GhostCollectionOptions {
 }
 
 export class GhostCollection {
+  /** Whether ghosts wait for their inspection, and some were dropped within the last heartbeat. */
+  hasBacklog = false;
   readonly #replica: Replica;
   readonly #membership: Membership;
   readonly #options: GhostCollectionOptions;
@@ -37,6 +39,8 @@ export class GhostCollection {
   #leftToInspect = 0;
   /** Number of ghosts after the last call. */
   #previousCount = 0;
+  /** When a ghost was last dropped. */
+  #droppedAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica, membership: Membership, options: GhostCollectionOptions) {
     this.#replica = replica;
@@ -49,14 +53,20 @@ export class GhostCollection {
     const { ghosts } = this.#replica;
     this.#inspect(now, journaled, Math.max(0, ghosts.count - this.#previousCount));
     this.#previousCount = ghosts.count;
+    this.hasBacklog = this.#hasInspectionsDue(now) && now - this.#droppedAt < this.#options.heartbeatMs;
+  }
+
+  #hasInspectionsDue(now: number): boolean {
+    if (this.#leftToInspect > 0) return true;
+    return this.#replica.ghosts.count > 0 && now - this.#roundStartedAt >= this.#options.heartbeatMs;
   }
 
   /** @param newCount the number of ghosts that were added since the last call */
   #inspect(now: number, journaled: VersionVector, newCount: number): void {
     const replica = this.#replica;
-    const { heartbeatMs, maxGhosts, memory } = this.#options;
+    const { maxGhosts, memory } = this.#options;
+    if (!this.#hasInspectionsDue(now)) return;
     if (this.#leftToInspect <= 0) {
-      if (replica.ghosts.count === 0 || now - this.#roundStartedAt < heartbeatMs) return;
       this.#roundStartedAt = now;
       this.#leftToInspect = replica.ghosts.count;
     }
@@ -83,6 +93,7 @@ export class GhostCollection {
       this.#leftToInspect -= PORTION;
       if (droppedCount > 2 * newCount) break;
     }
+    if (droppedCount > 0) this.#droppedAt = now;
     // A node without writes has ten steps a second. At that rate, ten million deleted keys would hold their memory for
     // an hour.
     if (droppedCount > 0 && this.#leftToInspect > 0) replica.changes.requestStep();
