@@ -37,6 +37,8 @@ export function cpuMs(pid: number): number {
 
 /** Returns the CPU time of this process without its helpers, which collect garbage and compile beside it. */
 export function mainThreadMs(): number {
+  // Linux updates the time of a running thread only at each tick of its scheduler, often every 4 ms, and in this call.
+  process.cpuUsage();
   return threadMs(process.pid, process.pid);
 }
 
