@@ -62,10 +62,10 @@ const COLLECTION_PREFIX_WORD = 0x6c6f6300;
 /** Cells that are scanned in a step; a millisecond or two if all of them belong to documents. */
 const CELLS_PER_STEP = 1024;
 /**
- * A scan in the background begins with shorter steps, because its code is ten times slower until V8 has compiled it.
- * They grow by a share of the cells that were scanned.
+ * A scan in the background begins with shorter steps, because the code for a new index is ten times slower until V8 has
+ * compiled it. That includes the changes. The steps grow by a share of the cells that were scanned.
  */
-const FIRST_CELLS_PER_STEP = 128;
+const FIRST_CELLS_PER_STEP = 64;
 const STEP_GROWTH = 1 / 32;
 /** A query completes the indexes itself if at most this many cells are left to scan. */
 const CELLS_PER_QUERY = 32 * CELLS_PER_STEP;
@@ -417,16 +417,17 @@ export class Catalog {
   }
 
   /** Does a part of the work that is left. Must be called in each step. */
-  run(maxChangedCells: number = CELLS_PER_STEP): void {
+  run(maxChangedCells?: number): void {
     const { replica } = this.#access;
     if (replica.overlay !== undefined || (this.#collections.isEmpty && this.#changedPolicies.size === 0)) return;
     this.#readPolicies();
     // Each kind of work gets its part, so that none of them holds up the others.
     this.#continueArrays();
-    const hasMoreChanges = this.#examineChanges(maxChangedCells);
+    const maxCells = Math.min(CELLS_PER_STEP, FIRST_CELLS_PER_STEP + Math.floor(this.#nextCell * STEP_GROWTH));
+    const hasMoreChanges = this.#examineChanges(maxChangedCells ?? maxCells);
     const hasRecovered = this.#memoryGuards.some(({ wasFull }) => wasFull) && !replica.isMemoryFull();
     if (hasMoreChanges || hasRecovered) this.#relieveMemory();
-    this.#scanCells(Math.min(CELLS_PER_STEP, FIRST_CELLS_PER_STEP + Math.floor(this.#nextCell * STEP_GROWTH)));
+    this.#scanCells(maxCells);
     if (hasMoreChanges || this.#nextCell !== NO_SCAN || this.isIndexingArrays) replica.changes.requestStep();
   }
 

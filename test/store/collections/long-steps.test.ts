@@ -146,6 +146,16 @@ describe('new indexes in a small node', () => {
     puts.mockRestore();
     expect(collection.explain({ [indexes[0] as string]: 1 }).index).toEqual([indexes[0]]);
   });
+
+  it('begin with a short step, also if many documents have just changed', () => {
+    const db = store();
+    const collection = db.collection('c', { indexes: ['a'] });
+    for (let i = 0; i < 500; i++) collection.set(`${i}`, { a: i, b: i });
+    collection.configure({ indexes: ['b'] });
+    const puts = vi.spyOn(ValueIndex.prototype, 'put');
+    db.updateIndexes();
+    expect(puts.mock.calls.length).toBeLessThan(100);
+  });
 });
 
 describe('unique values', () => {
