@@ -105,6 +105,11 @@ const KEY = 8;
 /** Key words that fit into a record. For longer keys the last of them, TAIL, has the address of the tail. */
 const INLINE = RECORD_WORDS - KEY;
 const TAIL = KEY + INLINE - 1;
+/**
+ * For each length of a short name, room for its characters. A string is made from such an array in less than half the
+ * time that the decoder of UTF-8 takes.
+ */
+const CHARACTER_CODES: readonly number[][] = Array.from({ length: 48 }, (_, length) => Array.from({ length }, () => 0));
 /** Records are allocated in segments of SEGMENT_CELLS. The first segment begins with FIRST_CELLS, and grows. */
 const SEGMENT_CELLS = 1 << RECORDS_BITS;
 const FIRST_CELLS = 32;
@@ -559,7 +564,24 @@ export class Cells {
   }
 
   name(cell: number): string {
-    return fromUtf8(this.keyBytes(cell));
+    const firstWord = this.isChild(cell) ? 1 : 0;
+    const length = this.keyLength(cell) - firstWord * PARENT_BYTES;
+    if (length >= CHARACTER_CODES.length) return fromUtf8(this.keyBytes(cell));
+    const codes = CHARACTER_CODES[length] as number[];
+    let bits = 0;
+    for (let i = 0, word = 0; i < length; i++, word >>= 8) {
+      if ((i & 3) === 0) word = this.keyWord(cell, firstWord + (i >>> 2));
+      bits |= codes[i] = word & 0xff;
+    }
+    const isAscii = bits < 0x80;
+    return isAscii ? String.fromCharCode.apply(null, codes) : fromUtf8(this.keyBytes(cell));
+  }
+
+  /** Loads the records of these cells into the processor's cache, which then waits for many of them at once. */
+  prefetchCells(cells: readonly number[]): void {
+    let sum = 0;
+    for (let i = 0; i < cells.length; i++) sum ^= this.#meta(cells[i] as number);
+    this.prefetchedKeys = sum;
   }
 
   /** Visits every cell, or those with numbers in [from, to). */

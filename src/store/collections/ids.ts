@@ -47,7 +47,7 @@ export function* listIds(
   const literal = checkName('match', match).slice(0, match.search(/[*?]|$/u));
   const start = combinePrefixes(checkName('a prefix', prefix), literal);
   const found: string[] = [];
-  const pattern = Uint16Array.from({ length: match.length }, (_, i) => match.charCodeAt(i));
+  const pattern = match.split('').map((character) => character.charCodeAt(0));
   let comparisons = 0;
   if (start === undefined) return found;
   for (let last = checkName('after', after); found.length < limit;) {
@@ -84,7 +84,7 @@ const ANY_CHARACTER = 63; // ?
  * Whether a text matches a pattern, given as its character codes. Cost: the product of both lengths at most, because
  * only the last `*` is ever extended.
  */
-function isMatch(text: string, pattern: Uint16Array): boolean {
+function isMatch(text: string, pattern: readonly number[]): boolean {
   /** The positions in the text and in the pattern. */
   let [at, i] = [0, 0];
   /** The position behind the last `*`, and the end of the text that it stands for. */

@@ -16,6 +16,8 @@ import type { OrderTrees } from './order-tree.js';
 /** Number of keys to index before the caller may pause. */
 const KEYS_PER_STEP = 16;
 const FIRST_CELL = 1;
+/** The records of so many listed keys are loaded together. */
+const KEYS_PER_PREFETCH = 256;
 /** Number of cells to visit at once. */
 const CELLS_PER_SCAN = 1024;
 /** This byte never occurs in UTF-8, so it sorts after every name that starts with the prefix. */
@@ -81,13 +83,16 @@ export class KeyOrder {
       after === '' ? 0 : order.countNamesBefore(utf8(after), true),
     );
     while (from < end && found.length < limit) {
-      const to = Math.min(end, from + limit - found.length);
-      order.range(from, to, (cell) => {
-        if (accept?.(cell) === false) return;
+      const to = Math.min(end, from + Math.min(limit - found.length, KEYS_PER_PREFETCH));
+      const cells: number[] = [];
+      order.range(from, to, (cell) => void cells.push(cell));
+      this.#cells.prefetchCells(cells);
+      for (const cell of cells) {
+        if (accept?.(cell) === false) continue;
         const name = this.#cells.name(cell);
         // A name that is live as two types is in the index twice.
         if (name !== found.at(-1)) found.push(name);
-      });
+      }
       from = to;
     }
     return found;
