@@ -6,7 +6,7 @@
  */
 import { CONTROL_KEY, type DemoState, type LinkState } from '../cli/demo/demo-state.js';
 import type { Database } from '../client/index.js';
-import { fetchJson, poll } from './status.js';
+import { fetchJson, follow } from './status.js';
 
 const STATE_MS = 500;
 
@@ -44,7 +44,7 @@ export class Demo {
     if (!Number.isInteger(port)) return;
     const isFirst = this.#port === undefined;
     this.#port = port as number;
-    if (isFirst) poll(STATE_MS, () => fetchJson<DemoState>(this.#url('state')), this.#onState);
+    if (isFirst) follow(STATE_MS, () => this.#url('state'), { show: this.#onState });
   }
 
   async #request(path: string): Promise<void> {

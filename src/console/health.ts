@@ -21,6 +21,7 @@ export class Health {
   readonly #sentence: HTMLElement = h('p', {}, 'Connecting to the node …');
   readonly #problems: HTMLElement = h('ul', { 'data-list': 'problems', hidden: true });
   #status: Status | undefined;
+  #isSlow = false;
   #demo: DemoState | undefined;
 
   constructor() {
@@ -28,9 +29,15 @@ export class Health {
   }
 
   /** @param status undefined if the node does not answer */
-  show(status: Status | undefined): void {
+  show(status: Status | undefined, isSlow: boolean): void {
     this.#status = status;
+    this.#isSlow = isSlow;
     this.#update();
+  }
+
+  /** Shows that the next status is late. */
+  showDelay(): void {
+    this.show(this.#status, true);
   }
 
   showDemo(demo: DemoState | undefined): void {
@@ -39,7 +46,8 @@ export class Health {
   }
 
   #update(): void {
-    const { mood, text } = verdictOn(this.#status, this.#demo);
+    const verdict = verdictOn(this.#status, this.#demo);
+    const { mood, text } = this.#isSlow && this.#status !== undefined ? withDelay(verdict) : verdict;
     attribute(this.element, { class: `health ${mood}`, 'data-mood': mood });
     setText(this.#sentence, text);
     this.#showProblems(this.#status?.problems ?? []);
@@ -68,6 +76,10 @@ function verdictOn(status: Status | undefined, demo: DemoState | undefined): Ver
   if (status.refused !== undefined) return { mood: 'bad', text: `This node serves no clients: ${status.refused}` };
   if (!status.ready) return { mood: 'warn', text: `This node is starting: ${status.joining ?? 'joining its cluster'}` };
   return demo === undefined ? clusterVerdict(status) : demoVerdict(demo, status);
+}
+
+function withDelay({ mood, text }: Verdict): Verdict {
+  return { mood: mood === 'good' ? 'warn' : mood, text: `This node answers slowly. Its last report: ${text}` };
 }
 
 function clusterVerdict({ region, peers, problems }: Status): Verdict {

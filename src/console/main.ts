@@ -20,7 +20,7 @@ import { ObjectsCard } from './objects-card.js';
 import { PeersCard } from './peers-card.js';
 import { RegionsCard } from './regions-card.js';
 import { SlowCard } from './slow-card.js';
-import { accessToken, fetchJson, forgetToken, poll, type Status } from './status.js';
+import { accessToken, follow, forgetToken, type Status } from './status.js';
 
 const STATUS_MS = 500;
 /** Interval at which the page looks for keys of the call-centre example. */
@@ -46,11 +46,10 @@ class Page {
     const cards = [this.#history, this.#peers, this.#actions, this.#objects, this.#slow];
     this.#body.append(...cards.map(({ element }) => element));
     root.append(this.#health.element, this.#head.element, this.#body);
-    poll(
-      STATUS_MS,
-      () => fetchJson<Status>('./status'),
-      (status) => this.#showStatus(status),
-    );
+    follow<Status>(STATUS_MS, () => './status', {
+      show: (status, isSlow) => this.#showStatus(status, isSlow),
+      showDelay: () => this.#health.showDelay(),
+    });
   }
 
   /** Connects to the node, and adds the cards that show data. */
@@ -73,8 +72,8 @@ class Page {
     look().catch(() => undefined);
   }
 
-  #showStatus(status: Status | undefined): void {
-    this.#health.show(status);
+  #showStatus(status: Status | undefined, isSlow: boolean): void {
+    this.#health.show(status, isSlow);
     attribute(this.#body, { 'data-stale': status === undefined });
     if (status === undefined) return;
     this.#head.show(status);

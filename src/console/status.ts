@@ -64,7 +64,12 @@ export interface Status {
   readonly digest?: string;
 }
 
-const TIMEOUT_MS = 2_000;
+/** A server that takes longer to answer counts as slow. */
+const SLOW_MS = 2_000;
+/** A server that takes longer counts as unreachable, until its answer arrives. */
+const SILENT_MS = 6_000;
+/** A request ends after this time, so that a lost connection does not block the next request. */
+const TIMEOUT_MS = 30_000;
 
 /** The name under which the browser keeps the access token. */
 const TOKEN_ITEM = 'merganser-token';
@@ -93,6 +98,39 @@ export async function fetchJson<T>(url: string, method: 'GET' | 'POST' = 'GET'):
   } catch {
     return undefined; // The node is unreachable, which the page shows.
   }
+}
+
+/** Receives the answers of a server that is polled. */
+export interface Follower<T> {
+  /** @param answer undefined if the server is unreachable */
+  show(answer: T | undefined, isSlow: boolean): void;
+  /** The server has answered the previous request, but is late with the present one. */
+  showDelay?(): void;
+}
+
+/**
+ * Polls a server for JSON, and reports whether the server is slow or unreachable. A refused connection is reported at
+ * once, and silence after `SILENT_MS`. The request stays open meanwhile, so a busy server's late answer is still shown.
+ */
+export function follow<T>(ms: number, url: () => string, follower: Follower<T>): void {
+  let isReachable = false;
+  let isSlow = false;
+  const show = (answer: T | undefined): void => {
+    isReachable = answer !== undefined;
+    follower.show(answer, isSlow);
+  };
+  const noteDelay = (): void => {
+    isSlow = true;
+    if (isReachable) follower.showDelay?.();
+  };
+  const read = async (): Promise<T | undefined> => {
+    isSlow = false;
+    const timers = [setTimeout(noteDelay, SLOW_MS), setTimeout(() => show(undefined), SILENT_MS)];
+    const answer = await fetchJson<T>(url());
+    for (const timer of timers) clearTimeout(timer);
+    return answer;
+  };
+  poll(ms, read, show);
 }
 
 /** Calls `read` again and again, with pauses of `ms`, and passes the results to `show`. */
