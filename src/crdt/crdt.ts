@@ -152,6 +152,11 @@ export interface Crdt {
    * counter. A tombstone is then kept until every replica that could send such a sum has seen the removal.
    */
   readonly cumulative?: true;
+  /**
+   * Whether each operation, a removal too, changes only the slot of its own actor. A repair then joins two states slot
+   * by slot, even if one of them knows more operations (store/repair.ts).
+   */
+  readonly hasIndependentSlots?: true;
   /** Whether states can become tombstones (`isGhost`). Implied by `causal` and by `cumulative`. */
   readonly hasGhosts?: true;
   /**

@@ -107,6 +107,7 @@ export const gauge: Crdt = {
   hasChildren: false,
   causal: false,
   dependsOnLiveness: true,
+  hasIndependentSlots: true,
   isSlotKept: () => true,
   isLive,
   hasGhosts: true,

@@ -8,7 +8,8 @@
  *   1. A slot with a dot beyond the version vector is invalid and deleted.
  *   2. If one side knows strictly more operations on the cell, the other side lost some and takes over its state. But
  *      if these are only removals that the other side may have dropped with a ghost (ghosts.ts), either side can be
- *      the damaged one. The rule then applies only if guessing is allowed.
+ *      the damaged one. The rule then applies only if guessing is allowed. It never applies to a gauge, where no
+ *      operation explains a difference in the slot of another actor.
  *   3. Otherwise the states are joined: per actor the later dot wins, and at equal dots the live entry, because a
  *      removal always has a dot of its own.
  *   4. Equal dots with different contents cannot be decided from two replicas. If guessing is allowed, the author's
@@ -64,13 +65,13 @@ export function repair(
   const { cells, slots } = replica;
   dropImpossible(replica, cell);
   slots.home = homeOf(cell);
-  const head = cells.head(cell);
+  const [type, head] = [replica.type(cell), cells.head(cell)];
   const [mine, theirs] = [modsOf(slots, head), modsOf(otherSlots, otherHead)];
   // Rule 2. If the local state knows more, it stays, and the other replica takes it over.
-  const knowsMore = mine.covers(theirs) && !theirs.covers(mine);
+  const mayReplace = type.hasIndependentSlots !== true;
+  const knowsMore = mayReplace && mine.covers(theirs) && !theirs.covers(mine);
   if (!knowsMore) {
-    const type = replica.type(cell);
-    const knowsLess = theirs.covers(mine) && !mine.covers(theirs);
+    const knowsLess = mayReplace && theirs.covers(mine) && !mine.covers(theirs);
     const isUndecided = knowsLess && head !== NO_SLOT && mayHaveDroppedRest(replica, cell, otherSlots, otherHead);
     if (isUndecided && !options.mayGuess) return;
     const join = new StateJoin(replica, type, otherSlots, options);

@@ -291,7 +291,9 @@ describe('a repair between a node that has dropped a ghost and one that has not'
     return { lab, a, b };
   }
 
-  it.each(Object.entries(TYPES))('does not copy the damage of a %s in the background', (type, [write, plant]) => {
+  /** `a` keeps the ghost of a removal, and has damaged a later write of `b`. `right` is the digest before the damage. */
+  function withDamageBesideGhost(type: string): Omit<World, 'bad'> & { readonly right: string } {
+    const [write, plant] = TYPES[type]!;
     const { lab, a, b } = scrubbing();
     vi.spyOn(a.store.replica.ghosts, 'collect').mockReturnValue(0);
     write(a.store);
@@ -304,9 +306,21 @@ describe('a repair between a node that has dropped a ghost and one that has not'
     lab.run(100);
     const right = b.store.digest();
     plant(new Corruption(a.store));
+    return { lab, a, b, right };
+  }
+
+  it.each(Object.keys(TYPES))('does not copy the damage of a %s in the background', (type) => {
+    const { lab, a, b, right } = withDamageBesideGhost(type);
     lab.run(15_000);
     expect(b.store.digest()).toBe(right);
     expect(a.replicator.peers(lab.now)[0]?.agreement.state).toBe('DIFFERENT');
+  });
+
+  // In the other types the damage looks like the effect of a removal that `b` has lost, so no repair can be sure.
+  it.each(['counter', 'gauge', 'sorted'])('heals both nodes of a damaged %s on request', (type) => {
+    const { lab, a, b, right } = withDamageBesideGhost(type);
+    expect(compare(lab, a, true).differing).toBe(1);
+    expect([a.store.digest(), b.store.digest()]).toEqual([right, right]);
   });
 
   /** `a` has removed an element and keeps its ghost. `b` has lost the removal, and shows the element again. */
