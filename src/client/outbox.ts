@@ -73,7 +73,7 @@ export class Outbox {
     return this.#items.length === 0;
   }
 
-  /** Sends the session's shares and sums again (shares.ts). These operations have no write numbers. */
+  /** Sends the session's shares, sums and policies again (shares.ts). These operations have no write numbers. */
   repeatShares(channel: Channel, shares: readonly Repetition[]): void {
     let batch = this.newBatch();
     const emptySize = batch.size;

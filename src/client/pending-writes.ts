@@ -24,15 +24,16 @@ import { errorOf, type Welcome } from '../protocol/answer.js';
 import { isShare, Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import { type Call, PendingCalls } from './pending.js';
-import { applyShare, applySum, type Repetition, SUM_CODES, WriteRecord } from './shares.js';
+import { applyPolicy, applyShare, applySum, type Repetition, SUM_CODES, WriteRecord } from './shares.js';
 import type { Target } from './target.js';
 
 export class PendingWrites extends PendingCalls {
   /** The errors and results of the writes up to this number have arrived, even if their answers have not. */
   executedUpTo = 0;
   highestAnswered = 0;
-  /** The session's *shares*, its contributions to gauges and presences. shares.ts explains both records. */
+  /** The session's *shares*, its contributions to gauges and presences. shares.ts explains all records. */
   readonly shareRecord: WriteRecord = new WriteRecord(applyShare);
+  readonly #policyRecord = new WriteRecord(applyPolicy);
   /** Only with `exactlyOnce`. */
   #sumRecord: WriteRecord | undefined;
   /** The errors of refused declarations of policies, by their promises (`Target.declaration`). */
@@ -41,6 +42,7 @@ export class PendingWrites extends PendingCalls {
   addWrite(target: Target, operation: Operation, durable: number): Call {
     const write = this.add('write', target, operation, durable);
     if (isShare(operation.code)) this.shareRecord.noteCalled(write);
+    else if (operation.code === Op.store.declareCollection) this.#policyRecord.noteCalled(write);
     else this.#noteForSums(write);
     return write;
   }
@@ -49,9 +51,9 @@ export class PendingWrites extends PendingCalls {
     if (this.#sumRecord !== undefined && SUM_CODES.includes(write.operation.code)) this.#sumRecord.noteCalled(write);
   }
 
-  /** What a node receives after its welcome, before any write. A share or sum that it has already changes nothing. */
+  /** What a node receives after its welcome, before any write. A repetition that it has already changes nothing. */
   repetitions(): Repetition[] {
-    return [...this.shareRecord.all(), ...(this.#sumRecord?.all() ?? [])];
+    return [...this.#policyRecord.all(), ...this.shareRecord.all(), ...(this.#sumRecord?.all() ?? [])];
   }
 
   /** Resolves the writes `from` to `to`, except those that have failed or were answered before. */
@@ -124,6 +126,7 @@ export class PendingWrites extends PendingCalls {
   /** Removes and returns a write. Unless it is known to be executed, it does not count for the records. */
   forget(id: number): Call | undefined {
     this.shareRecord.forget(id);
+    this.#policyRecord.forget(id);
     this.#sumRecord?.forget(id);
     return this.removeCall(id);
   }
@@ -131,6 +134,7 @@ export class PendingWrites extends PendingCalls {
   #noteExecuted(id: number): void {
     this.executedUpTo = Math.max(this.executedUpTo, id);
     this.shareRecord.noteExecuted(id);
+    this.#policyRecord.noteExecuted(id);
     this.#sumRecord?.noteExecuted(id);
   }
 }

@@ -3,9 +3,11 @@
  *
  *   shares     the parts of gauges and presences that belong to the session. They end with the node's process
  *   sums       with `exactlyOnce`, the sum of the session's increments of each counter
+ *   policies   the policies that the session has declared for collections
  *
- * Both belong to this session alone. Expiries and the policies of collections are not repeated: other programs may have
- * changed them since, and a repetition would override these changes in all regions.
+ * Shares and sums belong to this session alone. Other programs may have changed a policy since, so a node applies a
+ * repeated one only while it knows no other (store/restored-policy.ts). Expiries are not repeated, because a repetition
+ * would override the changes of other programs in all regions.
  *
  * Example: the client sets the gauge `calls` to 3 at node A. A crashes, and the share of 3 ends with it. The client
  * connects to node B and sets its share there to 3 again.
@@ -13,6 +15,8 @@
  * Invariant: a record is the effect of exactly those writes that a node has executed. Writes are executed in the order
  * of their numbers, so these are all writes up to the highest executed number, except the refused ones.
  */
+import type { EncodedValue } from '../base/encoded-value.js';
+import type { CollectionOperand } from '../protocol/collections.js';
 import { Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import type { Call } from './pending.js';
@@ -28,7 +32,7 @@ export class WriteRecord {
   readonly #waiting = new Map<number, Call>();
   readonly #apply: (repetitions: Repetitions, write: Call) => void;
 
-  /** @param apply `applyShare` or `applySum` */
+  /** @param apply `applyShare`, `applySum` or `applyPolicy` */
   constructor(apply: (repetitions: Repetitions, write: Call) => void) {
     this.#apply = apply;
   }
@@ -101,4 +105,12 @@ export function applySum(sums: Repetitions, { id, target, operation }: Call): vo
   if (recorded?.[1].step === 1) sums.set(`\u0000${key}`, recorded).delete(key);
   const n = operation.n + (recorded?.[1].n ?? 0);
   sums.set(key, [target, { ...operation, expiry: undefined, code: Op.store.stateSum, n, at: id, step: 0 }]);
+}
+
+/** Records each distinct policy once. `configure` ends the earlier policies of its collection. */
+export function applyPolicy(policies: Repetitions, { target, operation }: Call): void {
+  const policy = (operation.value as EncodedValue).decode() as CollectionOperand;
+  const { name } = policy;
+  if (policy.replaces) for (const [text, [, earlier]] of policies) if (earlier.name === name) policies.delete(text);
+  policies.set(JSON.stringify(policy), [target, { ...operation, name }]);
 }

@@ -22,7 +22,7 @@ import { MerganserError } from '../base/error.js';
 import { Reader, Writer } from '../base/bytes.js';
 import { MAX_NAME_BYTES, MAX_TOKEN_CHARACTERS } from '../base/limits.js';
 import type { TypeName } from '../crdt/crdt.js';
-import { beginsWrite, isRead, isShare, ItemCode } from './methods.js';
+import { beginsWrite, isRead, isShare, ItemCode, Op } from './methods.js';
 import { decodeOperands, decodeWrite, encodeOperands, encodeWrite } from './operation-codec.js';
 import { blankOperation, type Operation } from './operands.js';
 import { type HandleOptions, readTarget, writeTarget } from './key-target.js';
@@ -108,7 +108,7 @@ export interface ClientMessageHandler {
   unsubscribe(id: number): void;
   /** Requests an answer once the writes `from` to `to`, which were executed earlier, are durable. */
   confirm(from: number, to: number): void;
-  /** Repeats a share or a sum of the session after a reconnect (client/shares.ts). */
+  /** Repeats a share, a sum or a policy of the session after a reconnect (client/shares.ts). */
   repeatShare(operation: Operation): void;
   ping(): void;
   bye(): void;
@@ -191,7 +191,7 @@ export class BatchWriter {
     this.#writer.uint(to);
   }
 
-  /** Repeats a share or a sum of the session. It takes no number in the sequence of writes. */
+  /** Repeats a share, a sum or a policy of the session. It takes no number in the sequence of writes. */
   repeatShare(operation: Operation): void {
     this.#writer.byte(ItemCode.repeatShare);
     this.write(operation);
@@ -330,7 +330,7 @@ function readRareItem(code: number, reader: Reader, operation: Operation, handle
     }
     case ItemCode.repeatShare:
       operation.code = reader.byte();
-      if (!isShare(operation.code))
+      if (!isShare(operation.code) && operation.code !== Op.store.declareCollection)
         throw new MerganserError('MALFORMED_MESSAGE', `operation ${operation.code} is not a share`);
       decodeOperands(reader, operation);
       handler.repeatShare(operation);

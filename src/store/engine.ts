@@ -6,6 +6,7 @@
  * `yield`. `yield LATER` waits for other work, here until no large frame is partly merged (`replica.overlay`).
  */
 import { checkString, checkWhole } from '../base/argument.js';
+import { checkCollectionName } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
 import { type ExpiryOptions, NEVER } from '../base/expiry-time.js';
 import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/steps.js';
@@ -17,6 +18,7 @@ import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
 import { NO_CELL, WATCHED } from './cells.js';
 import { catalogOf } from './collections/catalog.js';
+import type { CollectionPolicy } from './collections/policy.js';
 import type { Waiter } from './collections/waiters.js';
 import { dataTypeOf } from './data-type.js';
 import { DefaultExpiry, type DefaultTtls } from './expiry/default-expiry.js';
@@ -49,6 +51,7 @@ import { KeyWatches } from './key-watches.js';
 import { PausedDeletions } from './paused-deletions.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
+import { restorePolicy } from './restored-policy.js';
 import { TokenCoverage } from './tokens/token-coverage.js';
 import { Store } from './store.js';
 
@@ -214,6 +217,11 @@ export class Engine extends Store {
   /** Counts the values that writes have looked up in the unique indexes of collections. */
   get uniqueLookups(): number {
     return catalogOf(this.#access).uniqueLookups;
+  }
+
+  /** Applies a policy that a client repeats, while the collection has no other one (restored-policy.ts). */
+  restorePolicy(name: string, policy: CollectionPolicy): void {
+    restorePolicy(this.#access, checkCollectionName(name), policy);
   }
 
   // Increments of client sessions that count once.

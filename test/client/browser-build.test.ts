@@ -121,6 +121,18 @@ it('has the same tags and codes of types as the nodes', async () => {
   }
 });
 
+it('restores its last policy at a node that has restarted without its data', async () => {
+  const node = await aNode();
+  const url = urlOf(node);
+  const db = await forPages.connect(url, { timeout: Infinity, connectTimeout: Infinity });
+  atTheEnd(() => db.close());
+  const pages = db.collection('pages', { indexes: ['old'] });
+  await pages.configure({ indexes: ['site'] });
+  await node.close();
+  await aNode({ listen: new URL(url).host });
+  expect(await pages.policy()).toEqual({ indexes: [['site']] });
+});
+
 it('tells whether a rejected write may be done', async () => {
   const errors = await withBoth(async (db) => {
     await db.close();

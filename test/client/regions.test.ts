@@ -224,25 +224,50 @@ describe('a client that loses its node before the next one has its data', () => 
     expect(await reading).toBe(5);
   });
 
-  it('does not restore a policy that another program has replaced', async () => {
+  it('restores a policy that another program has replaced only until the new one arrives', async () => {
     const { us, eu, db, move } = await twoRegions();
     await db.collection('pages', { ttl: 600_000, unique: ['site'] }).count();
     us.store.collection('pages').configure({});
     await move();
-    await db.keys();
+    expect(await db.collection('pages').policy()).toMatchObject({ ttl: 600_000 });
     await eu.join(urlOf(us));
     await Promise.all([eu.waitFor(us.store.token()), us.waitFor(eu.store.token())]);
     expect([us, eu].map(({ store }) => store.collection('pages').policy())).toEqual([{ indexes: [] }, { indexes: [] }]);
   });
 
-  it('learns that writes are missing, so the application can declare its policy again', async () => {
-    const { db, move } = await twoRegions();
-    const open = (): Promise<unknown> => db.collection('pages', { ttl: 600_000 }).policy();
-    await open();
-    expect((await move()).missing).toBe(1);
-    expect(await db.collection('pages').policy()).toEqual({ indexes: [] });
-    expect(await open()).toEqual({ ttl: 600_000, indexes: [] });
+  it('restores its policy before the writes that waited for the connection', async () => {
+    const { eu, db, move } = await twoRegions();
+    const pages = db.collection('pages', { ttl: 600_000, unique: ['site'] });
+    await pages.count();
+    const moved = move();
+    await pages.set('a', { site: 'x' });
+    expect((await moved).missing).toBe(1);
+    expect(eu.store.ttl('pages:a')).toBeLessThanOrEqual(600_000);
+    expect((await pages.findUnique({ site: 'x' }))?.id).toBe('a');
+    await expect(pages.set('b', { site: 'x' })).rejects.toThrow('site');
   });
+
+  it('restores the policies of all its handles, except those that were refused or that it has replaced', async () => {
+    const { db, move } = await twoRegions();
+    const calls = db.collection('calls', { indexes: ['state'] });
+    await db.collection('pages', { ttl: 600_000, indexes: ['old'] }).configure({ indexes: ['site'] });
+    await db.collection('pages', { indexes: ['size'] }).count();
+    await expect(db.collection('pages', { ttl: 1, indexes: ['refused'] }).count()).rejects.toThrow('ttl');
+    await move();
+    expect(await db.collection('pages').policy()).toEqual({ indexes: [['site'], ['size']] });
+    expect(await calls.policy()).toEqual({ indexes: [['state']] });
+  });
+});
+
+it('a client restores its policy at a node that has restarted without its data', async () => {
+  const node = await aNode({ region: 'us' });
+  const url = urlOf(node);
+  const db = await aClient(url);
+  const pages = db.collection('pages', { ttl: 600_000, indexes: ['site'] });
+  await pages.count();
+  await node.close();
+  await aNode({ region: 'us', listen: new URL(url).host });
+  expect(await pages.policy()).toEqual({ ttl: 600_000, indexes: [['site']] });
 });
 
 it('a reconnect does not restore an index that another program has removed', async () => {

@@ -5,11 +5,12 @@ import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
 import { decoded } from '../../base/limited-decoding.js';
 import type { Steps } from '../../base/steps.js';
-import { readCollectionOperand, readFields } from '../../protocol/collections.js';
+import { type CollectionOperand, readCollectionOperand, readFields } from '../../protocol/collections.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { AnyDocument, Collection, Entry } from '../../store/collections/collection.js';
 import type { Follower } from '../../store/collections/followers.js';
+import type { CollectionPolicy } from '../../store/collections/policy.js';
 import { checkCountQuery, type Query } from '../../store/collections/query.js';
 import { SnapshotCollection } from '../../store/collections/snapshot-collection.js';
 import type { Waiter } from '../../store/collections/waiters.js';
@@ -147,16 +148,25 @@ function changesIn({ set, remove }: { readonly set?: unknown; readonly remove?: 
 
 /** Declares the policy of a collection. Errors: those of the policy; MALFORMED_MESSAGE. */
 export function declareCollection(store: Engine, operation: Operation): void {
-  const { name, indexes = [], unique = [], ttl, backing, replaces = false } = readCollectionOperand(operation);
+  const operand = readCollectionOperand(operation);
+  if (operand.replaces) store.collection(operand.name).configure(policyIn(operand));
+  else store.collection(operand.name, policyIn(operand));
+}
+
+/** Applies a declaration that a client repeats after a reconnect. Errors: those of the policy; MALFORMED_MESSAGE. */
+export function restorePolicy(store: Engine, operation: Operation): void {
+  const operand = readCollectionOperand(operation);
+  store.restorePolicy(operand.name, policyIn(operand));
+}
+
+function policyIn({ indexes = [], unique = [], ttl, backing }: CollectionOperand): CollectionPolicy {
   // A `ttl` of null means that documents never expire.
-  const policy = {
+  return {
     indexes,
     unique,
     ...(ttl !== undefined && { ttl: ttl ?? Number.POSITIVE_INFINITY }),
     ...(backing !== undefined && { backing }),
   };
-  if (replaces) store.collection(name).configure(policy);
-  else store.collection(name, policy);
 }
 
 function* explain(collection: Collection, query: Query<AnyDocument>): Steps<object> {

@@ -23,7 +23,7 @@ import type { AccessControl, Identity } from '../access/access-control.js';
 import { checkOperation } from '../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../access/permissions.js';
 import type { NodeLog } from '../log.js';
-import { isCollectionRead } from './collections.js';
+import { isCollectionRead, restorePolicy } from './collections.js';
 import { concernsSnapshots, performRead } from './operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { isWait, type NodeWaits, ReplicationWaits } from './replication-waits.js';
@@ -322,17 +322,22 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     );
   }
 
-  /** Restores the client's part (share) of a gauge or presence, or its sum of a counter. */
+  /** Restores the client's part (share) of a gauge or presence, its sum of a counter, or a collection's policy. */
   repeatShare(operation: Operation): void {
     const target = this.#targets.of(operation);
     try {
       checkOperation(this.#permissions, target.key, operation);
-      this.#writesOfSession().session.writeShare(target, operation);
+      const { session } = this.#writesOfSession();
+      if (operation.code === Op.store.declareCollection) restorePolicy(this.#gateway.store, operation);
+      else session.writeShare(target, operation);
     } catch (error) {
       const { code } = this.#gateway.internalErrors.report(error);
       // Logged once, because a message can contain hundreds of thousands of shares.
       if (!this.#hasLoggedLostShare)
-        this.#gateway.log.warn({ key: target.key, code }, 'a session could not restore its share in a key, or several');
+        this.#gateway.log.warn(
+          { key: target.key, code },
+          'a session could not restore its share in a key, or a policy',
+        );
       this.#hasLoggedLostShare = true;
     }
   }
