@@ -11,7 +11,8 @@
  * *definition* of each number: the actor's name and its issuers. When an actor gets another issuer, it is defined
  * again.
  *
- * Gauges and presences leave out *hidden* actors, whose newest issuer has ended or is down (node-states.ts).
+ * Gauges and presences leave out *hidden* actors. An actor is hidden if its newest issuer has ended or is down
+ * (node-states.ts).
  *
  * Invariants: number 0 is the actor that this process began. A number refers to the same actor for ever.
  */
@@ -38,7 +39,7 @@ export class ActorTable {
   version = 0;
   /** Name of an actor → its number. */
   #numbers = new Map<string, number>();
-  /** Incarnation → number of the actor whose dots it issues: its own, or a reused one. */
+  /** Incarnation → number of the actor as which it writes: its own, or a reused one. */
   #byIncarnation = new Map<string, number>();
 
   // Indexed by the numbers of the actors.
@@ -69,7 +70,7 @@ export class ActorTable {
     return this.#numbers.get(idOf(node, incarnation));
   }
 
-  /** The number of the actor whose dots this incarnation issues; undefined if unknown. */
+  /** The number of the actor as which this incarnation writes; undefined if unknown. */
   actorOfIncarnation(node: string, incarnation: number): number | undefined {
     return this.#byIncarnation.get(idOf(node, incarnation));
   }

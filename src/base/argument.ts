@@ -137,8 +137,8 @@ export function checkFunction<F extends (...args: never[]) => unknown>(name: str
 }
 
 /**
- * Checks the options with which a key is opened. Callers who expect `db.set(key, value)` to write pass a value instead.
- * Errors: BAD_ARGUMENT.
+ * Checks the options with which a key is opened. A caller may pass a value by mistake, because
+ * `db.set(key, value)` looks like a write. Errors: BAD_ARGUMENT.
  */
 export function checkKeyOptions<O extends object>(type: string, value: O): O {
   if (isPlainObject(value)) return value;

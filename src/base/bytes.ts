@@ -306,7 +306,7 @@ export class Reader {
       return byte;
     }
     let n = byte & 127;
-    // Four bytes need no arithmetic with floating-point numbers, whose results V8 allocates on the heap.
+    // Four bytes need no arithmetic with floating-point numbers. V8 would allocate such numbers on the heap.
     for (let shift = 7; shift < 28; shift += 7) {
       byte = position < end ? (source[position++] as number) : throwTruncated();
       n |= (byte & 127) << shift;

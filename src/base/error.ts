@@ -90,7 +90,7 @@ export const ERRORS = {
     'The write requires more other regions than the cluster has, and was not done. Start a node in another region (merganser start --region NAME --join URL), or use a smaller `durable`.',
   TIMEOUT: 'The answer did not arrive in time; the message names the operation. A write may still have been done.',
   TOO_MANY_SESSIONS:
-    'The access token has more sessions with `exactlyOnce` at this node than its limit. Close clients that are not used any more, give each service a token of its own, or connect without `exactlyOnce`. The client tries again by itself: a session whose client was lost ends after an hour.',
+    'The access token has more sessions with `exactlyOnce` at this node than its limit. Close clients that are not used any more, give each service a token of its own, or connect without `exactlyOnce`. The client tries again by itself: a session ends an hour after its client was lost.',
   TOO_MANY_SUBSCRIPTIONS:
     'The connection holds more subscriptions than its limit, or too many collections of the node have live queries. Close some, or use another connection.',
   ADDRESS_IN_USE: 'Another process listens on the address. Stop it, or choose another address with --listen HOST:PORT.',

@@ -33,7 +33,9 @@ export function compareUnescaped(a: Uint8Array, b: Uint8Array): number {
 /** What `escapedAt` returns for `EMPTY_NAME`. */
 const NO_BYTE = 256;
 
-/** The byte whose escape begins at this position of a name in UTF-8; undefined if none begins there. */
+/**
+ * Decodes the escape that begins at this position of a name in UTF-8. Returns its byte; undefined if none begins there.
+ */
 function escapedAt(name: Uint8Array, at: number): number | undefined {
   if (name[at] !== ESCAPE_LEAD) return undefined;
   let codePoint = ESCAPE_LEAD & 7;

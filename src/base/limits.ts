@@ -156,7 +156,7 @@ export const MAX_TARGETS: number = 1024;
 export const DEFAULT_MAX_QUEUED: number = 500_000;
 /**
  * Open snapshots. Each keeps the earlier states of all keys that change. node/clients/snapshots.ts closes the oldest
- * one, whose reads then fail with SNAPSHOT_CLOSED.
+ * snapshot, and its reads then fail with SNAPSHOT_CLOSED.
  */
 export const MAX_CLIENT_SNAPSHOTS: number = 4;
 /** How long a snapshot stays open. A longer report needs an export. node/clients/snapshots.ts: SNAPSHOT_CLOSED. */

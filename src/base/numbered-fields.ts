@@ -1,8 +1,9 @@
 /**
- * Creates objects whose memory is proportional to the number of their fields, whatever names a client has chosen.
+ * Creates objects that take memory in proportion to the number of their fields, regardless of the names that a client
+ * has chosen.
  *
- * V8 keeps fields whose names are small integers in an array: an assignment to the field `1000` of an empty object
- * allocates 12 kB. A value of 1 MB that consists of such objects would take more than a gigabyte.
+ * If the name of a field is a small integer, V8 keeps the field in an array: an assignment to the field `1000` of an
+ * empty object allocates 12 kB. A value of 1 MB that consists of such objects would take more than a gigabyte.
  */
 import { charCodeAt } from './text.js';
 

@@ -107,8 +107,8 @@ export function truncate(text: string, maxBytes: number): string {
 }
 
 /**
- * Looked up by name, because the method is part of ECMAScript 2024, whose types this project does not load. A regular
- * expression takes five times as long.
+ * Looked up by name, because the method is part of ECMAScript 2024, and this project does not load those types. A
+ * regular expression takes five times as long.
  */
 const isWellFormedString: (this: string) => boolean = Reflect.get(String.prototype, 'isWellFormed');
 

@@ -57,7 +57,7 @@ function freeze(value: unknown): Value {
   return Object.freeze(value) as Value;
 }
 
-/** Returns a stored value to a caller, who cannot change the store through it. */
+/** Returns a stored value in a form through which the caller cannot change the store. */
 export function copyForCaller(value: LazyValue | undefined): Value | undefined {
   if (typeof value !== 'object' || value === null) return value;
   if (EncodedValue.is(value)) return freeze(value.decode());

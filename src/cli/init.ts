@@ -100,8 +100,8 @@ export interface SecretFile {
 }
 
 /**
- * The file for the secret: the one that the settings name, or else the one beside `file`. Errors: BAD_CONFIG if that
- * belongs to another user, who may have created it in a shared folder to choose the secret, or to read it.
+ * The file for the secret: the one that the settings name, or else the one beside `file`. Errors: BAD_CONFIG if the
+ * latter belongs to another user. That user may have created it in a shared folder to choose the secret, or to read it.
  */
 export async function secretFileFor(file: string, settings: SettingTexts): Promise<SecretFile> {
   const named = settings['secret-file']?.[0];

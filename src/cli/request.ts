@@ -73,7 +73,8 @@ export async function readStatus<Status extends NodeStatus = NodeStatus>(
 
 /**
  * The reason why a node does not serve clients now; undefined if it does. The reason is the text of the answer. A node
- * that has only begun to start answers with an error in JSON (RFC 9457) instead, whose `detail` is returned.
+ * that has only begun to start answers with an error in JSON (RFC 9457) instead; the reason is then the `detail` of
+ * that error.
  */
 export async function readiness(node: string): Promise<string | undefined> {
   const url = address(node, '/readyz');
@@ -308,7 +309,7 @@ function address(text: string, path: string): URL {
  */
 function defaultScheme(host: string): string {
   if (tokenInEnvironment() !== undefined) {
-    // With an authority, the command can check who receives the token, also on this machine.
+    // With an authority, the command can verify the node before it sends the token, also on this machine.
     const hasAuthority = process.env.MERGANSER_CA !== undefined;
     return hasAuthority || !isLoopback(host.replace(/:\d*$/, '')) ? 'https' : 'http';
   }

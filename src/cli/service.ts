@@ -49,7 +49,7 @@ export async function install({ name = DEFAULT_NAME, config, print = false }: Se
   if (!(await exists(file))) throw new MerganserError('BAD_CONFIG', `there is no ${file}; merganser init creates it`);
   const { settings, owner } = readSettingsFile(file);
   if (config === undefined) refuseSharedFolder(owner);
-  // Whoever can replace the file can run a node with the rights of its owner.
+  // By replacing the file, another user could run a node with the rights of the file's owner.
   refuseForeignFolder(file, owner);
   const { node } = resolveSettings(combineSettings({}, {}, settings));
   const { listen, redisPort, s3Port, data, objects = [], secretFile, tlsCert, tlsKey, tlsCa, stopMs = 0 } = node;

@@ -132,8 +132,8 @@ export function isFulfilledWithin(limits: CallOptions, promise: Promise<unknown>
 }
 
 /**
- * Returns a rejected promise whose error has a stack that leads to the application's `await`, although the error arises
- * in an event handler. Successful calls pay nothing for this.
+ * Returns a rejected promise. The stack of its error leads to the application's `await`, although the error arises in
+ * an event handler. Successful calls pay nothing for this.
  *
  * Resolve the promise of the call with the returned promise. The error is created only afterwards, and V8 then adds the
  * functions that await the call to its stack.

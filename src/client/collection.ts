@@ -110,7 +110,7 @@ export class CollectionWrites<T extends object> {
     return this.dependentCalls(anyTypeTarget(this.keyOf(id)));
   }
 
-  /** The calls for a new target, whose writes and subscriptions fail if the node refuses the policy. */
+  /** The calls for a new target. Its writes and subscriptions fail if the node refuses the policy. */
   protected dependentCalls(target: Target): Calls {
     target.declaration = this.declaration;
     return this.calls.on(target);

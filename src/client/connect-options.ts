@@ -58,9 +58,8 @@ export interface ConnectOptions {
    */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /**
-   * The authorities whose certificates to accept, in the PEM format, instead of the public ones. A function is called
-   * for each attempt to connect, and can read a file that was replaced. Only for Node.js: browsers use those of the
-   * machine.
+   * The certificate authorities to trust, in the PEM format, instead of the public ones. A function is called for each
+   * attempt to connect, and can read a file that was replaced. Only for Node.js: browsers use those of the machine.
    */
   readonly ca?: Authorities | (() => Authorities | Promise<Authorities>) | undefined;
   /** Cancels the attempt to connect. Has no effect on an established connection. */

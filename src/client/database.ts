@@ -40,7 +40,8 @@ export interface Connected {
   /** Whether the node already held this session. */
   readonly known: boolean;
   /**
-   * Answered writes of this session whose effect this node does not show: not replicated to it yet, or lost in a crash.
+   * The number of answered writes of this session that this node lacks: they have not reached it yet, or were lost in a
+   * crash.
    */
   readonly missing: number;
 }
@@ -102,7 +103,7 @@ export class Database extends KeyWrites {
     super();
     let addresses = clientUrls(urls);
     const settings = resolveConnectOptions(options);
-    // Whoever names authorities expects that the node is checked before it receives the token.
+    // With `ca`, the caller expects that the client verifies the node before it sends the token.
     if (!IN_PAGE && settings.ca !== undefined) addresses = encryptedClientUrls(urls);
     this.#session = new Session(settings, {
       welcomed: (welcome, missing) => this.#connection.welcomed(welcome, missing),
@@ -268,8 +269,8 @@ export class Database extends KeyWrites {
   }
 
   /**
-   * Returns the same handle for the same key and options. A new handle would have a new target, whose key would have to
-   * be sent to the node again (target.ts).
+   * Returns the same handle for the same key and options. A new handle would have a new target, and the client would
+   * have to send the key to the node again (target.ts).
    */
   protected handle(type: TypeName, key: string, given?: object): Handle {
     const options = given === undefined ? NO_OPTIONS : toKeyOptions(type, given);

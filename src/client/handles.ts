@@ -278,7 +278,10 @@ type Reads<H, Names extends keyof H> = {
     ...given: WithClientOptions<CallOptions, Arguments<H[Name]>>
   ) => Promise<Result<H[Name]>>;
 };
-/** Subscriptions. `Names` maps the name of each to the read whose result it delivers, now and after every change. */
+/**
+ * Subscriptions. `Names` maps the name of each to a read. The subscription delivers the result of that read, now and
+ * after every change.
+ */
 type Live<H, Names> = {
   readonly [Name in keyof Names]: Names[Name] extends keyof H
     ? (

@@ -112,7 +112,10 @@ export class PendingWrites extends PendingCalls {
     return declaration && this.#refusedPolicies.get(declaration);
   }
 
-  /** Removes a queued write that is cancelled, or whose policy the node has refused. Returns whether it did so. */
+  /**
+   * Removes a queued write if it is cancelled, or if the node has refused the policy of its collection. Returns whether
+   * it did so.
+   */
   dropIfUnwanted(write: Call): boolean {
     const refusal = this.refusalOf(write.target);
     if (refusal !== undefined) {

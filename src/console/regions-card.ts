@@ -1,6 +1,6 @@
 /**
- * The regions of the demo and the links between them: a picture whose links can be cut, and a table with the state of
- * each region.
+ * The regions of the demo and the links between them: a picture in which the user can cut links, and a table with the
+ * state of each region.
  *
  * The picture is drawn once. Updates change only classes and texts, so that a click never hits an element that was just
  * replaced.
@@ -136,7 +136,7 @@ export class RegionsCard {
     const group = svg('g', { class: 'region' }, svg('circle', { cx: x, cy: y, r: RADIUS }), inPicture);
     colour(group, region);
     const cells = { calls: h('td'), lacks: h('td'), digest: h('td', { class: 'digest' }) };
-    // Whoever may write the register of the demo chooses the server that names this address.
+    // The address is not trusted: any client that may write the register of the demo can choose its source.
     const isLinked = region !== this.#ownRegion && /^http:\/\/127\.0\.0\.1:\d+\/?$/.test(url);
     const name = isLinked ? h('a', { href: url, target: region }, region) : h('b', {}, region);
     const row = h('tr', { 'data-region': region }, h('td', {}, name), cells.calls, cells.lacks, cells.digest);

@@ -7,7 +7,7 @@
  *   count        of the actors whose last change the receiver may lack, and for each of them:
  *     actor      its number, with a flag for whether a row follows
  *     dot        of its last change, as the distance below `top`, the sender's version vector
- *     row        see escrow-codec.ts. An actor whose last change belongs to an earlier generation has none
+ *     row        see escrow-codec.ts. Absent if the actor's last change belongs to an earlier generation
  */
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';

@@ -29,7 +29,7 @@ export function stateWithoutRows(generation: number, bounds: Bounds | undefined)
   return { generation, bounds, rows: new Map(), ownLimits: undefined };
 }
 
-/** The state of the cell whose first slot is `head`; undefined if the counter was never written. */
+/** The state that begins at the slot `head`; undefined if the counter was never written. */
 export function stateOf(slots: Slots, head: number): BoundedState | undefined {
   return cellObject<BoundedState>(slots, head);
 }

@@ -87,8 +87,8 @@ export class ByteArena {
     (this.#disk as SpilledBytes).add(this.view(reference), this.owner(reference));
 
   /**
-   * @param isTemporary whether the arena serves a decoded frame, whose strings have no owners. It is never compacted; a
-   *   segment is released as soon as all its blocks were used and released.
+   * @param isTemporary whether the arena serves a decoded frame. Its strings then have no owners. It is never
+   *   compacted; a segment is released as soon as all its blocks were used and released.
    */
   constructor(isTemporary = false) {
     this.#isTemporary = isTemporary;

@@ -1,6 +1,6 @@
 /**
- * Encodes a chain of slots (slots.ts) whose values are integers, such as the state of a counter or of a set element.
- * Other types use its functions for dots and actors.
+ * Encodes a chain of slots (slots.ts) with integer values, such as the state of a counter or of a set element. Other
+ * types use its functions for dots and actors.
  *
  *   count     of the slots, with a flag for whether they are the whole state; and for each slot:
  *     actor   its number, with a flag for a BASE slot

@@ -45,7 +45,10 @@ export interface WireContext {
    * is short for a recent one: with `top` at 1000, dot 998 is written as 2 (`readDot`).
    */
   readonly top: VersionVector;
-  /** If present, receives the highest dot of each actor that was read, for a reader whose `top` does not limit them. */
+  /**
+   * If present, receives the highest dot of each actor that was read. A reader needs this to check the dots if its
+   * `top` does not limit them.
+   */
   readonly highestDots?: VersionVector;
 }
 
@@ -73,7 +76,7 @@ export interface Crdt {
    * Whether a missing element means removal. If a replica's context covers the dot of an element, but its state lacks
    * the element, that replica has removed it. Such a type is always encoded whole, and the merged state is valid at the
    * join of both contexts. Other types record their removals, so they can be sent in parts; some use the contexts to
-   * recognise the removals whose tombstones were dropped.
+   * recognise a removal after its tombstone was dropped.
    */
   readonly causal: boolean;
   /** Whether a reader sees a value. */
@@ -135,9 +138,9 @@ export interface Crdt {
   readonly content?: 'object per slot' | 'object per cell' | 'bytes per slot' | 'pair per BASE';
   /**
    * For types whose state can take seconds to encode. Divides what `write` would encode now into parts of about
-   * `partBytes`, whose merge is that state. Returns undefined for a short state. The type must not be `causal`: the
-   * receiver merges the parts without contexts. It needs none for dropped ghosts, because a cell in transfer is never
-   * dropped.
+   * `partBytes`. Merging the parts yields that state. Returns undefined for a short state. The type must not be
+   * `causal`: the receiver merges the parts without contexts. It needs none for dropped ghosts, because a cell in
+   * transfer is never dropped.
    */
   readonly divide?: (
     slots: Slots,

@@ -1,7 +1,7 @@
 /**
- * The buckets of a DDSketch: a histogram whose bucket limits lie 2 % apart, so that any quantile has a relative error
- * of at most 1 %. A *key* is the bucket's position in the order of all values: 0 for zero, positive for positive
- * values, mirrored for negative ones. Values closer to zero than 1e-9 count as zero.
+ * The buckets of a DDSketch: a histogram with bucket limits 2 % apart, so that any quantile has a relative error of at
+ * most 1 %. A *key* is the bucket's position in the order of all values: 0 for zero, positive for positive values,
+ * mirrored for negative ones. Values closer to zero than 1e-9 count as zero.
  *
  * Example: the values 100 and 101 belong to the same bucket, and 103 to the next one. A quantile in the first bucket is
  * returned as 100.5.

@@ -13,7 +13,7 @@
  *
  * The estimate is Ertl's, computed from the number of registers per rank. It needs no tables of measured corrections
  * and holds over the whole range. The standard error is 1.04 / √2^14 = 0.8 %; a few thousand elements are counted
- * almost exactly. It uses only +, −, ×, ÷ and √, whose results IEEE 754 defines exactly, so all replicas return the
+ * almost exactly. It uses only +, −, ×, ÷ and √. IEEE 754 defines their results exactly, so all replicas return the
  * same estimate.
  *
  * Source: Flajolet, Fusy, Gandouet, Meunier (AofA 2007); Heule, Nunkesser, Hall (EDBT 2013) for 64-bit hashes and the

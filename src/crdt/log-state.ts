@@ -12,7 +12,7 @@ import { compareIds, Entries, type Entry, type Id } from './log-entries.js';
 import { NO_SLOT, type Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
 
-/** Removes the entries that are below an id, and whose dots a version vector covers. */
+/** Removes each entry that meets two conditions: it is below an id, and a version vector covers its dot. */
 export interface Trim {
   below: Id;
   /** The mods of the log after the operation that trimmed it. */

@@ -70,7 +70,7 @@ function millisecondOf(time: number): number {
   return Math.floor(toMilliseconds(time));
 }
 
-/** The result of `plainValueAt` for a write with increments, whose stored value is not the one that readers see. */
+/** The result of `plainValueAt` for a write with increments. Readers see another value than the stored one. */
 export const NOT_PLAIN = 0;
 
 /**

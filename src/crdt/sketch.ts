@@ -3,8 +3,8 @@
  * writes, so a deletion cannot separate the writes that it has seen from concurrent ones.
  *
  * A sketch therefore consists of *parts*, which a query combines. Each part belongs to the actor that began it, and
- * holds a *run* of writes. A deletion removes every part whose first write it has seen, together with concurrent writes
- * to that part. The actor's mark (deletion-marks.ts) lies just below that first write.
+ * holds a *run* of writes. A deletion removes a part if it has seen the first write of that part. Concurrent writes to
+ * the part are removed too. The actor's mark (deletion-marks.ts) lies just below that first write.
  *
  * Example: `us` deletes a sketch with a part of `eu`, while `eu` and `ap` each add a value. The value of `eu` is lost
  * with its part. `ap` had not seen the sketch yet and has begun a new part, which stays.

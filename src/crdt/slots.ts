@@ -226,8 +226,8 @@ export class Slots {
   }
 
   /**
-   * Overwrites a slot whose value refers to a block: stores the dot, and `length` bytes from `start` as the new value.
-   * Returns false without changing anything if the slot belongs to another actor.
+   * Overwrites a slot that refers to a block: stores the dot, and `length` bytes from `start` as the new value. Returns
+   * false without changing anything if the slot belongs to another actor.
    */
   rewrite(slot: number, actor: number, dot: number, bytes: Uint8Array, start: number, length: number): boolean {
     const words = this.#wordsOf(slot);

@@ -144,7 +144,7 @@ export class SpilledBytes {
       this.#moveNextRecords(page, relocate);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
-      // Gives up the page, because each write compacts first. Only those who read its strings receive the error.
+      // Gives up the page, because each write compacts first. Only reads of its strings then fail with the error.
       this.#cursor = page.usedBytes;
     }
     if (this.#cursor < page.usedBytes && page.liveBytes > 0) return;

@@ -1,7 +1,7 @@
 /**
  * Top: the most frequent items, such as the busiest agents or the most called numbers. Each actor counts in a table of
  * its own (space-saving.ts, single-writer.ts). An item was counted at most `count` times and at least `count − error`
- * times. Every item whose count in some region exceeds (total count there) ÷ (items tracked there) is included.
+ * times. An item is always included if its count in some region exceeds (total count there) ÷ (items tracked there).
  *
  * The number of tracked items is a setting of each writer and not part of the replicated state. The sketch can only be
  * deleted as a whole (sketch.ts).

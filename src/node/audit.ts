@@ -5,7 +5,7 @@
 import type { NodeLog } from './log.js';
 
 export interface AuditContext {
-  /** Who requested the action. */
+  /** Names the requester of the action. */
   readonly by: string;
   /** The network address of the requester. */
   readonly from?: string | undefined;

@@ -1,6 +1,7 @@
 /**
- * The members whose data a joining node without own data lacks, for the wait after an interrupted transfer
- * (readiness.ts). The data folder keeps them, so that the wait continues after a restart.
+ * Remembers the members from which an empty, joining node still expects data. After an interrupted transfer, the node
+ * waits for these members (readiness.ts). The data folder keeps their names, so that the wait continues after a
+ * restart.
  *
  * Example: `us` reports its writes to the empty node `eu`, and the link breaks. `eu` restarts, and cannot reach `us`.
  * Its folder names `us`, so it waits instead of serving an empty store.

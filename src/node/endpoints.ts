@@ -163,8 +163,8 @@ export class Endpoints implements Transport {
   }
 
   /**
-   * The handlers for SDK clients and for editors of shared text. A stranger, whose credentials the node has not
-   * accepted, may send only a limited amount of data.
+   * The handlers for SDK clients and for editors of shared text. Until the node accepts its credentials, a connection
+   * is a stranger, and may send only a limited amount of data.
    */
   #webSocketHandlers(gateway: Gateway): Pick<ListenerHandlers, 'client' | 'doc'> {
     const { connectionMemory, access } = this.#host;

@@ -3,7 +3,7 @@
  *
  * Processing all received messages at once would delay the clients: one read can return a dozen compressed parts of a
  * large frame, with milliseconds of work each. One message per turn is too few: a peer sends up to a thousand frames
- * per second, but a node whose clients take 5 ms in each turn has only 200 turns, and would stay seconds behind.
+ * per second. If clients take 5 ms in each turn, the node has only 200 turns per second, and would stay seconds behind.
  *
  * So each socket gets one message per turn, and further ones until its share of the time is used up. Usually that is
  * USUAL_MS. If sockets have used up their shares, they divide as much time in the next turn as all other work took.

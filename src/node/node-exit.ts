@@ -112,7 +112,7 @@ export class NodeExit {
     readiness.stop();
     history.stop();
     driver.changeMembership((membership, now) => membership.announceStopping(now));
-    // The caller may be within a transaction, whose changes must reach neither peers nor the disk before it ends.
+    // The caller may be within a transaction. Its changes must reach neither peers nor the disk before it ends.
     await Promise.resolve();
     this.#step();
     await this.#saveData(requestedAt);

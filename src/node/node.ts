@@ -80,7 +80,7 @@ export class MerganserNode {
 
   /**
    * Reads the data folder, and opens the connections that the options require. `createNode` calls it.
-   * @param evicted the previous node of this process, whose members this one dials like those of a data folder
+   * @param evicted the previous node of this process. This node dials its members, like those of a data folder
    * @internal
    */
   async start(listener: Listener | undefined, evicted?: MerganserNode): Promise<void> {

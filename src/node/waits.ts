@@ -1,7 +1,8 @@
 /**
  * Promises that wait for replication: until the writes of a session are visible here, until other regions have this
  * node's writes, or until everything acknowledged elsewhere has arrived. The driver checks all conditions once per
- * step. Each wait has a timeout, whose error names the missing writes, and keeps the process alive until then.
+ * step. Each wait has a timeout, and keeps the process alive until then. The error of the timeout names the missing
+ * writes.
  */
 import { onAbort } from '../base/abort.js';
 import { checkDuration } from '../base/argument.js';
@@ -32,7 +33,7 @@ export interface VerifyOptions extends WaitOptions {
 }
 
 export interface Fresh {
-  /** Sorted names of the regions with a node that could not be reached, or whose writes did not all arrive in time. */
+  /** Sorted names of the regions in which a node could not be reached, or did not deliver all its writes in time. */
   readonly unreachable: readonly string[];
 }
 

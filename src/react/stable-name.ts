@@ -1,5 +1,5 @@
 /**
- * Throws in a component whose query changes with every render, for example because it contains `Date.now()`. Each
+ * Throws if the query of a component changes with every render, for example because it contains `Date.now()`. Each
  * result renders the component again, which would request the next query, for ever and as fast as the node answers.
  *
  * A query that changes before its result has arrived does not count: a user may be typing or dragging.
@@ -20,8 +20,8 @@ export function useStableName(name: string, current: () => Current<unknown>): vo
   useEffect(() => {
     const { current: lastCurrent, changes } = last.current;
     const isChanged = current !== lastCurrent;
-    // A change counts only if the previous query had its result. An unchanged query resets the count, and so does one
-    // whose result another component has received already: it causes no further rendering.
+    // A change counts only if the previous query had its result. An unchanged query resets the count. So does a query
+    // for which another component already has the result, because it causes no further rendering.
     const count = isChanged && current().value === undefined ? changes + Number(lastCurrent().value !== undefined) : 0;
     if (count > MAX_CHANGES) {
       const message = `the query changes with each rendering, now to ${name.slice(0, 200)}; compute times such as Date.now() once, for example in useState, and declare the policy of a collection outside components`;

@@ -16,8 +16,8 @@ import type { KeyFormat } from './export/key-format.js';
 export interface DataType<Handle = unknown, Options extends object = object> {
   readonly crdt: Crdt;
   /**
-   * For types whose content can belong to a client session, such as gauges and presences: creates a session's share.
-   * Its methods are the operations of the session; none of them deletes the whole key.
+   * Creates the share of a client session. Only for types that have such shares, such as gauges and presences. Its
+   * methods are the operations of the session; none of them deletes the whole key.
    */
   share?(this: void, handle: Handle): Share;
   /**

@@ -227,8 +227,8 @@ export class Engine extends Store {
   // Increments of client sessions that count once.
 
   /**
-   * Adds to a counter on behalf of a client session whose increments count once (handles/session-sums.ts). Errors:
-   * those of `Counter.increment`; then nothing has changed.
+   * Adds to a counter on behalf of a client session with `exactlyOnce` (handles/session-sums.ts). Errors: those of
+   * `Counter.increment`; then nothing has changed.
    * @param write the number of the write in the session
    */
   incrementOnce(counter: Counter, session: string, write: number, n: number): void {

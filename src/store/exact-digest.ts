@@ -11,8 +11,8 @@
  * Example: while ten million cells are read, 50,000 of them change. These are read again, and 300 of them change
  * meanwhile. The last slice reads those 300, and no write can happen until it ends.
  *
- * Invariant: the sum matches the remembered digests, and every cell whose digest is outdated is being read, or still
- * to be returned by the reader of the changes feed. Dropped cells leave the sum at once: their numbers are reused.
+ * Invariant: the sum matches the remembered digests, and no outdated digest is overlooked: its cell is being read, or
+ * the reader of the changes feed will still return it. Dropped cells leave the sum at once: their numbers are reused.
  * Cost: 8 bytes per cell during the computation, plus the cost of `digest`.
  */
 import type { Steps } from '../base/steps.js';

@@ -1,12 +1,12 @@
 /**
  * Creates a map with its fields, or overwrites them in place: the fast path of `set` in a collection. It applies if
  * each value has at most 1,000 bytes, and the map is new or all its fields are *plain*. A plain field is a register
- * whose only write was made by this node, without an expiry or increments. All other writes go through
+ * with a single write, which this node has made, without an expiry or increments. All other writes go through
  * register-fields.ts, with the same result; a test compares both.
  *
  * This file accesses memory directly, because that takes half as many instructions as the methods of cells and slots.
- * The record of a plain field (crdt/slot-layout.ts) has its only slot, whose value refers to a block of the arena
- * (crdt/byte-arena.ts):
+ * The record of a plain field (crdt/slot-layout.ts) has its only slot. The value of the slot refers to a block of the
+ * arena (crdt/byte-arena.ts):
  *
  *   reference   length of the write in bytes · 2^32 + address of the block
  *   block       header | timestamp (a varint of 5 to 8 bytes) | encoded value

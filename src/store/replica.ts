@@ -85,7 +85,7 @@ export class Replica {
   readonly slots: Slots;
   /** Covers exactly the operations that are visible here. */
   readonly vv: VersionVector = new VersionVector();
-  /** Covers all removals whose ghosts (tombstones) were dropped, here or at a node that sent a full frame. */
+  /** Covers the dots of all ghosts (tombstones) that were dropped, here or at a node that sent a full frame. */
   readonly ghostFloor: VersionVector = new VersionVector();
 
   // Indexes, which are derived from the data. `reindex` updates them.

@@ -1,6 +1,6 @@
 /**
- * Stores and sums the entries of client sessions in a counter. A session whose increments count exactly once does not
- * add them to the counter itself, but to an entry of its own (handles/session-sums.ts).
+ * Stores and sums the entries of client sessions in a counter. A session with `exactlyOnce` does not add its increments
+ * to the counter itself, but to an entry of its own (handles/session-sums.ts).
  *
  * Sessions that have lost their connections keep their entries for an hour, so a counter can have thousands. The
  * replica updates the sum with each entry that changes, so that a read of the counter does not visit them all.

@@ -1,5 +1,6 @@
 /**
- * `merganser demo`: several regions on one machine with continuous traffic, whose links can be cut and healed.
+ * `merganser demo`: several regions on one machine with continuous traffic. The links between them can be cut and
+ * healed.
  *
  * This module combines the parts: the world (regions and links), the traffic (the call-centre example), the splits
  * (cuts, heals and their cost), the control interface of the pages, and the terminal. It compares the regions between

@@ -83,7 +83,7 @@ async function nodeOptions(node: string): Promise<Options> {
 
 /** The options of ioredis, without the one that would change the types of its replies. */
 type Options = Omit<RedisOptions, 'replyMapping'>;
-/** A Redis server, whose address has all options, or a node, whose address is used only in messages. */
+/** A Redis server or a node. The address of a Redis server has all options; that of a node is only for messages. */
 type Server = readonly [address: string, options: Options];
 
 /** Errors: those of `connectTo`; NOT_ALLOWED if a server refuses a command that the whole copy needs. */

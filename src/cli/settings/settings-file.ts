@@ -23,7 +23,7 @@ export interface FileSetting {
 export interface SettingsFile {
   /** By name. */
   readonly settings: ReadonlyMap<string, FileSetting>;
-  /** The user ID of the user who has chosen the settings (`chooserOf`). */
+  /** The ID of the user in control of the settings (`chooserOf`). */
   readonly owner: number;
 }
 
@@ -44,8 +44,9 @@ export function readSettingsFile(name: string): SettingsFile {
 }
 
 /**
- * The user ID of the user who has chosen the settings: the owner of the file, or another user whose symbolic link leads to
- * it. Relative paths in the file begin at the link, so they lead to files of that user, such as a secret.
+ * The ID of the user in control of the settings. That is the owner of the file, unless a symbolic link of another user
+ * leads to the file. Relative paths in the file begin at the link, so they lead to files of that user, such as a
+ * secret.
  *
  * Errors: BAD_CONFIG if the name now belongs to another file than the one that was read. Otherwise a user could pass off
  * settings as those of root, by putting a file of root in the place of the link.

@@ -48,8 +48,8 @@ export async function writePrivately(
 }
 
 /**
- * Replaces a file by a private one with the same owner. Changing its mode would not be enough: another user who has
- * opened the file before could still read the new content.
+ * Replaces a file by a private one with the same owner. Changing its mode would not be enough: another user may have
+ * opened the file before, and could then still read the new content.
  */
 async function replaceFile(file: string, content: string, { uid, gid }: Stats): Promise<void> {
   const partial = `${file}.${randomUUID()}.partial`;

@@ -164,7 +164,7 @@ export class AccessControl {
     return nodesIn(certificate);
   }
 
-  /** Whether everyone who reaches the node may do everything. */
+  /** Whether clients have all permissions without credentials. */
   get isOpen(): boolean {
     return this.secret === undefined;
   }

@@ -29,7 +29,7 @@ interface LoggingOptions extends NodeOptions {
 type CredentialKind = 'secret' | 'certificate';
 
 export class Credentials {
-  /** Undefined: everyone who reaches the node may do everything. */
+  /** If it is undefined, clients have all permissions without credentials. */
   readonly secret: ClusterSecret | undefined;
   /** Undefined: connections are not encrypted. */
   readonly certificates: Certificates | undefined;

@@ -85,7 +85,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
   }
 }
 
-/** A backing store copies documents to objects and back, so whoever chooses it needs all permissions for both. */
+/** A backing store copies documents to objects and back, so choosing one needs all permissions for both. */
 function checkBacking(permissions: Permissions, collection: string, bucket: string): void {
   const objects = permissionKey(checkBucket(bucket), folderOf(checkCollectionName(collection)));
   for (const effect of ['read', 'write', 'delete'] as const)

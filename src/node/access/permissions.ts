@@ -25,7 +25,7 @@ export class Permissions {
   readonly mayMonitor: boolean;
   /** Whether all keys may be read and written. Deleting them can need a permission nevertheless. */
   readonly mayUseAllKeys: boolean;
-  /** Who has these permissions, for errors and the audit log. */
+  /** Names the holder of these permissions, for errors and the audit log. */
   readonly owner: string;
 
   /**

@@ -20,7 +20,7 @@ export interface Process {
 }
 
 export interface Recipient extends Process {
-  /** The IP address and the port; undefined for another machine, whose network may translate them. */
+  /** The IP address and the port; undefined for another machine, because the network may translate them. */
   readonly address?: string;
   /** The network to which the address belongs: each machine and each container has a `127.0.0.1`. */
   readonly network?: string;

@@ -185,7 +185,7 @@ export class ClientConnection implements RequestConnection {
   /** Whether an interrupted operation may run its next steps. `write` is undefined for a read. */
   #mayContinue({ write }: SteppedOperation): boolean {
     // After a suspension, a write waits for the client's pong. The client may have left and repeated the write at
-    // another node, whose changes have not arrived here yet.
+    // another node, and the changes of that node may not have arrived here yet.
     if (write !== undefined && this.#expectedPong !== undefined) return false;
     const isEnding = this.#isClosed || this.#outlet.isStopping;
     return !isEnding || write?.mustComplete() === true;

@@ -221,7 +221,7 @@ export class Gateway implements ConnectionGateway {
     this.sessions.close(session, connection);
   }
 
-  /** Keeps a session whose connection has ended for a grace period, in which its client may return. */
+  /** Keeps a session for a grace period after its connection has ended, so that its client can return. */
   loseSession(session: ClientSession, connection: SessionConnection): void {
     this.sessions.detach(session, connection);
   }

@@ -163,7 +163,8 @@ export class Outlet {
   /** Sends the error and closes the connection. */
   fail(error: MerganserError): void {
     // The rest of a large message is not sent, and the client ignores its beginning. The answers behind it are dropped
-    // too: they may confirm a write whose error or result is in that message. The next welcome repeats both.
+    // too: they may confirm a write although its error or result was in the dropped message. The next welcome repeats
+    // both.
     if (this.#unsentFragments !== undefined) this.answers.take();
     this.#unsentFragments = undefined;
     this.#unsentBytes = 0;

@@ -1,7 +1,7 @@
 /**
- * Refuses the writes of a client to a collection whose policy the node has just refused. A client sends its writes right
- * after the declaration of a policy, without waiting for the answer. They would otherwise create documents with another
- * expiry than the program has declared.
+ * After the node has refused a client's policy for a collection, refuses the client's writes to that collection too. A
+ * client sends its writes right after the declaration of a policy, without waiting for the answer. They would otherwise
+ * create documents with another expiry than the program has declared.
  *
  * The node cannot tell which handle of the client has sent a write. So the valid policy of another handle does not end a
  * refusal; only `configure` or the same policy does. Otherwise, a refusal applies until the client has received it, or the connection ends. From then on, the client declares the

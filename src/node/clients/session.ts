@@ -71,7 +71,10 @@ export class ClientSession {
   page: string;
   /** The name of the session's access token; empty if there is none. */
   #owner = '';
-  /** The number of the last write that was executed or refused: here, or at a node whose changes have arrived. */
+  /**
+   * The number of the last write that was executed or refused: here, or at another node as far as its changes have
+   * arrived.
+   */
   done = 0;
   /** The number of the last write whose answer the client has received. */
   #acked = 0;

@@ -208,8 +208,8 @@ export class ClientSessions {
   }
 
   /**
-   * For a session with `exactlyOnce`, whose sums must be added to the counters when it is closed. It is therefore not
-   * put into `#ended`, from where `release` would delete it early.
+   * For a session with `exactlyOnce`. Its sums must be added to the counters when it is closed. It is therefore not put
+   * into `#ended`, from where `release` would delete it early.
    */
   #closeAfterRetention(session: ClientSession): void {
     const { internalErrors, timers, times } = this.#options;

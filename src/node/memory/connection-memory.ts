@@ -64,7 +64,7 @@ const LARGE_STREAM_BYTES = 64 << 10;
 const HANDSHAKE_BYTES = 40_000;
 /** The least number of consumers that one check measures. It measures at least a tenth of all. */
 const MEASURED_TOGETHER = 1000;
-/** The share of the budget up to which strangers are treated like clients, who all begin as strangers. */
+/** The share of the budget up to which strangers are treated like clients, because every client begins as one. */
 const STRANGER_SHARE = 1 / 16;
 /** How long `status` reports a release. */
 const REPORTED_MS = 600_000;

@@ -194,7 +194,7 @@ export class Dialler {
     }
     // Short pauses first: a DNS name of the whole cluster can resolve to this node several times, and then to another.
     if (code === 'SELF_LINK') return backOff(failures + 1, LONG_PAUSE_MS);
-    // A refusal whose cause an operator can remove at any time, such as a wrong secret or name.
+    // A refusal that an operator can remedy at any time, such as a wrong secret or name.
     return MAX_PAUSE_MS;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The summary of a backup, and the options of a restore. These types belong to the API of the package, so they
- * are apart from backup.ts, whose declarations need the types of Node.js.
+ * The summary of a backup, and the options of a restore. These types belong to the API of the package, which must
+ * compile without the types of Node.js. So they are apart from backup.ts, which needs those types.
  */
 
 export interface BackupHeader {

@@ -244,7 +244,7 @@ export class Journal implements DiskPort {
   requestSync(): void {
     if (this.#isSyncScheduled) return;
     this.#isSyncScheduled = true;
-    // Not at once: the caller may be within a transaction, whose changes must not be encoded before it ends.
+    // Not at once: the caller may be within a transaction, and no change may be encoded before that ends.
     queueMicrotask(() => {
       this.#isSyncScheduled = false;
       this.#beginSync();

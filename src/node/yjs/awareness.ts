@@ -14,9 +14,9 @@
  * requests its first state again.
  *
  * A provider, the Yjs library that connects an editor, echoes everything that it receives. So an update can contain
- * clients of other editors, and the node must decide whose they are. A client belongs to the first editor that names
- * it. It moves to another editor only if that editor names it before it has received any states, so that it cannot be
- * an echo. States of the client from all other editors are ignored.
+ * clients of other editors, and the node must decide to which editor each client belongs. A client belongs to the first
+ * editor that names it. It moves to another editor only if that editor names it before it has received any states, so
+ * that it cannot be an echo. States of the client from all other editors are ignored.
  *
  * Other nodes receive the states through a key of the type presence, which applications cannot see. The states
  * disappear with the editor or with its node's process. States over 4 KB, and those beyond the thousandth client, stay

@@ -231,7 +231,7 @@ export class ExpiryIndex {
   }
 
   /**
-   * Dequeues an expiry cell whose deadline has passed: its expiry time, PERMANENT_CHECK_MS, or the delay of
+   * Dequeues an expiry cell that is due. The deadline of a cell is its expiry time, PERMANENT_CHECK_MS, or the delay of
    * `retryAfter`. Returns NO_CELL if there is none.
    */
   takeDue(): number {
@@ -272,7 +272,7 @@ export class ExpiryIndex {
     const previousFlags = cells.flags(cell);
     cells.setFlag(cell, EXPIRES, (flags & EXPIRES) !== 0);
     cells.setFlag(cell, EXPIRED, (flags & EXPIRED) !== 0);
-    // Watchers, and the indexes of collections (whose documents are maps), learn of changes from the changes feed.
+    // Watchers learn of changes from the changes feed. So do the indexes of collections, because documents are maps.
     const isFollowed = (previousFlags & WATCHED) !== 0 || cells.tag(cell) === map.tag;
     const hasVisibilityChanged = (previousFlags & EXPIRED) !== (flags & EXPIRED);
     if (isFollowed && hasVisibilityChanged) changes.touch(cell);

@@ -6,7 +6,7 @@
  * session's sum and the number of the write that led to it. Any node may write the entry. Of several versions, the one
  * with the highest number counts, so it does not matter how many nodes have executed a write.
  *
- * Example: a session adds 1 with its 4th and its 5th write at `us`, whose connections to `eu` are broken. The client
+ * Example: a session adds 1 with its 4th and its 5th write at `us`, while `us` has no connection to `eu`. The client
  * moves to `eu`, reports the sum of the writes that were answered, and repeats the 5th. Both nodes now have an entry
  * with the sum 2 at write 5. After they have met, the counter is 2 and not 4.
  *

@@ -41,9 +41,9 @@ export interface StreamEntry<T = unknown> {
 }
 
 /**
- * The entries that a reader has received: those up to `start`, and those whose writes `covered` covers. The last
- * identifier alone would not be enough. Example: the reader has received 20-0 from `us`, and then 15-0 arrives from
- * `eu`. `covered` lacks that write of `eu`, so the entry is still delivered.
+ * The entries that a reader has received: those up to `start`, and each later entry if `covered` covers its dot. The
+ * last identifier alone would not be enough. Example: the reader has received 20-0 from `us`, and then 15-0 arrives
+ * from `eu`. `covered` lacks that write of `eu`, so the entry is still delivered.
  */
 export interface Received {
   /** The identifier after which the reader began. It does not advance. */
@@ -199,7 +199,7 @@ export function isNewEntry(slots: Slots, head: number, covered: VersionVector): 
 
 /**
  * The slots of an entry that have a value. If two regions have used the same identifier, the entry can also have the
- * slot of a removal, whose dot may be later than entries that a reader has not received.
+ * slot of a removal. The dot of that removal may be later than entries that a reader has not received.
  */
 function writesIn(slots: Slots, head: number): number[] {
   const writes: number[] = [];

@@ -6,7 +6,7 @@
  *
  * The upper 10 bits of a hash select a *place* in a directory, which refers to a table. At first the places share four
  * tables, and a large table is split (extendible hashing, Fagin et al. 1979). A store with few keys therefore has few
- * tables, whose JavaScript objects stay in the processor's cache.
+ * tables, and their JavaScript objects stay in the processor's cache.
  *
  * Example: the other 22 bits of a hash are half of their range, so in a table with 12 entries the *probe sequence*
  * begins at entry 6. It continues with 7, 8 and so on, up to the first free entry.
@@ -204,7 +204,7 @@ export class KeyIndex {
     const { length } = entries;
     let hole = KeyIndex.startOf(hash, length);
     while (KeyIndex.cellOf(entries[hole] as number) !== cell) hole = KeyIndex.after(hole, length);
-    // A search stops at a free entry, so later entries whose probe sequence passes the hole must move into it.
+    // A search stops at a free entry, so a later entry must move into the hole if its probe sequence passes the hole.
     for (let at = KeyIndex.after(hole, length); entries[at] !== FREE_ENTRY; at = KeyIndex.after(at, length)) {
       const entry = entries[at] as number;
       const start = KeyIndex.startOf(this.#keys.hashOf(KeyIndex.cellOf(entry)), length);

@@ -15,9 +15,9 @@
  * in the second leaf, because the first one has only the ranks 0 to 2.
  *
  * A million members take leaves, one level of inner nodes and a root. A cell knows its leaf, so removing a member
- * searches a single leaf, and a member whose new score stays within its leaf is moved there. A full node is split. If
- * the next entry belongs at its end, the split is uneven, so members added in order fill their leaves. A nearly empty
- * node is merged into a neighbour.
+ * searches a single leaf. If a member's new score still belongs in that leaf, the member moves only within it. A full
+ * node is split. If the next entry belongs at its end, the split is uneven, so members added in order fill their
+ * leaves. A nearly empty node is merged into a neighbour.
  *
  * Invariants: the index contains exactly the live, visible members under their current scores; an inner node has the
  * current first score and the number of entries of each child.

@@ -8,8 +8,9 @@
  *   2. the one that is growing, unless it is small
  *   3. the largest others
  *
- * A read whose copy is released fails with OUT_OF_MEMORY. Example: 150 MB are free, and two clients export a set of
- * 100 MB, one after the other. The second export fails when its copy has 50 MB, unless the first has ended by then.
+ * If the copy of a running read is released, the read fails with OUT_OF_MEMORY. Example: 150 MB are free, and two
+ * clients export a set of 100 MB, one after the other. The second export fails when its copy has 50 MB, unless the
+ * first has ended by then.
  *
  * Invariant: this file and the snapshot keep no reference to a released copy, not even in a read that has paused. Code
  * that keeps the content outside of `use`, such as a handle of an embedded program, can still read it. Such a copy

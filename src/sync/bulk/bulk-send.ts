@@ -18,8 +18,9 @@
  * Example: 50,000 cells have changed. While they are sent, 3,000 of them change again. While these are sent, 200 change
  * again, which fit into one slice and are sent in the same step as COMMIT.
  *
- * Why the result is correct: it must be the state at the time of COMMIT, whose version vector is `top`. At any time,
- * for each cell with changes that the peer lacks (changes beyond the `base` of the frame), one of these holds:
+ * Why the result is correct: it must be the state at the time of COMMIT. `top` is the version vector of that time. At
+ * any time, for each cell with changes that the peer lacks (changes beyond the `base` of the frame), one of these
+ * holds:
  *
  * - (a) the cell is still to be sent: it is in the feed after the cursor, or the cursor has read it ahead;
  * - (b) the version that was sent last is the current one.

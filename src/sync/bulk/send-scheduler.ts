@@ -131,9 +131,9 @@ export class SendScheduler {
   }
 
   /**
-   * Whether the next frame is small enough for one step: at most `sliceCells` cells. A *light* cell, which is small and
-   * whose key the peer knows, counts less. The reason: a node at full speed changes more than `sliceCells` light
-   * cells in each turn. A transfer would send these cells again in each of its rounds, with their keys.
+   * Whether the next frame is small enough for one step: at most `sliceCells` cells. A cell is *light*, and counts
+   * less, if it is small and the peer knows its key. The reason: a node at full speed changes more than `sliceCells`
+   * light cells in each turn. A transfer would send these cells again in each of its rounds, with their keys.
    *
    * Example with the defaults: a light cell weighs 1, any other 4, and the limit is 8,000.
    */

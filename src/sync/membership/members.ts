@@ -1,6 +1,6 @@
 /**
  * Keeps a record of each other member of the cluster (member.ts), detects which members are down, and tells which
- * writes all of them have. The gossiped member table (member-table.ts) determines who is a member.
+ * writes all of them have. The gossiped member table (member-table.ts) determines which nodes are members.
  *
  * Failure detection, for a member without a link:
  *

@@ -68,7 +68,7 @@ export class SavedMembers {
     for (const row of saved.rows) if (!hasLeftOrWasEvicted(row)) this.#awaited.add(row.node);
   }
 
-  /** Whether the node is a saved member whose data has not arrived since this process started. */
+  /** Whether the node is a saved member, and this process has not received its data yet. */
   isAwaited(node: string): boolean {
     return this.#awaited.has(node);
   }

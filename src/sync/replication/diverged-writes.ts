@@ -1,7 +1,7 @@
 /**
- * Checks the version vectors that peers claim, and detects diverged writes: writes of an earlier incarnation whose dots
- * a later incarnation has issued again (base/issuers.ts). They exist in an old process that wakes up, and in nodes
- * that received them from it before the later incarnation was known there.
+ * Checks the version vectors that peers claim, and detects diverged writes. A write has diverged if a later incarnation
+ * of its node has issued the same dot again (base/issuers.ts). Such writes exist in an old process that wakes up, and
+ * in nodes that received them from it before the later incarnation was known there.
  *
  * Example: a process of `eu-1` has made the writes 1 to 9, and `us-1` has received 7 of them when `eu-1` is suspended.
  * Another process replaces it, continues after the 7th write, and makes other writes 8 and 9. When the first process

@@ -1,6 +1,6 @@
 /**
- * Sends each peer an acknowledgement of the writes that have arrived here (ACK), and the list of nodes whose changes it
- * may omit because another peer sends them (WANT). Both are sent only after a change.
+ * Sends each peer an acknowledgement of the writes that have arrived here (ACK), and a list of nodes (WANT). The peer
+ * may omit the changes of these nodes, because another peer sends them. ACK and WANT are sent only after a change.
  *
  * An ACK reports the peer's own changes at once. Changes of third nodes are reported a few times per `lateAfterMs`,
  * because the peer needs them only to find changes that are late; otherwise every ACK would list every writer.
@@ -101,7 +101,7 @@ export class Feedback {
     this.#links.send(link, writeAck(message, actors, confirmedDefinitions));
   }
 
-  /** Selects anew which peer sends whose changes (source-selection.ts), and tells the peers. */
+  /** Selects anew which peer sends the changes of each node (source-selection.ts), and tells the peers. */
   requestSources(streams: ReadonlyMap<Link, ReceiveStream>, now: number): void {
     if (!this.#sources.isDue(now, this.#lateAfterMs)) return;
     const peers = [...streams];

@@ -1,6 +1,6 @@
 /**
- * The sending side of lazy push: decides whose changes this node sends to a peer immediately (*eager*), and whose only
- * if they are late (*lazy*).
+ * The sending side of lazy push: decides for each actor whether this node sends its changes to a peer immediately
+ * (*eager*), or only if they are late (*lazy*).
  *
  * If every node forwarded every change at once, a mesh of eight nodes would send each change over each link about six
  * times (hole H2 in docs/replication.md). The receiver therefore names the nodes whose changes it gets from another

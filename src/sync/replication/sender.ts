@@ -253,7 +253,7 @@ export class Sender {
     const position = this.#checkpoints.positionFor(stream.sent.vv);
     if (cells - changes.countAfter(position) <= maxCells) return;
     stream.feedPosition = position;
-    // The scan would also have found the removed cells, whose numbers the peer may forget (wire/cell-encoder.ts).
+    // The scan would also have found the removed cells, and the peer may forget their numbers (wire/cell-encoder.ts).
     if (ghosts.count > 0) stream.definedCells.clear();
   }
 

@@ -139,7 +139,9 @@ export class SourceSelection {
     });
   }
 
-  /** Ends the choices by rule 1 whose time is over, if anything was written since the last selection. */
+  /**
+   * Ends the choices that rule 1 has made, if their time is over, and if anything was written since the last selection.
+   */
   #expirePinned(vv: VersionVector, now: number): void {
     const dots = vv.dots.reduce((sum, n) => sum + n, 0);
     if (dots === this.#dotsAtSelection) return;

@@ -1,6 +1,6 @@
 /**
- * A set of cell numbers, with one bit per cell. A sender uses it to remember the cells whose keys a peer has received,
- * so that later frames contain only their numbers (cell-encoder.ts).
+ * A set of cell numbers, with one bit per cell. A sender uses it to remember which keys of cells a peer has received,
+ * so that later frames contain only the numbers of these cells (cell-encoder.ts).
  *
  * Example: cell 70 is bit 6 (`70 & 31`) of word 2 (`70 >>> 5`).
  */

@@ -17,8 +17,8 @@
  * Example: the peer has the writes us:5 and eu:3, and this node has us:9 and eu:3. The frame has the base us:5 and the
  * top us:9, and contains the cells that us:6 to us:9 have changed, in their current state.
  *
- * A *full* frame contains all cells instead, and the sender's *ghost floor*: a version vector that covers the removals
- * whose tombstones the sender has dropped.
+ * A *full* frame contains all cells instead, and the sender's *ghost floor*: a version vector that covers the dots of
+ * all tombstones that the sender has dropped.
  *
  * The frames of an *epoch*, a run of consecutive frames, are numbered and accepted in order only, so both sides agree
  * on the *definitions* (which number stands for which actor or cell) and on the last `top`. A changed counter takes

@@ -2,8 +2,8 @@
  * Records the writes of a chaos run, and so the content that all regions must have in the end: every write must be
  * acknowledged, and counted once.
  *
- * Expectations are recorded when a write is issued. Data whose result depends on order (registers, elements, counters
- * that are reset) is written by a single session, which preserves the order; all other operations commute.
+ * Expectations are recorded when a write is issued. Where the order of writes matters (registers, elements, counters
+ * that are reset), a single session makes all of them, and so preserves their order. All other operations commute.
  */
 import type { Workload } from './workload.js';
 import { allWorkloads } from './workloads.js';

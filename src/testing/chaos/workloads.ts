@@ -1,7 +1,8 @@
 /**
  * The workloads of a chaos run: each writes one data type at random, remembers the expected result, and judges the
  * final content of a region. Counters, registers, sets and gauges are in writer.ts instead. A new type needs one entry
- * in `allWorkloads`. Data whose result depends on order is written by a single session; all other operations commute.
+ * in `allWorkloads`. Where the order of writes matters, a single session makes all of them; all other operations
+ * commute.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';

@@ -1,7 +1,7 @@
 /**
- * Model of the map. A map has no state of its own: each field is a cell of another type, whose model computes its
- * value. This file combines these values. If regions have created a field as several types, readers must see the one
- * that comes first in PRECEDENCE.
+ * Model of the map. A map has no state of its own: each field is a cell of another type, and the model of that type
+ * computes its value. This file combines these values. If regions have created a field as several types, readers must
+ * see the one that comes first in PRECEDENCE.
  *
  * The simulator names a cell by its type and field, such as "counter age". For an element of a set, the name has a
  * third word: "set tags red".

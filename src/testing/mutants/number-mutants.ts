@@ -1,7 +1,7 @@
 /**
  * Known bugs of counters, gauges and the scores of sorted sets, which the laws must detect (mutant.ts). The state of
- * these types has a slot with a number for each actor. A second slot, whose actor number is raised by BASE, contains
- * the part of the sum that a reset observed, or a score that was set.
+ * these types has a slot with a number for each actor. A second slot has the actor number plus BASE. It contains the
+ * part of the sum that a reset observed, or a score that was set.
  */
 import { BASE, type Slots } from '../../crdt/slots.js';
 import type { CounterOp } from '../models/counter.js';

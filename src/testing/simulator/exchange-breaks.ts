@@ -136,8 +136,8 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
     bug: 'the changes that a parked frame contains count as covered, although changes before them are missing',
     bias: LAZY,
     introduce({ replicator }) {
-      // Begins with all frames, and drops those whose base is missing until none is left. The bug is that `cover`
-      // includes the top of each frame, even of the one whose base is being checked.
+      // Begins with all frames, and drops each frame with an uncovered base, until no such frame is left. The bug is
+      // that `cover` includes the top of each frame, so a frame can cover its own base.
       replicator.receiver.applier.selectJoint = (queues, vv) => {
         const taken = queues.map((queue) => queue.length);
         for (let isTruncated = true; isTruncated;) {

@@ -175,8 +175,8 @@ function loseFrames({ network, random, nodes, now }: World): boolean {
 }
 
 /**
- * Saves the state of a node and crashes it together with another one, some of whose writes may exist only in the saved
- * state.
+ * Saves the state of a node and crashes it together with another node. Some writes of that other node may then exist
+ * only in the saved state.
  */
 function crashAfterSnapshot(world: World): boolean {
   const { random, nodes } = world;

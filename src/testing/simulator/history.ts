@@ -113,7 +113,7 @@ export class History {
     return issuers;
   }
 
-  /** The dot after which a later incarnation has reused the actor of `id`, whose later writes are therefore lost. */
+  /** The dot after which a later incarnation has reused the actor of `id`. The later writes of `id` are lost. */
   lastKeptDot(id: number): number {
     const { actor } = this.processes[id] as ProcessRecord;
     const reusers = this.processes.filter((process, later) => later > id && process.actor === actor);

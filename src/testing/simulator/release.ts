@@ -95,7 +95,7 @@ export const CURRENT: Release = {
   wall: (store) => store.replica.clock.wall,
 
   hidden({ replica: { actors } }, node, incarnation) {
-    // An incarnation whose actor a later one continues has ended, even if the member table does not show that yet.
+    // An incarnation has ended once a later one continues its actor, even if the member table does not show that yet.
     const actor = actors.actorOfIncarnation(node, incarnation);
     const isContinued = actor !== undefined && actors.newestIssuer(actor).incarnation > incarnation;
     return isContinued || actors.nodes.isHidden(node, incarnation);

@@ -87,8 +87,8 @@ export class StaleSnapshots {
 }
 
 /**
- * Whether restored data has a lost increment of a sum whose reset the cluster has forgotten. No replica can tell which
- * part of that sum was reset, so docs/replication.md assumes that such data does not return.
+ * Whether restored data has a lost increment of a sum, and the cluster has forgotten a reset of that sum. No replica
+ * can tell which part of that sum was reset, so docs/replication.md assumes that such data does not return.
  */
 export function hasIncrementBeforeForgottenReset(
   restored: Process,
