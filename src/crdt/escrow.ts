@@ -11,17 +11,17 @@
  * has taken 2 back:
  *
  *   position          10   how far the actor has moved the value towards the bound
- *   published limit   15   how far it has told the other nodes that it may go
+ *   published limit   15   the position that it has promised the other nodes not to pass
  *   rights            30   how far it may ever go: its initial rights + received − given − lost + taken over
  *
  * Each actor keeps position ≤ published limit ≤ rights. The sum over all actors therefore proves the bound:
  * value − min = Σ (rights − position) + Σ lost ≥ 0, and likewise for `up`.
  *
- * The published limit prevents that a right is spent twice after a crash. The last operations of a crashed node are
+ * The published limit keeps a right from being spent twice after a crash. The last operations of a crashed node are
  * known to its clients, but to no replica. If `us` crashes now, it may have sold up to 5 more seats, so these 5 rights
- * count as *lost*. The value does not change: counting the 5 as sold would create rights on the other side that may not
- * exist. The limit applies to the position and not to the total spent, so an isolated region can sell and take back
- * seats for days.
+ * count as *lost*. The value does not change. Counting the 5 as sold would lower it, and so create rights to increment
+ * towards a `max`, although the sales may never have happened. The limit applies to the position, and not to the total
+ * spent. So an isolated region, which cannot publish a new limit, can still sell and take back seats for days.
  *
  * Source: Balegas et al., "Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants" (SRDS
  * 2015). The published limit replaces its assumption that replicas never lose state.
@@ -46,7 +46,10 @@ export type RightsByActor = ReadonlyMap<number, number>;
 export interface Account {
   /** How far the position may go. */
   readonly publishedLimit: number;
-  /** The actor requests rights until it has received this many in total. */
+  /**
+   * The actor requests rights until it has received this many in total. Example: after receiving 20, it requests 10
+   * more by writing 30. As a total, the request needs no reply: the gifts in the other rows fulfil it.
+   */
   readonly requested: number;
   /** Rights that earlier processes, which wrote as this actor, may have spent before they crashed. */
   readonly lost: number;

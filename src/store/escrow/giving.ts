@@ -17,7 +17,7 @@ import type { RowChange } from './row-change.js';
 
 /**
  * Adds gifts to `change` for the running nodes that request rights. Returns whether no request is left open.
- * @param demand the demand at this node, whose own needs limit the gifts
+ * @param demand the demand at this node, which keeps the rights that it needs itself
  * @param now milliseconds of a monotonic clock
  */
 export function answerRequests(replica: Replica, change: RowChange, side: Side, demand: Demand, now: number): boolean {

@@ -11,10 +11,11 @@
  * part on, because the next owner must know in which counters the part is already taken. Replicas see writes in causal
  * order, so the next owner has those counters before it has the part.
  *
- * An owner may spend a quarter of its rights, the *reserve*, before another node knows that the counter exists. If the
- * owner crashes then, the counter is forgotten, and clients may create it again. Example: `us` sells 8 of its 30 seats
- * and crashes. A client creates the counter again at `eu`, with 90 seats. For ten minutes after the crash, the next
- * owner of the parts of `us` therefore gets only 22 seats from these parts, and counts the other 8 as lost.
+ * Usually a node spends rights only up to a limit that another node has received. So that a new counter is usable at
+ * once, an owner may spend a quarter of its rights, the *reserve*, before another node knows that the counter exists.
+ * If the owner crashes then, the counter is forgotten, and clients may create it again. Example: `us` sells 8 of its 30
+ * seats and crashes. A client creates the counter again at `eu`, with 90 seats. For ten minutes after the crash, the
+ * next owner of the parts of `us` therefore gets only 22 seats from these parts, and counts the other 8 as lost.
  *
  * Invariant: two running members never own the same part, unless their clusters were declared new separately.
  * Cost: a few writes for each member that joins, leaves or crashes; one look at the list each CHECK_MS.
@@ -69,7 +70,8 @@ export class InitialRights {
   get ownParts(): PartSet {
     if (this.#neverHadCluster) return ALL_PARTS;
     if (this.#ownedAtLastCheck === NO_PARTS) return NO_PARTS;
-    // Another node may have applied for a part since the last check, and own it once this replica has the application.
+    // The list is read again, because an application of another node may have arrived since the last check, and that
+    // node may own the part now.
     return this.#ownedAtLastCheck & this.#ownPartsIn(readOwnerships(this.#replica));
   }
 
@@ -83,7 +85,8 @@ export class InitialRights {
    * @param total the initial rights of the counter, in all parts together
    */
   reserveIn(parts: PartSet, total: number): number {
-    // After a crash, the next owner counts reserves as lost only if its list of owners says that they were used.
+    // The next owner counts a reserve as lost only if it finds `usesReserve` in the list of owners. So no reserve may
+    // be spent before this node's last write of that list would survive a crash.
     if (!this.#isLastWriteBackedUp) return 0;
     const partsWithReserve = parts & partsWhere(this.#ownerships, ({ usesReserve }) => usesReserve);
     return reserveOf(rightsIn(partsWithReserve, total));

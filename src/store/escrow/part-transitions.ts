@@ -8,13 +8,16 @@
  *                              wins, once all members have agreed                           owned
  *   owned by this node         begins to use reserves, unless a recent crash forbids that   owned
  *
+ * A node *applies* by writing its name and the time into the list of owners; of concurrent applications, the earliest
+ * wins. The *holder* of a part is its applicant or its owner.
+ *
  * All members have agreed once every member has the application, and everything that the members had by then has
  * arrived here without an earlier application. Two nodes cannot both win, even if they do not know each other yet.
  * Example: A and B apply at the same time, and C is a member that both know. C receives A's application first. B waits
  * for everything that C had when B's application reached C. So B learns of A, and then waits for A as well.
  *
- * The *reserve* is what an owner may spend of a new counter before another node knows the counter. If the owner
- * crashes, such counters are forgotten, and clients may create them again. So the part records the crash
+ * The *reserve* is the amount of rights that an owner may spend in a new counter before another node knows the counter.
+ * If the owner crashes, such counters are forgotten, and clients may create them again. So the part records the crash
  * (`crashedAt`), and for FORGOTTEN_MS its next owner counts the reserve as lost instead of using it.
  */
 import type { Actor } from '../../base/actor.js';

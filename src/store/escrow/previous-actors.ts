@@ -41,8 +41,8 @@ export class PreviousActors {
   }
 
   /**
-   * The earlier actors that took part in a counter, and whose rights this node may take over: none until the writes of
-   * all earlier actors are final.
+   * The earlier actors from which this node may take over rights in a counter: all that took part in it. The result is
+   * empty until the writes of all earlier actors are final.
    * @param head the state of the counter
    */
   inCounter(head: number): ReadonlySet<number> {

@@ -13,12 +13,13 @@
  *
  *   1. It takes over the unspent rights of this node's earlier actors (previous-actors.ts).
  *   2. It takes this node's parts of the initial rights (initial-rights.ts).
- *   3. It forgets its old limits, if another node has received a newer one (crdt/published-limits.ts).
+ *   3. It begins to use a higher limit that it has published, once another node has received that limit. Until then,
+ *      the older limit binds it (crdt/published-limits.ts).
  *   4. It gives rights to nodes that request them (giving.ts).
  *   5. It publishes a new limit, and requests the rights that it will need.
  *
- * Example: each node began with 30 seats. `us` has sold all of them, and `eu` 10. The rights of a node follow from both
- * rows, so the gift changes only the row of the giver:
+ * Example: each node began with 30 seats. `us` has sold all of them, and `eu` 10. No row stores the rights of a node:
+ * they are computed from the gifts in all rows. So a gift changes only the row of the giver:
  *
  *                            row of `us`                 row of `eu`                   rights of `us`, `eu`
  *   `us` requests (step 5)   position 30, requested 10   position 10                   30, 30
@@ -26,8 +27,8 @@
  *
  * When the row of `eu` has arrived, `us` can publish a higher limit (step 5).
  *
- * Invariant: only steps 1 and 2 add rights that no running node has given up, so they must never take a right twice.
- * Steps 4 and 5 only divide unused rights, in amounts that rights-policy.ts chooses.
+ * Invariant: no right belongs to two nodes. That depends on steps 1 and 2, in which a node takes rights without a gift
+ * from their owner. Steps 4 and 5 only divide unused rights, in amounts that rights-policy.ts chooses.
  */
 import { boundsOf, publishedLimits, rowsOf } from '../../crdt/bounded.js';
 import { hasFreeParts, outstandingRights, receivedRights, rightsOfEnded } from '../../crdt/bounded-rights.js';
@@ -48,7 +49,10 @@ export interface RebalanceOutcome {
 }
 
 const NOT_INVOLVED: RebalanceOutcome = { hasWritten: false, isSettled: true };
-/** The counter stays unsettled, so that the demand is still known when an operation creates rights. */
+/**
+ * The outcome for a counter that was never written and begins without rights, such as an empty stock. It stays
+ * unsettled, so that the demand is still known when an operation creates rights.
+ */
 const NO_RIGHTS_YET: RebalanceOutcome = { hasWritten: false, isSettled: false };
 
 export class Rebalancer {

@@ -47,7 +47,7 @@ const COUNTERS_PER_STEP = 500;
 /** A counter that is not settled is checked again after this time, and then after twice the previous interval. */
 const MIN_CHECK_MS = 50;
 
-/** A counter that was recently used, or whose rights are requested. */
+/** A counter that needs attention: this node has used it recently, or a request for its rights is open. */
 interface ActiveCounter {
   readonly demands: Demands;
   /** The generation of the counter to which the demand belongs. Each delete of the counter begins a new generation. */
@@ -216,7 +216,10 @@ export class Rights {
     this.#initialRights.requireOwners();
   }
 
-  /** Whether this node owns the part of the initial rights with this number. */
+  /**
+   * Whether this node owns the part of the initial rights with this number. Collections use the same owners to decide
+   * which node hands out a document (collections/homes.ts).
+   */
   owns(part: number): boolean {
     return hasPart(this.#initialRights.recentParts, part) && hasPart(this.#initialRights.ownParts, part);
   }

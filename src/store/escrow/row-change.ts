@@ -31,7 +31,9 @@ export class RowChange {
   readonly #firstLimits: Record<Side, number> = { down: 0, up: 0 };
   #row: Row;
 
-  /** @param cell of the counter. Frames that have arrived for it must have been merged (`Overlay.resolve`) */
+  /**
+   * @param cell the cell of the counter. The caller must have merged a waiting large frame into it (`Overlay.resolve`)
+   */
   constructor(replica: Replica, cell: number, bounds: Bounds) {
     this.#replica = replica;
     this.#cell = cell;
@@ -47,7 +49,10 @@ export class RowChange {
     this.#rights = { down: rightsOn('down'), up: rightsOn('up') };
   }
 
-  /** The stored state of the counter, by which the functions in crdt/ take it. It lacks the change until `commit`. */
+  /**
+   * The first slot of the counter's stored state, as the functions in crdt/ expect it. That state lacks the change
+   * until `commit`.
+   */
   get head(): number {
     return this.#replica.cells.head(this.#cell);
   }
