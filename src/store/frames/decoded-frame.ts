@@ -18,10 +18,10 @@ export interface DecodedFrame {
   /** The sender's version vector. */
   readonly top: VersionVector;
   /**
-   * Whether this is a full frame (one with all cells of its sender) whose sender has dropped ghosts that this replica
-   * has not seen. False for most full frames. From each cell that the frame omits, the receiver must then remove
-   * the writes that `ghostFloor` covers. Example: the receiver has the element `red`, added by us:3. The frame omits
-   * it, and the floor is us:7. So the sender has removed `red`, and has dropped its ghost since.
+   * Whether the receiver must also change the cells that the frame omits, and remove from them the writes that
+   * `ghostFloor` covers. True only for a full frame (one with all cells of its sender), and only if the sender has
+   * dropped ghosts that this replica has not seen, which is rare. Example: the receiver has the element `red`, added by
+   * us:3. The frame omits it, and the floor is us:7. So the sender has removed `red`, and has dropped its ghost since.
    */
   readonly removesOmitted: boolean;
   /** Covers the removals of which the sender has dropped all traces (ghosts.ts). */

@@ -6,6 +6,9 @@
  * the context to interpret a write that the local state lacks: if the context covers the write, it was seen and
  * removed; otherwise it is new.
  *
+ * Example: a frame has the element `red`, added by us:3, and the local set lacks it. If this replica is at us:2, the
+ * element is new. If it is at us:5, it has had the element and removed it, so the element stays removed.
+ *
  * A *full frame* has all cells of its sender. If the sender has dropped the ghosts (tombstones) of removals that this
  * replica has not seen, the frame also removes content from the cells that it omits (`removesOmitted`).
  *
@@ -103,8 +106,9 @@ export class FrameMerger implements MergeTarget {
   }
 
   /**
-   * Like `#applyOne`, for frames of which each leaves out writes that another one brings. That happens when a node
-   * receives the changes of different nodes from different peers (sync/replication/source-selection.ts).
+   * Like `#applyOne`, for frames that complement each other: each leaves out writes that another one brings. That
+   * happens when a node receives the changes of different nodes from different peers
+   * (sync/replication/source-selection.ts).
    *
    * The version vector must not rise between these frames (H4 in docs/replication.md). Example: the first frame has a
    * `top` that covers eu:1, but leaves that write to the second frame. Under the raised vector, eu:1 would count as
@@ -150,7 +154,8 @@ export class FrameMerger implements MergeTarget {
       if (removesOmitted) ownFloor.join(ghostFloor);
       vv.join(top);
     }
-    // Handles must look up their cells again, because a look-up merges the overlay into the cell.
+    // A handle remembers the number of its cell, and would read the unmerged state. This makes it look the cell up
+    // again, which merges the overlay into the cell.
     cells.lookupVersion++;
   }
 
@@ -230,8 +235,11 @@ export class FrameMerger implements MergeTarget {
   }
 
   /**
-   * This method and the next two set `mergedOverlay` for all calls of `save`, also those within `reindex`: a snapshot
-   * that was opened after the frame was applied includes the frame, and must not keep the state from before the merge.
+   * Merges one cell of a large frame.
+   *
+   * `save` keeps the state from before a change for the open snapshots. But a snapshot that was opened after the frame
+   * was applied must show the frame, so it must not keep that state. `mergedOverlay` lets `save` recognise this case.
+   * This method and the next two set it for their whole duration, because `reindex` calls `save` too.
    */
   mergeFromOverlay(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void {
     const { beforeImages } = this.#replica;

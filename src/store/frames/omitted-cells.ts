@@ -29,7 +29,7 @@ function wouldLoseContent(replica: Replica, cell: number, floor: VersionVector):
   const head = cells.head(cell);
   if (!hasDotsWithin(slots, head, floor)) return false;
   const type = replica.type(cell);
-  // The cells of other types never become ghosts, so a sender that has seen this one cannot lack it.
+  // This type has no ghosts, so an honest sender that has seen the cell cannot omit it. The omission counts as a loss.
   if (!type.causal && type.cumulative !== true && type.hasGhosts !== true) return true;
   if (type.isGhost(slots, head)) return false;
   // The covered dots may be traces of removals, so the removal is tried on a copy, outside the cell's record.

@@ -1,14 +1,15 @@
 /**
- * Large frames that have been applied, but whose cells are not all merged yet. Merging a million cells takes about a
- * second. `Replica.apply` therefore raises the version vector at once. Each cell is merged ("resolved") before it is
- * next used, and the remaining ones in the background, in slices.
+ * Lets a large frame become visible at once, although merging a million cells takes about a second. `Replica.apply`
+ * only raises the version vector, and keeps the received states in this *overlay*. Each cell is merged ("resolved")
+ * before it is next used, and the remaining ones in the background, in slices.
  *
  * Example: a frame with a million cells arrives. A client reads one of them at once. Only this cell is merged before
  * the answer, and the others follow in the background.
  *
- * Invariants: a cell is resolved before its state is read or changed, and only once. Until then it has the state from
- * when the frames were applied, so the version vector of that time is its context. Cells that are created later
- * need no merging. While an overlay exists no frame is encoded, because the changes feed is incomplete.
+ * Invariants: a cell is resolved before its state is read or changed, and only once. Until then it has its state from
+ * before the frames, so it is merged under the version vector from before the frames (its *context*, see
+ * frame-merger.ts). Cells that are created later need no merging. While an overlay exists no frame is encoded, because
+ * the changes feed lacks the unresolved cells.
  * Cost: one array lookup per frame for cells that are already resolved or not contained in the frames.
  */
 import { assert } from '../../base/assert.js';
@@ -54,7 +55,7 @@ export class Overlay {
   readonly #removesOmitted: boolean;
   /** Upper limit (exclusive) of the cell numbers that existed when the frames were applied. */
   readonly #end: number;
-  /** Number of states that the frames still have. */
+  /** Number of received states that are not merged yet. */
   #unmerged = 0;
   /** All cells below this one are resolved. */
   #cursor = 0;
@@ -117,7 +118,7 @@ export class Overlay {
       area.releaseSegmentBefore(this.#cursor);
       next = Math.min(next, area.nextListed(this.#cursor));
     }
-    // Such a frame also changes the cells that it omits, so none can be skipped.
+    // A frame with `removesOmitted` also changes the cells that it omits, so no segment can be skipped.
     if (this.#removesOmitted) return;
     assert(next < this.#end, 'pending cells are listed');
     this.#cursor = next;

@@ -14,8 +14,8 @@
  *
  * Invariants:
  *   - chunks are accepted in order only; replication/receiver.ts answers a gap with a NACK;
- *   - the dots in the staged state of a cell lie at or below the *reference* of a chunk that had the cell: the
- *     sender's version vector at that time. The `top` of COMMIT must cover all references.
+ *   - the `top` of COMMIT covers all staged dots. Each chunk has a *reference*, the sender's version vector at the time
+ *     of its encoding, which covers the dots of the chunk. `finish` checks that `top` covers all references.
  */
 import type { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -31,8 +31,8 @@ import { checkOwnWrites } from '../replication/diverged-writes.js';
 import type { ActorNumbers } from '../wire/actor-numbers.js';
 
 /**
- * How often a transfer may repeat each cell, on average. A transfer ends after a few rounds (bulk-send.ts), which are
- * counted anew when its link is lost. Only a faulty sender repeats more.
+ * How often a transfer may repeat each cell, on average. The sender repeats the cells that change during the transfer,
+ * but only for a few rounds on each link (bulk-send.ts). Only a faulty sender repeats more.
  */
 const MAX_REPEATS = 64;
 /** Added to the number of cells for that limit, so that small transfers never reach it. */

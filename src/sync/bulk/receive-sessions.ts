@@ -1,6 +1,7 @@
 /**
  * Starts incoming bulk transfers (bulk-receive.ts), and keeps interrupted ones so that they can continue over the next
- * link. Reports the received chunks to each sender (RESUME).
+ * link. Reports the number of received chunks to each sender, in a RESUME message. During a transfer, this report is
+ * the acknowledgement of the chunks; on a new link, it offers to continue.
  *
  * A running transfer is stored in the receive stream of its link (`stream.transfer`), and an interrupted one here.
  * replication/receiver.ts calls:

@@ -12,8 +12,8 @@
  *
  * A *full* frame contains all cells of its sender instead of recent changes. It can also remove local cells that it
  * omits, because the sender may have dropped the tombstones of those cells. A *large* frame is a bulk transfer, or a
- * full frame for a large store. It also becomes visible at once, but its cells are merged later
- * (store/frames/overlay.ts).
+ * full frame for a large store. Merging it in one step would block the node. It becomes visible at once like any frame,
+ * but each of its cells is merged only before its next use, or in the background (store/frames/overlay.ts).
  */
 import { asMerganserError, type MerganserError } from '../../base/error.js';
 import { Reader } from '../../base/bytes.js';
@@ -35,7 +35,10 @@ type Queues = readonly (readonly [Link, ReceiveStream])[];
 /** The result for an applied frame, or for a peer with a frame that cannot be applied. */
 export type Outcome =
   | { readonly kind: 'applied'; readonly link: Link; readonly top: VersionVector; readonly cells: number }
-  /** The cell numbers of the frame are undefined here, or no longer valid; the peer must start again. */
+  /**
+   * A frame names cells by numbers that earlier frames have defined. One of them is unknown here, or no longer valid,
+   * so the peer must begin a new epoch.
+   */
   | { readonly kind: 'unusable'; readonly link: Link }
   | { readonly kind: 'invalid'; readonly link: Link; readonly error: MerganserError };
 
@@ -71,7 +74,10 @@ export class FrameApplier {
   #hasNoJointFrames = false;
   /** True from a large frame until the next step in which this node can send its own writes (see `#mustWait`). */
   #awaitsSendStep = false;
-  /** Whether `apply` must be called without a new message, because `#awaitsSendStep` may have held frames back. */
+  /**
+   * Whether the caller must call `apply` although no message has arrived: frames that waited for a large frame
+   * (`#mustWait`) can be applied now.
+   */
   isDue = false;
 
   constructor(
@@ -176,6 +182,7 @@ export class FrameApplier {
     return true;
   }
 
+  /** Stage 4. */
   #merge(ready: readonly ReadyFrame[], isLarge: boolean): void {
     const frames = ready.map(({ decoded }) => decoded);
     this.#replica.apply(frames, isLarge);
@@ -206,10 +213,12 @@ export class FrameApplier {
 
   /**
    * Whether a bulk transfer or full frame must wait. Both wait until the previous large frame is merged, and then for
-   * one step: nothing is encoded during a merge, so a series of large frames would hold back this node's own writes.
+   * one more step, in which this node sends its own writes. It can send none while a large frame is being merged, so a
+   * series of large frames would otherwise hold them back.
    *
-   * A received bulk transfer also waits while this node sends a smaller transfer to the same peer: applying the
-   * received one first would change the cells that both sides have written, and this node would send those again.
+   * A received bulk transfer also waits while this node sends a smaller transfer to the same peer, as is usual after a
+   * partition. Applying the received transfer would change the cells that both sides have written, and the outgoing
+   * transfer would then have to send these cells again.
    */
   #mustWait(link: Link, { transfer, full }: ParkedFrame, now: number): boolean {
     if (transfer === undefined && !full) return false;
@@ -217,6 +226,7 @@ export class FrameApplier {
     return transfer !== undefined && this.#isSendingSmallerTransfer(link, transfer.progress.cells, now);
   }
 
+  /** Stage 2. */
   #verifyClaims(
     link: Link,
     stream: ReceiveStream,
@@ -226,7 +236,10 @@ export class FrameApplier {
     return this.#orDiscard(link, stream, () => (this.#claims.verify(link, frame, now) ? VERIFIED : WAITING));
   }
 
-  /** Checks that no write of the frame was replaced after a restart (diverged-writes.ts), and decodes its cells. */
+  /**
+   * Stage 3: decodes the cells of a frame. First refuses a frame with diverged writes, which have dots that a restarted
+   * node has issued a second time (diverged-writes.ts).
+   */
   #decode(
     link: Link,
     stream: ReceiveStream,
@@ -238,7 +251,8 @@ export class FrameApplier {
       for (const { actor, top } of frame.entries) stream.actors.checkRaised(actor, top);
       const r = new Reader(frame.body);
       const removesOmitted = this.#removesOmitted(frame);
-      // Such a frame causes a scan of all local cells. `noteInspected` limits the rate of these scans for each peer.
+      // A frame that removes omitted cells causes a scan of all local cells. `noteInspected` limits the rate of these
+      // scans for each peer.
       if (removesOmitted) stream.noteInspected(this.#replica.cells.end, now);
       const decoded = frame.transfer
         ? frame.transfer.finish(r, stream, frame, removesOmitted)

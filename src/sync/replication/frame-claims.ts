@@ -9,10 +9,11 @@
  *    requests the member's own version vector. Example: a faulty peer sends a frame that covers a million writes of
  *    `eu`, and contains none. `eu` answers that it has made ten writes, so the frame is refused.
  *
- * 2. Removals. A *full* frame has all cells of its sender. It removes the cells that it omits, if the sender claims to
- *    have dropped their tombstones: if its *ghost floor*, a version vector, covers them. A *newcomer*, a process that
- *    has just become a member, may not do that, because the other members would send real removals too. Its frame is
- *    refused if it would remove a write of another process here. Such a frame is honest in rare cases:
+ * 2. Removals. A *full* frame has all cells of its sender. It removes a cell that it omits, if the sender claims to
+ *    have dropped the cell's tombstone. The claim is the sender's *ghost floor*, a version vector that covers all
+ *    dropped tombstones. A *newcomer*, a process that has just become a member, could erase all data with such a claim.
+ *    It does not need the claim, because the other members would send real removals too. So its frame is refused if it
+ *    would remove a write of another process here. In rare cases, an honest peer sends such a frame:
  *      - There were more tombstones than `maxGhosts`, or the peer's group of nodes did not know this one. The peer is
  *        then refused until `newcomerMs` has passed.
  *      - This node lost the end of its journal in a crash. The members on its disk are therefore no newcomers
@@ -134,9 +135,10 @@ export class FrameClaims {
   }
 
   /**
-   * The part of a peer's ghost floor that must remove nothing here; empty unless the peer is a newcomer. It leaves out
-   * actors without any write here, and the actor that the peer's process has begun. Earlier processes with its name do
-   * not count, because any process can take a name that is free.
+   * The part of a peer's ghost floor that this node does not believe; empty unless the peer is a newcomer. Two kinds of
+   * entries are harmless, and are left out: an actor without any write here, and the actor that the peer's process has
+   * begun, because a process may remove its own writes. The actors of earlier processes with the peer's name are not
+   * harmless, because any process can take a name that is free.
    */
   #doubtfulFloor({ member }: Link, ghostFloor: VersionVector, now: number): VersionVector {
     const { vv, actors } = this.#replica;

@@ -9,9 +9,9 @@
  *
  * `jointCover` finds the largest such set:
  *
- *   1. It takes all queued frames, and computes the *cover*: the version vector that they reach together. A frame
- *      raises an actor's entry to its `top` only if the entry has reached its `base`, so no frame can justify itself
- *      (hole H5 in docs/replication.md).
+ *   1. It takes all queued frames, and computes the *cover*: the version vector that they reach together. The cover
+ *      begins as this replica's vector. For each actor, a frame raises it to the frame's `top`, but only once it has
+ *      reached the frame's `base`. So a frame cannot cover its own base (hole H5 in docs/replication.md).
  *   2. It truncates each queue at the first frame whose base is not covered.
  *   3. It repeats both steps until no queue is truncated.
  *
@@ -37,7 +37,10 @@ export interface ParkedFrame extends FrameVectors {
   /** The chunks of a bulk transfer that COMMIT completes. */
   readonly transfer?: BulkReceive;
   readonly parkedAt: number;
-  /** By actor: the request to its member to confirm the writes that this frame claims (frame-claims.ts). */
+  /**
+   * For each actor of which the frame claims suspiciously many writes: the request that the actor's node confirm them
+   * (frame-claims.ts).
+   */
   requests?: Map<number, { readonly id: number; readonly at: number }>;
 }
 

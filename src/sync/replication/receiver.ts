@@ -2,7 +2,7 @@
  * Receives *frames*: the batches of changed cells that peers send. A frame takes this path:
  *
  *   1. `receive` checks that the frame is the next one of its peer, and adds it to the peer's queue (*parks* it).
- *   2. `apply` lets frame-applier.ts decode and merge each frame whose preceding changes have arrived.
+ *   2. `apply` lets frame-applier.ts decode and merge each frame, once the changes that it builds on have arrived.
  *   3. `tick` lets feedback.ts acknowledge the frame.
  *
  * A long frame arrives in several FRAGMENT messages. A frame of very many cells arrives as a *bulk transfer*: BEGIN,
@@ -48,8 +48,8 @@ export class Receiver {
   readonly #feedback: Feedback;
   readonly #bulk: ReceiveSessions;
   /**
-   * The limits that are checked when a frame arrives: all but the waiting time. Only `tick` can judge the waiting time,
-   * because `tick` excludes the stalls of this process.
+   * The limits of a queue that are checked when a frame arrives: all but the waiting time. That time is too high just
+   * after a *stall*, in which this process was blocked. `excludeStall` corrects it before `tick` checks it.
    */
   readonly #lengthLimits: QueueLimits;
   /** The streams of all admitted peers. */
@@ -114,7 +114,7 @@ export class Receiver {
     return outcomes;
   }
 
-  /** Records the version vector in the peer's first ACK. Once this node covers it, the link `isSynced`. */
+  /** Records the version vector in the peer's first ACK. `isSynced` is true once this node covers that vector. */
   noteAck(link: Link, vv: VersionVector): void {
     this.#stream(link).initialVector ??= vv;
   }
@@ -166,7 +166,7 @@ export class Receiver {
     return this.#streams.get(link)?.transfer?.progress;
   }
 
-  /** Excludes a stall of this process from all waiting times. */
+  /** Excludes a stall, in which this process was blocked, from all waiting times. The peers did not cause it. */
   excludeStall(stallMs: number): void {
     for (const stream of this.#streams.values()) stream.excludeStall(stallMs);
   }
@@ -248,15 +248,16 @@ export class Receiver {
     const { epoch, seq } = start;
     checkFullIsFirst(start);
 
-    // Is this the next frame? If it was accepted before, its ACK may have been lost.
+    // Is this the next frame? A frame that was accepted before is only acknowledged again, because its ACK may have
+    // been lost.
     if (stream.isOld(epoch, seq) && !stream.isRefused) return this.#feedback.ackSoon(link);
     this.#enterEpoch(link, stream, start);
     const transfer = isCommit ? stream.transfer : undefined;
     const lacksChunks = isCommit && transfer?.hasAllChunks(seq, sentChunks) !== true;
     if (!stream.isNext(epoch, seq) || lacksChunks) return this.#refuse(link, stream, epoch, now);
 
-    // Is there room for it? The length of the queue is checked here as well as in `tick`, because each new frame causes
-    // a search through all parked ones (`jointCover`).
+    // Is there room for it? The length of the queue is checked here, and not only in `tick`: each new frame causes a
+    // search through all parked ones (`jointCover`), so a burst of frames would take quadratic time.
     if (!this.#options.memory.hasRoomFor(bytes)) return this.#postponeEpoch(link, epoch, now);
     if (stream.isStuck(this.#replica.vv, now, this.#lengthLimits)) return this.#refuse(link, stream, epoch, now);
 
