@@ -6,8 +6,9 @@
  * Example: `eu` removes a key while `us` is disconnected. If `eu` dropped the cell at once, the state that `us` still
  * has would bring the key back. So the cell stays as a ghost until `us` has the removal.
  *
- * The version vector `ghostFloor` covers the removals of all dropped ghosts. A peer whose vector does not cover the
- * floor may have missed some of these removals, and receives a full frame with all cells.
+ * The version vector `ghostFloor` covers the removals of all dropped ghosts. If the vector of a peer does not cover the
+ * floor, the peer may have missed some of these removals. It then receives a full frame with all cells, and recognises
+ * the removed ones by their absence.
  *
  * Invariant: a cell is not dropped while an open snapshot, or an unfinished frame from or to a peer, refers to
  * it by its number, or while it has watchers.
@@ -60,7 +61,7 @@ export class Ghosts {
     return this.#front.length - this.#next + this.#back.length;
   }
 
-  /** Lists the cell if it has become a ghost. Its GHOST flag must not be set. */
+  /** Lists the cell if it has become a ghost. The GHOST flag marks the listed cells, so it must not be set yet. */
   addIfGhost(cell: number): void {
     if (!this.#isUnwatchedGhost(cell)) return;
     this.#replica.cells.setFlag(cell, GHOST, true);
@@ -68,8 +69,8 @@ export class Ghosts {
   }
 
   /**
-   * Drops ghosts whose removals are covered by `seen`, the dots that all members have acknowledged. Returns their
-   * number.
+   * Drops each ghost if `seen`, the dots that all members have acknowledged, covers its removals. Returns the number of
+   * dropped ghosts.
    *
    * The ghost of a *sum* (a counter or score: `Crdt.cumulative`) must be covered by `stable` instead: all members have
    * these removals, and the writes that they made before they had them have arrived here. Example: `us` has added 5,
@@ -139,8 +140,8 @@ export class Ghosts {
     const head = cells.head(cell);
     const type = this.#replica.type(cell);
     joinDotsInto(slots, head, ghostFloor);
-    // A flag of the whole replica. Another replica may still have the dropped slots of a sum. If the sum is used again
-    // here, its new slots must replace those, although they begin at 0 (crdt/counter.ts).
+    // Another replica may still have the dropped slots of a sum. If the sum is used again here, its new slots must
+    // replace those, although they begin at 0. This flag of the whole replica makes crdt/counter.ts ensure that.
     if (head !== NO_SLOT && type.cumulative === true) slots.hasDroppedSums = true;
     type.free(slots, head);
     changes.remove(cell);

@@ -1,13 +1,20 @@
 /**
- * Lets a replica drop the ghosts (temporary tombstones) that no node needs any more: every member has acknowledged
- * their removals, and the journal of this node has encoded them. If there are more than `maxGhosts`, members without a
- * link are not waited for; they receive a full frame when they return. Nor does a node wait for members that are down
- * while it refuses writes for lack of memory, or a deletion would not help it. Only the ghosts of *sums* (counters and
- * scores) always wait for all members in the member table, and for all nodes that have written.
+ * Decides when a replica drops its ghosts, the temporary tombstones of removals (store/ghosts.ts). Usually a ghost is
+ * dropped once every member has acknowledged its removals, and the journal of this node has encoded them.
  *
- * All ghosts are inspected once per heartbeat, in portions, so that no call takes long. A call that drops ghosts requests
- * the next step of the driver. Example: there are 5,000, which must stay. The first call inspects 2,048 of them, and
- * the next two calls inspect the others.
+ * A member that stays away would make the ghosts pile up. So in two cases the node waits for fewer members, and sends
+ * the others a full frame, with all cells, when they return:
+ *
+ *   more than `maxGhosts` ghosts   it waits only for the members with a link
+ *   its memory is full             it does not wait for members that are down. Otherwise deleting keys would not free
+ *                                  any memory
+ *
+ * The ghosts of *sums* (counters and scores) always wait for all members in the member table, and for all nodes that
+ * have written. `Ghosts.collect` explains why.
+ *
+ * All ghosts are inspected once per heartbeat, in portions, so that no call takes long. A call that drops ghosts
+ * requests the next step of the driver, so that the round continues at once. Example: 5,000 ghosts exist, and all must
+ * stay. The first call inspects 2,048 of them, and the next two calls inspect the others.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
@@ -16,7 +23,10 @@ import type { Membership } from '../membership/membership.js';
 
 /** A call inspects at most this many ghosts. Dropping them takes 25 ms, with ten million keys. */
 const MAX_PER_CALL = 2048;
-/** A call inspects portions of this size, until it has dropped more than twice as many ghosts as were added. */
+/**
+ * A call inspects portions of this size. It ends early once it has dropped more than twice as many ghosts as were added
+ * since the last call, which is enough to keep up with the removals.
+ */
 const PORTION = 256;
 /** Fewer ghosts are not worth a full frame, even if memory is full. */
 const MIN_WORTH_DROPPING = 1000;
@@ -84,7 +94,8 @@ export class GhostCollection {
     const isAwaited = (member: Member): boolean => (areTooMany ? isLinked(member) : !(needsMemory && member.down));
     const seen = members.seenByAll(journaled, isAwaited);
     // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
-    // Saved members that have never written are not waited for: no ghost holds a sum that they could continue.
+    // This ignores members that are named only on the disk and have never written, because no ghost has a sum that they
+    // could continue.
     const stable = members.stableVector(replica.vv, replica.node);
     stable.meet(journaled);
     let droppedCount = 0;
