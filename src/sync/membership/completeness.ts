@@ -12,8 +12,9 @@
  * Links to all configured addresses are not enough. Example: A, B and C are members. A and B restart together and find
  * each other, but not C, which has writes that they lack. Both stay incomplete until they have the member table of C.
  *
- * The members on the disk may not be all, as in a cluster that was never declared new. They then enter the table only
- * when an operator declares it new. A node to which no other one can connect ignores them.
+ * Way 2 needs a saved list that is known to have all members. A list from a cluster that was never declared new is not:
+ * its members enter the table only when an operator declares the cluster new. A node to which no other one can connect
+ * ignores such a list.
  *
  * An incomplete node gets no initial rights of bounded counters. While any member is incomplete, no write counts as
  * known to all (replication/cluster-view.ts).

@@ -5,13 +5,21 @@
  * Example: `eu-1` was destroyed. While it counts as a member, every removal is kept for it. An operator evicts it, and
  * the removals can be dropped.
  *
- * A node accepts an eviction only from its own administration API and from the seeds that an operator configured for
- * it, never from other members. So if a peer does not know of an eviction yet, this node sends the order to the peer's
- * administration API (`EvictOutput` in events.ts).
+ * An eviction takes these steps:
  *
- * That continues after the member table has dropped the row (forgetting.ts). A new node may have met the evicted
- * process first, and would otherwise replicate with it for ever. The agreed time alone is no reason for an order: an
- * old process may never have been a member, and an eviction would lose its writes.
+ *   1. `order` receives the operator's order at one node, and checks it.
+ *   2. `relay` passes it on to the administration API of each peer (`EvictOutput` in events.ts).
+ *   3. `carryOut`, at this node and at each peer, marks the row of the process as evicted. membership.ts then removes
+ *      the member and closes its link. If the evicted process itself learns of the mark, it refuses all writes.
+ *
+ * The order travels over HTTP, with the permissions of an administrator, because otherwise any faulty peer could evict
+ * all members. Over a link, a node believes an eviction only if the peer is a seed that an operator has configured. If
+ * the member table of a peer shows that it has missed an eviction, this node repeats step 2.
+ *
+ * The table drops the rows of ended processes after a while (forgetting.ts), so `#history` remembers the evicted ones.
+ * A new node may have met an evicted process first, and would replicate with it for ever without the order. This node
+ * sends no order for a process that is merely as old as the forgotten ones: that process may never have been a member,
+ * and an eviction would lose its writes.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
@@ -87,8 +95,8 @@ export class Evictions {
   }
 
   /**
-   * Marks a process as evicted. The key must match too: the node that gave the order may know an impostor with the name
-   * and the start time of a running member.
+   * Marks a process as evicted. The name, the start time and the public key must all match. The order may be meant for
+   * an impostor that has copied the first two from a running member.
    * @param by the process that passed the order on, if it was given elsewhere. The order is ignored if that process was
    *   evicted itself: if two nodes evict each other, both would otherwise lose the writes that only they have.
    * @returns whether the order changed anything
@@ -105,7 +113,7 @@ export class Evictions {
   }
 
   /**
-   * The name of a running node that has evicted this node, and that this node has evicted; undefined if there is none.
+   * Reports a mutual eviction: returns the name of a running node if it and this node have evicted each other.
    */
   conflict(now: number): string | undefined {
     const order = this.#ignoredOrder;
@@ -141,9 +149,9 @@ export class Evictions {
   }
 
   /**
-   * Evicts temporary members that have been down for long, because no later process will replace them. Waits while a
-   * member with a permanent name is down too, and shortly after that, because the temporary members may be reachable
-   * only through that member.
+   * Evicts temporary members that have been down for long. Each start generates another name, so no later process will
+   * replace them. Waits while a member with a permanent name is down too, and shortly after that, because the temporary
+   * members may be reachable only through that member.
    */
   evictTemporary(now: number): void {
     const isCrowded = this.#table.size > MAX_MEMBERS / 2;

@@ -24,8 +24,8 @@
  * A process that started up to T and ends after the agreement stays in all tables until the next one. A node that has
  * dropped its row too early receives it again: see `excludes`.
  *
- * Between steps 2 and 3, a new node can introduce an old process to a member whose digest another one has counted
- * already. Both then agree on T, with different tables. The process remains a member: see `excludes`.
+ * Between steps 2 and 3, a member can still learn of an old process from a new node, after another member has compared
+ * their digests. Both members then agree on T, with different tables. The process remains a member: see `excludes`.
  *
  * New nodes that cannot reach the cluster yet form a group of their own. It knows none of the cluster's members, so its
  * agreement says nothing about them. A node of such a group is not *complete*: its table may lack nodes that have

@@ -47,7 +47,10 @@ export interface Member {
 
   /** When the last message arrived, as `status` shows it. At first, when the member became known. */
   receivedAt: number;
-  /** The start of the time after which the member is down: its last message, or the end of its link. Without stalls. */
+  /**
+   * The member's last message, or the end of its link. It can be down `downAfterMs` later. A *stall*, in which this
+   * process was blocked, moves the time forward, so that it does not count as silence.
+   */
   contactAt: number;
   /** The last message, or the member's last new row in the member table, which may come through other nodes. */
   aliveAt: number;
@@ -61,7 +64,7 @@ export interface Member {
   /** Factor for the time to refute a suspicion. It doubles if a refutation is late: a distant member needs longer. */
   suspicionFactor: number;
   down: boolean;
-  /** When the member went down, if it is `down`. Without stalls. */
+  /** When the member went down, if it is `down`. A stall moves this time forward too. */
   downAt: number;
   /** When this incarnation announced its orderly stop. */
   stoppedAt: number | undefined;

@@ -10,8 +10,10 @@
  *   down       after the other half, times `suspicionFactor`. Its shares of gauges and presences are hidden until its
  *              next message or row
  *
- * A refutation shows that another member has a link to the node, and will suspect it in time. So this node observes it
- * again only after a message from it, or when a member that may have had this link goes down or ends.
+ * Not all members have links to each other. If a node without a link to this one refutes a suspicion, it must have a
+ * link to some other member, which will notice its failure. So this node stops observing it, instead of suspecting it
+ * again and again. It resumes after a message from the node, or when a member that may have had that link goes down or
+ * ends.
  *
  * Example with a `downAfterMs` of 3 seconds: the link to `eu-1` breaks, although `eu-1` runs. After 1.5 seconds this
  * node suspects it. `eu-1` learns of that through another member, and refutes it. If it had crashed, it would be down

@@ -23,7 +23,8 @@
  * No peer is trusted with more than it can know:
  *   - a row is accepted if its node has signed it, and each peer proves that it owns its key (admission.ts);
  *   - a running process keeps its name (name-ownership.ts);
- *   - the nodes that newcomers report fill half of the table at most, and a full table ends no link;
+ *   - a *newcomer*, a member that became known recently, can add unknown nodes only until the table is half full. If
+ *     the table is full, further rows are skipped, and the link stays open;
  *   - only an operator can evict a node, except a temporary one that stays down (evictions.ts);
  *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to
  *     this process (rejection.ts).
@@ -221,8 +222,8 @@ export class Membership {
   }
 
   /**
-   * Declares that all unknown writers have ended: the nodes whose writes are in this replica, but that are not members.
-   * An operator orders this if the writes come from another cluster. Takes effect once all members agree
+   * Declares that all unknown writers have ended. An unknown writer is a node that is no member, but has writes in this
+   * replica. An operator orders this if the writes come from another cluster. Takes effect once all members agree
    * (forgetting.ts).
    */
   endUnknown(now: number): void {
@@ -283,8 +284,8 @@ export class Membership {
     const forgottenByPeer = message.rows.find(({ node }) => node === link.member?.node)?.forgotten ?? 0;
     const acceptsUnknown = this.#mayIntroduce(link, message.rows, now);
     for (const row of message.rows) {
-      // Other rows are skipped, and the peer sends them again later. An error would end the link to a member that has
-      // only forwarded them.
+      // A row for which the table has no room is skipped, and the peer sends it again later. An error would end the
+      // link, although the peer has only forwarded the row.
       const isAccepted = this.table.get(row.node) !== undefined || (acceptsUnknown && this.table.room > 0);
       if (isAccepted) this.#acceptRow(row, link, now, forgottenByPeer);
     }
@@ -292,8 +293,8 @@ export class Membership {
   }
 
   /**
-   * Whether the rows of unknown nodes in a message may enter the table. Those of a newcomer may fill its first half.
-   * Errors: TOO_MANY_MEMBERS if they do not even fit into the peer's table, beside its own row.
+   * Whether the rows of unknown nodes in a message may enter the table. If the peer is a newcomer, they must leave half
+   * of the table free. Errors: TOO_MANY_MEMBERS if no honest peer could have so many rows in its own table.
    */
   #mayIntroduce({ member }: Link, rows: readonly MemberRow[], now: number): boolean {
     const count = rows.filter(({ node }) => this.table.get(node) === undefined).length;
@@ -339,7 +340,10 @@ export class Membership {
     if (!hasLeftOrWasEvicted(this.own)) this.#rejection.tick(now);
   }
 
-  /** Closes the link of a member that has left, if it has not done so itself. It could write, but not be evicted. */
+  /**
+   * Closes the link of a member that has left, if it has not done so itself. It could otherwise go on writing, and an
+   * operator cannot evict a member that has left.
+   */
   #closeLinksOfLeft(now: number): void {
     for (const link of this.#links.all()) {
       const { member } = link;

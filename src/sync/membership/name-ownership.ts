@@ -4,7 +4,8 @@
  *
  * A new incarnation replaces an earlier one only if that has left, was evicted, or is presumed dead
  * (`Members.isPresumedDead`). While the earlier one shows signs of life, the new process is refused and accepts no
- * writes. The new process has no writes yet, whereas the running one may have writes that no other node has.
+ * writes. Refusing the new process loses nothing: it has no writes yet, whereas the running one may have writes that no
+ * other node has.
  *
  * Two processes are told apart by `key`, the public key that each process generates at its start. A *row* is the entry
  * of a node in the gossiped member table (member-table.ts).
@@ -53,8 +54,8 @@ import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
 
 /**
- * The most rows with a start time more than `maxSkewMs` ahead. Even an evicted one stays in the table until its start
- * time has passed (forgetting.ts).
+ * Limits the rows with a start time more than `maxSkewMs` ahead. Such rows could otherwise fill the table: even after
+ * an eviction, a row stays until its start time has passed (forgetting.ts).
  */
 const MAX_FUTURE_ROWS = MAX_MEMBERS / 4;
 
@@ -116,15 +117,15 @@ export class NameOwnership {
 
   /**
    * Refuses a process that may be a forgotten member. Members that have ended are forgotten after a while
-   * (forgetting.ts), so an unknown process that started before the last forgotten one may be one of them. If the
-   * refused process is new, and only its clock is behind, it takes a later incarnation.
+   * (forgetting.ts), so an unknown process that started before the last forgotten one may be one of them. A new process
+   * can be refused too, if its clock is behind. It then takes a later incarnation, and connects again.
    *
    * Three start times are involved, each with an example:
    *
    *   `forgotten`      12:00   all members have agreed to forget the ended processes up to this time
    *   `excludedUpTo`   13:00   the same, or the later time that this node has proposed to the members
-   *   `refusedUpTo`    13:00   the cut-off for one process: `excludedUpTo`, except for a restarted member whose
-   *                            previous process has not proposed 13:00. Its cut-off stays at 12:00
+   *   `refusedUpTo`    13:00   the cut-off for one process, usually `excludedUpTo`. For a restarted member it stays
+   *                            at 12:00, unless the member's previous process has proposed 13:00 too
    *
    * Errors: STALE_INCARNATION.
    */
@@ -135,9 +136,9 @@ export class NameOwnership {
     const { node, incarnation, complete } = process;
     const own = this.#own;
     const isKnown = known !== undefined && isSameProcess(process, known);
-    // A node is *complete* if its table names every node that has ever written. If this node is incomplete, its
-    // cut-off (`refusedUpTo`) may ignore a running member of which it has never heard. So the cut-off does not apply to
-    // a complete peer.
+    // A node is *complete* if its table names every node that has ever written. An incomplete node may have agreed on
+    // its cut-off (`refusedUpTo`) without a running member that it did not know. So it does not apply the cut-off to a
+    // complete peer.
     const peerKnowsBetter = complete && !own.complete;
     if (!isKnown && !peerKnowsBetter && incarnation <= refusedUpTo(own, known))
       throw staleProcess(node, incarnation, 'is not a member, and older than members that have ended');
@@ -167,8 +168,8 @@ export class NameOwnership {
     if (members.isPresumedDead(member, now, this.#refutationMs)) return true;
     // Undecided: the known process may still run.
     members.probe(member, now);
-    // The known process may be the newer one, with a clock that was set back. It gets the row, so that it can renumber
-    // itself.
+    // The known process may have started later than the one in the row, with a clock that was set back. It gets the
+    // row, so that it can take a later incarnation (own-incarnation.ts).
     const link = this.#links.to(member);
     if (link !== undefined) gossip.forward(link, row);
     return false;

@@ -3,7 +3,8 @@
  * incarnation, or it stops serving clients. name-ownership.ts is the other side, which judges the processes of peers.
  *
  * An incarnation is the start time of a process. If the clock was set back, a process can start at 11:00 while its
- * peers remember one from 12:00. It then renumbers itself to just after 12:00, unless another node may have its writes.
+ * peers remember one from 12:00. Peers would refuse it as outdated, so it *renumbers* itself: it takes an incarnation
+ * just after 12:00. It may do so only while no other node can have its writes, because these carry the old number.
  *
  *   a peer opens a link                             `checkMayLink`, then `renumberIfSuperseded`
  *   a peer refuses this process as outdated         `receiveRefusal`

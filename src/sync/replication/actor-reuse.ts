@@ -18,8 +18,9 @@
  *      an old process wakes up with writes that were believed lost, this list reveals the conflict, and the process is
  *      refused (diverged-writes.ts).
  *
- * The replicator calls `tick` for steps 2 and 3. The requests are those of barriers (barrier.ts); each answer updates
- * `member.acknowledged`. Meanwhile node/readiness.ts keeps clients away while `shouldWait` is true.
+ * The replicator calls `tick` for steps 2 and 3. It requests the version vectors with the messages of barrier.ts. Each
+ * answer updates `member.acknowledged`, and has the hash of the member's table, which `Barriers.knewTable` compares
+ * with the table here. Meanwhile node/readiness.ts keeps clients away while `shouldWait` is true.
  *
  * Example: incarnation 10 of `eu` crashes after its write 9, but no other node has received more than 7. Incarnation 20
  * announces that it continues with the actor `eu@10` above 7. When all members have confirmed that, it writes dot 8.
@@ -101,7 +102,10 @@ export class ActorReuse {
     this.#membership.announceReuse({ actorIncarnation: actors.get(actor).incarnation, since: vv.get(actor) }, now);
   }
 
-  /** If this node writes as a new actor after all, lets the members accept late writes of the earlier actor again. */
+  /**
+   * Withdraws the announcement of step 2 if this node writes as a new actor after all (INITIAL_ACTOR is the new actor
+   * with which each process starts). The members then accept late writes of the earlier actor again.
+   */
   #withdrawUnusedAnnouncement(now: number): void {
     const isAnnounced = this.#membership.own.reuses !== undefined;
     const writesAsNewActor = this.#replica.self === INITIAL_ACTOR;

@@ -1,6 +1,7 @@
 /**
  * Determines whether an ended incarnation is *final*: this replica has all of its writes that exist anywhere, and no
- * replica can receive further ones.
+ * replica can receive further ones. Only then may another process spend the rights that it had in bounded counters
+ * (store/escrow), and only then does a missing write of it count as lost (store/tokens/token-coverage.ts).
  *
  * A node that knows of the end accepts no more writes from that incarnation directly, only from other nodes that have
  * them. From then on, writes of the incarnation are only copied between members. It is therefore final once
@@ -11,8 +12,8 @@
  * Example: `eu` has crashed, and `us` has seven of its writes. `ap` answers that it has seven as well, and that
  * it knows of the crash. No node can have an eighth write or still receive one, so the incarnation is final.
  *
- * The answer to a barrier (barrier.ts) proves condition 1 if it contains the hash of this node's member table. What one
- * member says about another does not count (hole H9 in docs/replication.md).
+ * The answer to a barrier (barrier.ts) proves condition 1 if it contains the hash of this node's member table. A
+ * member's report about another member does not count (hole H9 in docs/replication.md).
  */
 import type { Replica } from '../../store/replica.js';
 import type { Member } from '../membership/member.js';
