@@ -138,7 +138,10 @@ export const MAX_UNIQUE_LOOKUPS: number = 10_000;
 export const MAX_PENDING_ANSWERS: number = 65_536;
 /** Subscriptions. node/clients/subscriptions.ts: TOO_MANY_SUBSCRIPTIONS; node/redis/commands/pubsub.ts: ERR. */
 export const MAX_SUBSCRIPTIONS: number = 10_000;
-/** Keys that a Redis command waits for or combines, which it opens in one step. node/redis/long-requests.ts: ERR. */
+/**
+ * Keys that one Redis command waits for or combines. The node opens all of them in one step.
+ * node/redis/long-requests.ts: ERR.
+ */
 export const MAX_OPENED_KEYS: number = 5000;
 /**
  * Keys that the client refers to by number. A further key takes over the oldest number. The node remembers the names,

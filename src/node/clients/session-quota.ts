@@ -1,13 +1,16 @@
 /**
  * Limits how many sessions with `exactlyOnce` an access token can have at a node. Each takes memory in every region for
  * an hour after its client was lost, and this memory cannot be freed earlier. Clients without a token share one limit.
+ *
+ * sessions.ts calls `add` when a connection opens or resumes such a session, and `delete` when it has finally closed
+ * the session. A lost session still counts.
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_EXACTLY_ONCE_SESSIONS } from '../../base/limits.js';
 import type { ClientSession } from './session.js';
 
 export class SessionQuota {
-  /** The name of a token → the ids of its sessions. */
+  /** The name of an access token (`ClientSession.owner`) → the ids of its sessions. */
   readonly #sessions = new Map<string, Set<string>>();
 
   /** Counts a session for its token. Errors: TOO_MANY_SESSIONS if the session is new and the limit is reached. */
