@@ -22,10 +22,7 @@ const TICKS_PER_MS = 4096;
 /** How far a timestamp may lie ahead of the wall clock: twice the clock difference that the handshake permits. */
 const MAX_AHEAD_TICKS: number = 2 * DEFAULT_MAX_SKEW_MS * TICKS_PER_MS;
 const YEAR_TICKS = 365 * 86_400_000 * TICKS_PER_MS;
-/**
- * The smallest timestamp, which loses against every reading of a clock. Codecs use smaller numbers as codes in the
- * place of a timestamp (crdt/register-codec.ts).
- */
+/** The smallest timestamp. Codecs use smaller numbers as codes in the place of a timestamp (crdt/register-codec.ts). */
 export const FIRST_TIMESTAMP = 16;
 /**
  * The wall clock is clamped to this time, in 2088. The remaining year of timestamps is left for the counter, so that
@@ -89,7 +86,7 @@ export class HybridClock {
 
   /** The wall clock as a timestamp, clamped to the years 2020 to 2088. */
   #now(): number {
-    return Math.min(LATEST, Math.max(FIRST_TIMESTAMP + 1, Math.floor(toTimestamp(this.#wall()))));
+    return Math.min(LATEST, Math.max(FIRST_TIMESTAMP, Math.floor(toTimestamp(this.#wall()))));
   }
 }
 

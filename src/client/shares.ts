@@ -6,8 +6,8 @@
  *   policies   the policies that the session has declared for collections
  *
  * Shares and sums belong to this session alone. Other programs may have changed a policy since, so a node applies a
- * repeated one only while it knows no other (store/restored-policy.ts). Expiries are not repeated, because a repetition
- * would override the changes of other programs in all regions.
+ * repeated one only while it knows no other (store/collections/policy.ts). Expiries are not repeated, because a
+ * repetition would override the changes of other programs in all regions.
  *
  * Example: the client sets the gauge `calls` to 3 at node A. A crashes, and the share of 3 ends with it. The client
  * connects to node B and sets its share there to 3 again.

@@ -15,7 +15,6 @@ import { Reader, Writer } from '../base/bytes.js';
 import { LARGE_BYTES } from '../base/encoded-items.js';
 import { EncodedPrimitive } from '../base/encoded-primitive.js';
 import { EncodedValue } from '../base/encoded-value.js';
-import { FIRST_TIMESTAMP } from '../base/hlc.js';
 import { type LazyValue, readCheckedValue, type Storable, type Value, writeValue } from '../base/value.js';
 import { REMOVED } from './observed-remove.js';
 import { NOT_PLAIN, plainValueAt, readHeader } from './register-codec.js';
@@ -39,17 +38,6 @@ export function value(slots: Slots, head: number): Value | undefined {
 /** All concurrent values, starting with the one that `value` returns. */
 export function values(slots: Slots, head: number): Value[] {
   return concurrentWrites(slots, head).map((slot) => valueWithSums(slots, head, slot));
-}
-
-/** Like `values`, but omits the *fallbacks*, the writes with the smallest timestamp, if any other write exists. */
-export function valuesOrFallbacks(slots: Slots, head: number): Value[] {
-  const writes = ordinaryWrites(slots, head);
-  return writes.length === 0 ? values(slots, head) : writes.map((slot) => valueWithSums(slots, head, slot));
-}
-
-/** The slots of the concurrent writes that are no fallbacks, the winner first. */
-export function ordinaryWrites(slots: Slots, head: number): number[] {
-  return concurrentWrites(slots, head).filter((slot) => headerOf(slots, slot).time > FIRST_TIMESTAMP);
 }
 
 /** Whether the register has no value, or shows an integer, as a number or as a text in its shortest form. */

@@ -18,7 +18,7 @@ import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
 import { NO_CELL, WATCHED } from './cells.js';
 import { catalogOf } from './collections/catalog.js';
-import type { CollectionPolicy } from './collections/policy.js';
+import { checkPolicy, type CollectionPolicy, restorePolicy } from './collections/policy.js';
 import type { Waiter } from './collections/waiters.js';
 import { dataTypeOf } from './data-type.js';
 import { DefaultExpiry, type DefaultTtls } from './expiry/default-expiry.js';
@@ -51,7 +51,6 @@ import { KeyWatches } from './key-watches.js';
 import { PausedDeletions } from './paused-deletions.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
-import { restorePolicy } from './restored-policy.js';
 import { TokenCoverage } from './tokens/token-coverage.js';
 import { Store } from './store.js';
 
@@ -219,9 +218,9 @@ export class Engine extends Store {
     return catalogOf(this.#access).uniqueLookups;
   }
 
-  /** Applies a policy that a client repeats, while the collection has no other one (restored-policy.ts). */
+  /** Applies a policy that a client repeats, while the collection has no other one (collections/policy.ts). */
   restorePolicy(name: string, policy: CollectionPolicy): void {
-    restorePolicy(this.#access, checkCollectionName(name), policy);
+    restorePolicy(this.#access, checkCollectionName(name), checkPolicy(policy));
   }
 
   // Increments of client sessions that count once.

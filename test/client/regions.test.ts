@@ -270,6 +270,19 @@ it('a client restores its policy at a node that has restarted without its data',
   expect(await pages.policy()).toEqual({ ttl: 600_000, indexes: [['site']] });
 });
 
+it('a client restores that its configure has ended the expiry, although another one repeats a ttl', async () => {
+  const node = await aNode({ region: 'us' });
+  const url = urlOf(node);
+  const [older, newer] = [await aClient(url), await aClient(url)];
+  const pages = older.collection('pages', { ttl: 600_000 });
+  await pages.count();
+  await newer.collection('pages').configure({});
+  await node.close();
+  await aNode({ region: 'us', listen: new URL(url).host });
+  await newer.keys();
+  expect(await pages.policy()).toEqual({ indexes: [] });
+});
+
 it('a reconnect does not restore an index that another program has removed', async () => {
   const node = await aNode({ region: 'us' });
   const wire = await Wire.to(urlOf(node));

@@ -156,7 +156,11 @@ export function declareCollection(store: Engine, operation: Operation): void {
 /** Applies a declaration that a client repeats after a reconnect. Errors: those of the policy; MALFORMED_MESSAGE. */
 export function restorePolicy(store: Engine, operation: Operation): void {
   const operand = readCollectionOperand(operation);
-  store.restorePolicy(operand.name, policyIn(operand));
+  // A `configure` without a `ttl` has ended the expiry, whereas such a declaration leaves it open.
+  store.restorePolicy(operand.name, {
+    ...(operand.replaces && { ttl: Number.POSITIVE_INFINITY }),
+    ...policyIn(operand),
+  });
 }
 
 function policyIn({ indexes = [], unique = [], ttl, backing }: CollectionOperand): CollectionPolicy {

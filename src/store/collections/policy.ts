@@ -9,6 +9,20 @@
  *
  * Example: one release of a program declares an index of `status`, the next release one of `agent`. While both run, the
  * collection has both indexes.
+ *
+ * A client repeats its policies after a reconnect, because the node may have restarted without its data, or the
+ * declaration may not have reached this region. The client's policy can be outdated, and the node cannot know that. So
+ * the node stores it apart from the declared policy, in the field `restored` of a version:
+ *
+ *   version                       written by
+ *   { restored }                  a repetition, while the node has no declared policy
+ *   { indexes, …, restored }      a later declaration. It keeps the restored policy, except the settings that it names
+ *   { indexes, … }                `configure`, or a declaration at a node without a restored policy
+ *
+ * Invariant: a restored policy ends as soon as a version of the third kind arrives, however old that version is.
+ *
+ * Example: a client declares a `ttl` in `us`, and an operator removes it there with `configure`. The client moves to
+ * `eu`, which has received neither write. `eu` applies the `ttl` until the operator's policy arrives.
  */
 import { checkArray, checkOptions, describeValue, isPlainObject } from '../../base/argument.js';
 import { checkBucket } from '../../base/bucket-name.js';
@@ -45,6 +59,17 @@ export interface StoredPolicy {
   readonly backing?: string;
 }
 
+/** The two parts of a policy. Each is undefined if the collection lacks it. */
+interface Parts {
+  readonly declared: StoredPolicy | undefined;
+  readonly restored: StoredPolicy | undefined;
+}
+
+/** A value of the register. */
+type Version = Partial<StoredPolicy> & { readonly restored?: StoredPolicy };
+
+/** Stands for the `ttl` Infinity in a restored policy, where an absent `ttl` means that no client has named one. */
+const LONGEST_TTL = Number.MAX_VALUE;
 const OPTIONS = { indexes: true, unique: true, ttl: true, backing: true };
 const EMPTY: StoredPolicy = { indexes: [] };
 
@@ -77,23 +102,70 @@ function checkIndex(index: string | readonly string[]): readonly string[] {
 
 /** The policy as all regions will see it, from its concurrent versions. */
 export function readPolicy(access: Access, name: string): StoredPolicy {
-  const versions = registerOf(access, name).values().filter(isPolicy);
-  const [latest = EMPTY] = versions;
-  if (versions.length < 2) return latest;
-  const backing = versions.find((version) => version.backing !== undefined)?.backing;
-  return { ...latest, ...indexesOfAll(versions), ...(backing !== undefined && { backing }) };
+  return joinParts(readParts(access, name));
+}
+
+function joinParts({ declared = EMPTY, restored }: Parts): StoredPolicy {
+  if (restored === undefined) return declared;
+  return withoutEndlessTtl({ ...restored, ...declared, ...indexesOfAll([restored, declared]) });
+}
+
+function readParts(access: Access, name: string): Parts {
+  const versions = registerOf(access, name).values();
+  const declared = versions.filter(isPolicy);
+  const restored = (declared.length > 0 ? declared : versions).map((version) =>
+    isPlainObject(version) ? version['restored'] : undefined,
+  );
+  return {
+    declared: declared.length > 0 ? combined(declared, declared[0]?.ttl) : undefined,
+    restored: restored.length > 0 && restored.every(isPolicy) ? joinRestored(restored) : undefined,
+  };
+}
+
+/** No policy is known to be the latest, so the longest `ttl` applies: it deletes no document too early. */
+function joinRestored(policies: readonly StoredPolicy[]): StoredPolicy {
+  const ttl = Math.min(LONGEST_TTL, Math.max(...policies.map((policy) => policy.ttl ?? 0)));
+  return combined(policies, ttl > 0 ? ttl : undefined);
+}
+
+/** A policy with the indexes of all these policies, the first of their backing stores, and this `ttl`. */
+function combined(policies: readonly StoredPolicy[], ttl: number | undefined): StoredPolicy {
+  const backing = policies.find((policy) => policy.backing !== undefined)?.backing;
+  return { ...indexesOfAll(policies), ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) };
+}
+
+/** JSON has no Infinity. */
+function withoutEndlessTtl({ ttl, ...rest }: StoredPolicy): StoredPolicy {
+  return ttl === undefined || ttl >= LONGEST_TTL ? rest : { ...rest, ttl };
 }
 
 /** Replaces the policy. Errors: OUT_OF_MEMORY, but only if the policy grows, so that a full node can remove indexes. */
-export function writePolicy(access: Access, name: string, { ttl, ...rest }: StoredPolicy): void {
-  // JSON has no Infinity.
-  const policy = ttl === undefined || ttl === Number.POSITIVE_INFINITY ? rest : { ...rest, ttl };
+export function writePolicy(access: Access, name: string, policy: StoredPolicy): void {
+  writeVersion(access, name, withoutEndlessTtl(policy));
+}
+
+function writeVersion(access: Access, name: string, version: Version): void {
   const register = registerOf(access, name);
   const isNew = register.get() === undefined;
   // The register does not check the memory, because its name is reserved.
-  if (isNew || JSON.stringify(policy).length > JSON.stringify(readPolicy(access, name)).length)
+  if (isNew || JSON.stringify(version).length > JSON.stringify(readPolicy(access, name)).length)
     access.guard.checkMemory();
-  register.set(policy);
+  register.set(version);
+}
+
+/**
+ * Adds a policy that a client repeats to the restored one, unless the collection has a declared policy. Errors:
+ * BAD_ARGUMENT if there would be too many indexes; OUT_OF_MEMORY as for `declarePolicy`.
+ */
+export function restorePolicy(access: Access, name: string, repeated: StoredPolicy): void {
+  const { declared, restored: present } = readParts(access, name);
+  if (declared !== undefined) return;
+  const restored = joinRestored([present ?? EMPTY, repeated]);
+  // Thousands of clients may repeat the same policy.
+  if (JSON.stringify(restored) === JSON.stringify(present)) return;
+  if (restored.indexes.length > MAX_INDEXES)
+    throw new MerganserError('BAD_ARGUMENT', `the restored policy of ${name} would have too many indexes`);
+  access.guard.withLastMemory(() => writeVersion(access, name, { restored }));
 }
 
 /**
@@ -102,42 +174,50 @@ export function writePolicy(access: Access, name: string, { ttl, ...rest }: Stor
  * OUT_OF_MEMORY only if there is no room even for the writes of other nodes.
  */
 export function declarePolicy(access: Access, name: string, needed: StoredPolicy): void {
-  const present = readPolicy(access, name);
-  const all = indexesOfAll([present, needed]);
-  const ttl = needed.ttl ?? present.ttl;
-  const isNew = registerOf(access, name).get() === undefined;
+  const parts = readParts(access, name);
+  const { declared = EMPTY, restored } = parts;
+  const present = joinParts(parts);
+  const isNew = parts.declared === undefined;
+  // A restored setting may be outdated, so a declaration replaces it without a conflict.
+  const mayChooseTtl = isNew || (declared.ttl === undefined && restored?.ttl !== undefined);
   const isOtherTtl = needed.ttl !== undefined && needed.ttl !== (present.ttl ?? Number.POSITIVE_INFINITY);
-  if (!isNew && isOtherTtl)
+  if (!mayChooseTtl && isOtherTtl)
     throw new MerganserError(
       'CONFIG_CONFLICT',
       `documents of ${name} have the ttl ${present.ttl ?? 'Infinity'}, not ${needed.ttl}; to change it, call collection('${name}').configure({ … })`,
     );
-  const backing = needed.backing ?? present.backing;
-  if (present.backing !== undefined && backing !== present.backing)
+  const backing = needed.backing ?? declared.backing;
+  if (declared.backing !== undefined && backing !== declared.backing)
     throw new MerganserError(
       'CONFIG_CONFLICT',
       `documents of ${name} are saved in the bucket ${present.backing}, not ${backing}; to change it, call collection('${name}').configure({ … })`,
     );
+  const all = indexesOfAll([present, needed]);
   // Regions that declare concurrently can exceed the limit together. Their programs must go on.
   if (all.indexes.length > Math.max(MAX_INDEXES, present.indexes.length))
     throw new MerganserError(
       'CONFIG_CONFLICT',
       `${name} would have ${all.indexes.length} indexes, and the limit is ${MAX_INDEXES}; to remove some, call collection('${name}').configure({ … })`,
     );
-  const addsIndex = all.indexes.length > present.indexes.length || all.unique?.length !== present.unique?.length;
-  if (!isNew && !addsIndex && backing === present.backing) return;
+  const policy = combined([declared, needed], needed.ttl ?? declared.ttl);
+  const addsIndex =
+    policy.indexes.length > declared.indexes.length || policy.unique?.length !== declared.unique?.length;
+  const choosesTtl = mayChooseTtl && needed.ttl !== undefined;
+  if (!isNew && !addsIndex && !choosesTtl && backing === declared.backing) return;
   if (access.guard.isInTransaction)
     throw new MerganserError(
       'BAD_ARGUMENT',
       `declare the policy of ${name} before the transaction, because a rollback would undo it; its handle works within transactions`,
     );
-  const policy = { ...all, ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) };
+  // The declared `ttl` Infinity is stored as no `ttl`, so the restored one must not stay.
+  const kept = restored && combined([restored], needed.ttl === undefined ? restored.ttl : undefined);
+  const version = { ...withoutEndlessTtl(policy), ...(kept && { restored: kept }) };
   // A handle whose declaration is refused could neither read nor delete, which must work while memory is full.
-  access.guard.withLastMemory(() => writePolicy(access, name, policy));
+  access.guard.withLastMemory(() => writeVersion(access, name, version));
 }
 
 /** Whether a stored value has the form of a policy. A faulty member may have written anything. */
-function isPolicy(value: unknown): boolean {
+function isPolicy(value: unknown): value is StoredPolicy {
   if (!isPlainObject(value)) return false;
   const { indexes, unique = [], ttl = 1, backing = '' } = value;
   const isIndex = (index: unknown): boolean => Array.isArray(index) && index.every((name) => typeof name === 'string');
@@ -145,7 +225,7 @@ function isPolicy(value: unknown): boolean {
   return hasIndexes && typeof ttl === 'number' && ttl > 0 && typeof backing === 'string';
 }
 
-function registerOf(access: Access, name: string): Register<StoredPolicy> {
+function registerOf(access: Access, name: string): Register {
   return new Register(access, POLICY_PREFIX + name);
 }
 

@@ -8,7 +8,7 @@ import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
 import * as type from '../../crdt/register.js';
 import type { Slots } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
-import { EXPIRED, isReservedName } from '../cells.js';
+import { EXPIRED } from '../cells.js';
 import { requestedExpiry } from '../expiry/key-expiry.js';
 import { Handle } from './handle.js';
 
@@ -67,9 +67,7 @@ export class Register<T = unknown> extends Handle {
   /** All concurrent values, starting with the one that `get` returns. */
   values(options?: NoOptions): T[] {
     refuseOptions(options);
-    // Only reserved keys have fallbacks (restored-policy.ts).
-    const read = isReservedName(this.key) ? type.valuesOrFallbacks : type.values;
-    return read(this.access.replica.slots, this.head).map(copyForCaller) as T[];
+    return type.values(this.access.replica.slots, this.head).map(copyForCaller) as T[];
   }
 
   *valuesInSteps(): Batches<LazyValue> {
