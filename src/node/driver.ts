@@ -14,8 +14,8 @@
  *   a message from a peer      `received`: passes it to the replicator, and calls `wake`. Watchers are notified in the
  *                              next turn of the event loop, regardless of `flushMs`
  *   no step for IDLE_MS        `step`, for heartbeats and timeouts
- *   work too large for a step  `#continueLargeWork`: does a few milliseconds of it in each turn. Example: merging a
- *                              frame of a million keys
+ *   work too large for a step  `#continueLargeWork`: does a few milliseconds of it in each turn, or more if the turns
+ *                              are long. Example: merging a frame of a million keys
  *   writers outrun the cleanup `#cleanUp`, for as long as cleanup-pace.ts allows
  *
  * Invariants: a step never interrupts other code, so everything written in one turn (one callback of the event loop)
@@ -66,6 +66,12 @@ const IDLE_MS = 100;
 /** A large frame is merged in *slices*, one per turn of the event loop. Their size adapts to this time limit. */
 const SLICE_MS = 6;
 const FIRST_SLICE_CELLS = 1000;
+/**
+ * Large frames get as much time in a turn as all other work took, up to MAX_SHARE_MS. A transfer that competes with
+ * writers gets URGENT_FACTOR times as much, because sending a cell can take longer than writing it.
+ */
+const MAX_SHARE_MS = 25;
+const URGENT_FACTOR = 3;
 /** A version vector that covers no removal, so that `collectGhosts` drops no tombstone. */
 const NO_REMOVALS = new VersionVector();
 
@@ -321,19 +327,38 @@ export class Driver implements TransportEvents {
     }
   }
 
-  /** Continues work that is too large for one step, in each turn until it is done: merging, indexing or sending. */
-  #continueLargeWork(): void {
-    this.#nextLargeWork = undefined;
-    const { replicator, store } = this.#options;
-    if (store.replica.hasDeferredWork) this.#mergeSlice();
-    else {
-      if (store.hasIndexWork) this.#runReportingErrors(() => store.updateIndexes());
-      replicator.advance(this.now());
+  /**
+   * Continues work that is too large for one step, in each turn until it is done: merging, indexing or sending.
+   * @param scheduledAt the time since then belongs to other work
+   */
+  #continueLargeWork(scheduledAt: number): void {
+    const { store } = this.#options;
+    const shareMs = Math.min(performance.now() - scheduledAt, MAX_SHARE_MS);
+    try {
+      if (store.hasIndexWork && !store.replica.hasDeferredWork) this.#runReportingErrors(() => store.updateIndexes());
+      this.#continueLargeFrames(shareMs);
+    } finally {
+      // Not earlier, or this work would count as other work of the next turn.
+      this.#nextLargeWork = undefined;
     }
     this.#carryOutOutputs();
     // `#carryOutOutputs` has set `#nextLargeWork` if work is left. If not, a step sends the frames that had to wait.
     const isDone = this.#nextLargeWork === undefined;
     if (isDone) this.wake();
+  }
+
+  /** Merges or sends one slice of a large frame, and further ones as long as they fit into the share. */
+  #continueLargeFrames(shareMs: number): void {
+    const { replicator, store } = this.#options;
+    const began = performance.now();
+    for (let hasTime = true; hasTime;) {
+      if (store.replica.hasDeferredWork) this.#mergeSlice();
+      else replicator.advance(this.now());
+      // After each slice, so that the transport can report a link that accepts no more data.
+      this.#carryOutOutputs();
+      if (this.#isStopped || !(store.replica.hasDeferredWork || replicator.canAdvance)) return;
+      hasTime = performance.now() - began + SLICE_MS <= shareMs * (replicator.hasUrgentTransfer ? URGENT_FACTOR : 1);
+    }
   }
 
   /** Merges the next slice of a large frame. The number of cells adapts to the time that the last slice took. */
@@ -351,7 +376,8 @@ export class Driver implements TransportEvents {
   #carryOutOutputs(): void {
     const { members, replicator, store } = this.#options;
     const hasLargeWork = store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
-    if (hasLargeWork && !this.#isStopped) this.#nextLargeWork ??= setImmediate(() => this.#continueLargeWork());
+    if (hasLargeWork && !this.#isStopped)
+      this.#nextLargeWork ??= setImmediate((at) => this.#continueLargeWork(at), performance.now());
     // If the member table has changed, all outputs stay in the replicator until the table is on disk. `ensureSaved`
     // then calls this method again (storage/member-file.ts).
     const maySend = members?.ensureSaved(replicator.membership, this.now(), () => this.#carryOutOutputs()) ?? true;

@@ -180,6 +180,11 @@ export class Replicator {
     return this.#sender.canAdvance || this.receiver.applier.isDue;
   }
 
+  /** Whether `advance` competes with writers: a bulk transfer ends only if it is faster than they are. */
+  get hasUrgentTransfer(): boolean {
+    return this.#sender.hasUrgentTransfer;
+  }
+
   /** Continues bulk transfers for a few milliseconds. They finish sooner the more often this is called. */
   advance(now: number): void {
     this.#sender.advance(now);

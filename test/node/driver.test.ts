@@ -2,12 +2,15 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { MerganserError } from '../../src/base/error.js';
 import { Driver } from '../../src/node/driver.js';
+import type { MerganserNode } from '../../src/node/node.js';
 import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
+import { BulkSend } from '../../src/sync/bulk/bulk-send.js';
 import { Replicator } from '../../src/sync/replicator.js';
 import { Random } from '../../src/testing/random.js';
 import { store } from '../store/a-store.js';
 import { testIdentity } from '../../src/testing/identity.js';
 import { Engine } from '../../src/store/engine.js';
+import { aCluster } from './nodes.js';
 import { TimedLoop } from './timed-loop.js';
 
 const KEYS = 20_000;
@@ -65,6 +68,41 @@ describe('a driver', () => {
     await vi.waitFor(() => expect(told.size).toBe(2));
     await vi.waitFor(() => expect(db.replica.hasDeferredWork).toBe(false));
     expect([advance.mock.calls.length > 1, db.replica.keyCounts.total]).toEqual([true, KEYS]);
+  });
+
+  it.each([
+    [0, 1],
+    [20, 3],
+    [1000, 4],
+  ])('merges for about as long as other work takes, but for 25 ms at most: after %i ms', async (otherMs, slices) => {
+    const loop = new TimedLoop(otherMs);
+    const db = store('b');
+    const turns: number[] = [];
+    vi.spyOn(db.replica, 'hasDeferredWork', 'get').mockImplementation(() => turns.length < 20);
+    vi.spyOn(db.replica, 'runDeferredWork').mockImplementation(() => {
+      loop.now += 5;
+      return turns.push(loop.turn) < 20;
+    });
+    driverOf(db).step();
+    while (turns.length < 20) await new Promise(setImmediate);
+    expect(turns.filter((turn) => turn === turns[10]).length).toBe(slices);
+  });
+
+  it('completes bulk transfers although each turn adds more keys than a slice sends', async () => {
+    const [eu] = (await aCluster('eu', 'us')) as [MerganserNode];
+    const loop = new TimedLoop(20);
+    const { encodeChunk } = BulkSend.prototype as { encodeChunk: BulkSend['encodeChunk'] };
+    const chunks = vi.spyOn(BulkSend.prototype, 'encodeChunk').mockImplementation(function (this: BulkSend, ...all) {
+      loop.now += 8;
+      return encodeChunk.apply(this, all);
+    });
+    const commits = vi.spyOn(BulkSend.prototype, 'encodeCommit');
+    onTestFinished(() => [chunks, commits].forEach((spy) => spy.mockRestore()));
+    for (let turn = 0; turn < 12 && commits.mock.calls.length === 0; turn++) {
+      for (let i = 0; i < 6000; i++) eu.store.increment(`${turn} ${i}`);
+      await new Promise(setImmediate);
+    }
+    expect(commits).toHaveBeenCalled();
   });
 
   it('reports the removal of an element that a watcher has made, before it drops the cell', () => {

@@ -164,6 +164,12 @@ export class SendScheduler {
     return false;
   }
 
+  /** Whether a transfer can continue that has only cells left which have changed since its start. */
+  get isUrgent(): boolean {
+    for (const link of this.#links.all()) if (this.current(link)?.isRepeating && this.#canContinue(link)) return true;
+    return false;
+  }
+
   /** Advances to the next peer with a transfer that can continue, and returns its link. */
   next(): Link | undefined {
     const ready = [...this.#links.all()].filter((link) => this.#canContinue(link));

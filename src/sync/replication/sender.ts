@@ -168,6 +168,11 @@ export class Sender {
     return this.#bulk.canAdvance;
   }
 
+  /** See `SendScheduler.isUrgent`. */
+  get hasUrgentTransfer(): boolean {
+    return this.#bulk.isUrgent;
+  }
+
   /** Continues a bulk transfer for a few milliseconds. */
   advance(now: number): void {
     const link = this.#bulk.next();
