@@ -19,6 +19,15 @@ export const PAUSE_MS: number = 2 * RUN_MS;
 const GROUP_PAUSE_FACTOR = 20;
 const MAX_GROUP_PAUSE_MS = 25;
 
+/**
+ * How long a checkpoint may be encoded in a run, after the changes for the current file. It must contain these changes
+ * too, and it keeps all tombstones in memory until it is complete. So it gets twice their time in addition.
+ * @param changesMs the time that the changes took @param budgetMs the time that they were meant to take
+ */
+export function budgetOfCheckpoint(changesMs: number, budgetMs: number): number {
+  return RUN_MS + 2 * Math.min(changesMs, budgetMs);
+}
+
 export class JournalPace {
   readonly #now: () => number;
   /** The end of the last run. */

@@ -44,7 +44,7 @@ import type { Timers } from '../timers.js';
 import type { FsyncPolicy } from './fsync-policy.js';
 import { numberOf } from './journal-file.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
-import { JournalPace, PAUSE_MS, RUN_MS } from './journal-pace.js';
+import { budgetOfCheckpoint, JournalPace, PAUSE_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
 import { type Recovered, Recovery } from './recovery.js';
 
@@ -338,20 +338,22 @@ export class Journal implements DiskPort {
     // After a failure of the disk, no file is open.
     if (files.open.length === 0) await files.beginCheckpoint();
     const { current, checkpoint } = files;
-    if (current !== undefined) await this.#append(current, budgetMs);
-    // `budgetMs` is for the file that receives new writes. A checkpoint beside that file gets RUN_MS in addition.
-    const checkpointBudgetMs = current === undefined ? budgetMs : RUN_MS;
+    // `budgetMs` is for the file that receives new writes.
+    const checkpointBudgetMs =
+      current === undefined ? budgetMs : budgetOfCheckpoint(await this.#append(current, budgetMs), budgetMs);
     if (checkpoint !== undefined) await this.#writeCheckpoint(checkpoint, checkpointBudgetMs);
     else if (files.needsCheckpoint(this.#minCheckpointBytes)) await files.beginCheckpoint();
   }
 
-  /** Encodes changes for about `budgetMs`, and appends them to the file. */
-  async #append(file: OpenJournal, budgetMs: number): Promise<void> {
+  /** Encodes changes for about `budgetMs`, and appends them to the file. Returns the time that encoding took. */
+  async #append(file: OpenJournal, budgetMs: number): Promise<number> {
     const { now } = this.#options;
     const began = now();
     const appended = file.append(file.encode(budgetMs, now));
     this.#pace.noteEncoded(began);
+    const tookMs = now() - began;
     await appended;
+    return tookMs;
   }
 
   /** Writes a part of the checkpoint, and replaces the journal by it when it is complete. */

@@ -220,6 +220,21 @@ describe('a journal of an application that writes in long turns', () => {
     }
     expect(Math.max(...behind.slice(10))).toBeLessThan(10);
   });
+
+  it('completes a checkpoint, which keeps all tombstones in memory meanwhile', async () => {
+    let now = 0;
+    const options = { now: () => (now += 4), checkpointBytes: 0 };
+    const machine = await Machine.start(new FailingDisk(Random.seeded(1)), options);
+    const { store, journal } = machine;
+    let turnsOfCheckpoints = 0;
+    for (let turn = 0; turn < 14; turn++) {
+      for (let i = 0; i < 6000; i++) store.increment(`calls ${turn} ${i}`);
+      now += 500;
+      await machine.turn();
+      if (journal.status.checkpoint !== undefined) turnsOfCheckpoints++;
+    }
+    expect([turnsOfCheckpoints > 0, journal.status.checkpoint]).toEqual([true, undefined]);
+  });
 });
 
 describe.each([false, true])('a journal while an import replaces a large key (has a file: %s)', (hasFile) => {
