@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import type { BuiltIn } from '../../src/crdt/schema.js';
 import { finish, listAll, type Steps } from '../../src/base/steps.js';
@@ -50,6 +50,22 @@ describe('keys that cannot be removed yet', () => {
     horizon.mockRestore();
     pass(100);
     expect(db.hasExpiryBacklog).toBe(true);
+  });
+
+  it('are no backlog although some registers, which wait only for linked members, are removed', () => {
+    const { db, pass } = timed();
+    const horizon = vi.spyOn(db.replica.cluster, 'horizon');
+    const ofLinked = db.replica.cluster.horizon('linked');
+    onTestFinished(() => horizon.mockRestore());
+    horizon.mockImplementation((members) => (members === 'all' ? undefined : ofLinked));
+    for (let i = 0; i < 5000; i++) db.increment(`k${i}`, 1, { ttl: 10 });
+    pass(6000);
+    const backlogs = Array.from({ length: 20 }, (_, i) => {
+      db.register(`r${i}`).set(i, { ttl: 10 });
+      pass(100);
+      return db.hasExpiryBacklog;
+    });
+    expect([db.replica.ghosts.count > 0, backlogs.includes(true)]).toEqual([true, false]);
   });
 
   it('are hidden in time while a large key is being removed', () => {

@@ -78,6 +78,8 @@ export class ExpiryCleanup {
    * counts from it.
    */
   #lastUnreachableAt = Number.NEGATIVE_INFINITY;
+  /** Number of keys in the current call that wait for an unreachable member. */
+  #blockedCount = 0;
   /** When the background work last removed something. */
   #removedAt = Number.NEGATIVE_INFINITY;
   /** The removal that is in progress. A large container takes several calls of `removeDueKeys`. */
@@ -97,6 +99,7 @@ export class ExpiryCleanup {
   removeDueKeys(now: number): void {
     this.#now = now;
     this.hasBacklog = false;
+    this.#blockedCount = 0;
     const { changes, expiryIndex, overlay } = this.#replica;
     expiryIndex.updateClock(now);
     // The removals wait until large frames are merged. Readers see no expired key meanwhile, as they check the time.
@@ -104,7 +107,8 @@ export class ExpiryCleanup {
     if (this.#removal !== undefined) this.#continueInBackground();
     const hasMoreKeys = this.#examineDueKeys();
     if (hasMoreKeys) changes.requestStep();
-    this.hasBacklog = (hasMoreKeys || this.#removal !== undefined) && now - this.#removedAt < PROGRESS_MS;
+    const makesProgress = now - this.#removedAt < PROGRESS_MS && this.#blockedCount < CELLS_PER_CALL / 2;
+    this.hasBacklog = (hasMoreKeys || this.#removal !== undefined) && makesProgress;
   }
 
   /** Hides and removes a portion of the keys that are due. Returns whether more may be due. */
@@ -165,7 +169,10 @@ export class ExpiryCleanup {
     const wallNow = expiryIndex.timeToCompareWith(expiryCell);
     const ageMs = wallNow - expiresAt;
     const isPastEverywhere = this.#isPastEverywhere(expiresAt, horizon);
-    if (!isPastEverywhere && ageMs > UNREACHABLE_AFTER_MS) this.#lastUnreachableAt = this.#now;
+    if (!isPastEverywhere && ageMs > UNREACHABLE_AFTER_MS) {
+      this.#lastUnreachableAt = this.#now;
+      this.#blockedCount++;
+    }
     const mayRemove = isPastEverywhere && !this.#access.isFenced && this.#isResponsible(expiryCell, ageMs);
     const retryMs = Math.min(Math.max(FIRST_RETRY_MS, ageMs * RETRY_SHARE_OF_AGE), MAX_RETRY_MS);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
