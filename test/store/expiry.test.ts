@@ -316,6 +316,21 @@ describe('an expiry', () => {
     expect([db.set('s').values(), db.ttl('s')]).toEqual([['new'], Infinity]);
   });
 
+  it('far away leaves nothing behind if the key is deleted, and its cell is used for one that expires soon', () => {
+    const { db, pass } = timed();
+    const { expiryIndex, ghosts, vv } = db.replica;
+    const bytes = Array.from({ length: 20 }, (_, round) => {
+      for (let i = 0; i < 1000; i++) db.register(`session ${round} ${i}`).set(i, { ttl: 720 * HOUR });
+      for (let i = 0; i < 1000; i++) db.delete(`session ${round} ${i}`);
+      ghosts.collect(vv, vv);
+      for (let i = 0; i < 1000; i++) db.register(`lock ${round} ${i}`).set(i, { ttl: 10 });
+      pass(300);
+      ghosts.collect(vv, vv);
+      return expiryIndex.bytes;
+    });
+    expect(Math.max(...bytes) - (bytes[0] as number)).toBeLessThan(10_000);
+  });
+
   it('of many sets removes a bounded number of elements per step', () => {
     const { db, pass } = timed();
     for (let key = 0; key < 20; key++) {

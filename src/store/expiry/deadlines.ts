@@ -6,7 +6,8 @@
  * Example: a cell is due in eight minutes. Its bucket is at most one minute wide, so the wheel returns the cell up to a
  * minute early. The caller schedules it again, and its next bucket is narrower.
  *
- * Invariant: a cell is scheduled in one bucket, which `#units` names. Its older entries in other buckets are ignored.
+ * Invariant: a cell is scheduled in one bucket, which `#units` names. Its older entries are *stale*, and are ignored.
+ * A bucket with mostly stale entries is compacted, because it may be due only in a year.
  * Cost: 8 bytes per cell. Half of that is allocated in segments of 16 kB, for 4,096 consecutive cell numbers each.
  */
 import { NO_CELL } from '../cells.js';
@@ -20,6 +21,8 @@ const MASK = (1 << SEGMENT_BITS) - 1;
 /** A `CellStack` grows in chunks, each twice as long as the one before, within these limits. */
 const FIRST_CHUNK_LENGTH = 8;
 const MAX_CHUNK_LENGTH = 1024;
+/** A bucket is compacted when its stale entries exceed the others by this number. */
+const TOLERATED_STALE = 1024;
 /** Units are numbered from 1. */
 const NO_UNIT = 0;
 const FIRST_UNIT = 1;
@@ -28,6 +31,7 @@ const LAST_UNIT = 2 ** 32 - 1;
 
 /** A list of cells that grows without being copied. */
 class CellStack {
+  length = 0;
   readonly #chunks: Int32Array[] = [];
   /** Number of cells in the last chunk. */
   #used = 0;
@@ -41,12 +45,14 @@ class CellStack {
       this.#used = 0;
     }
     chunk[this.#used++] = cell;
+    this.length++;
   }
 
   pop(): number | undefined {
     const chunk = this.#chunks.at(-1);
     if (chunk === undefined) return undefined;
     const cell = chunk[--this.#used];
+    this.length--;
     if (this.#used === 0) {
       this.#chunks.pop();
       this.#used = this.#chunks.at(-1)?.length ?? 0;
@@ -59,9 +65,14 @@ class CellStack {
   }
 }
 
+class Bucket extends CellStack {
+  /** Number of entries that are not stale. */
+  scheduled = 0;
+}
+
 export class Deadlines {
   /** By the unit in which they are due. */
-  readonly #buckets = new Map<number, CellStack>();
+  readonly #buckets = new Map<number, Bucket>();
   /** Cell → the unit for which it is scheduled, or NO_UNIT. */
   readonly #units: (Uint32Array | undefined)[] = [];
   /** The unit whose bucket is being emptied, or NO_UNIT. */
@@ -87,29 +98,24 @@ export class Deadlines {
     const segment = this.#segmentOf(cell);
     const scheduledUnit = segment[cell & MASK] as number;
     if (scheduledUnit !== NO_UNIT && scheduledUnit <= unit) return;
-    segment[cell & MASK] = unit;
+    this.#unschedule(cell);
     let bucket = this.#buckets.get(unit);
-    if (bucket === undefined) this.#buckets.set(unit, (bucket = new CellStack()));
-    bucket.push(cell);
+    if (bucket === undefined) this.#buckets.set(unit, (bucket = new Bucket()));
+    this.#add(bucket, unit, cell);
     this.#earliestUnit = Math.min(this.#earliestUnit, unit);
   }
 
   /** Schedules a cell, also if it is scheduled for an earlier time. */
   postpone(cell: number, time: number, now: number): void {
-    this.#segmentOf(cell)[cell & MASK] = NO_UNIT;
+    this.#unschedule(cell);
     this.schedule(cell, time, now);
   }
 
   /** Takes one cell that is due; NO_CELL if there is none. */
   take(now: number): number {
     while (this.#openUnit !== NO_UNIT || this.#openNext(now)) {
-      const bucket = this.#buckets.get(this.#openUnit) as CellStack;
-      for (let cell = bucket.pop(); cell !== undefined; cell = bucket.pop()) {
-        const segment = this.#segmentOf(cell);
-        if (segment[cell & MASK] !== this.#openUnit) continue;
-        segment[cell & MASK] = NO_UNIT;
-        return cell;
-      }
+      const cell = this.#takeFrom(this.#buckets.get(this.#openUnit) as Bucket, this.#openUnit);
+      if (cell !== NO_CELL) return cell;
       this.#buckets.delete(this.#openUnit);
       this.#openUnit = NO_UNIT;
     }
@@ -122,15 +128,7 @@ export class Deadlines {
    */
   restart(now: number): void {
     // All cells move into one bucket for FIRST_UNIT, and the units are shifted so that this bucket is due.
-    const due = new CellStack();
-    for (const [unit, bucket] of this.#buckets) {
-      for (let cell = bucket.pop(); cell !== undefined; cell = bucket.pop()) {
-        const segment = this.#segmentOf(cell);
-        if (segment[cell & MASK] !== unit) continue;
-        segment[cell & MASK] = FIRST_UNIT;
-        due.push(cell);
-      }
-    }
+    const due = this.#merged(this.#buckets, FIRST_UNIT);
     this.#buckets.clear();
     this.#buckets.set(FIRST_UNIT, due);
     this.#start = now - UNIT_MS;
@@ -148,6 +146,48 @@ export class Deadlines {
     for (const bucket of this.#buckets.values()) bytes += bucket.bytes;
     for (const segment of this.#units) bytes += segment?.byteLength ?? 0;
     return bytes;
+  }
+
+  #add(bucket: Bucket, unit: number, cell: number): void {
+    this.#segmentOf(cell)[cell & MASK] = unit;
+    bucket.push(cell);
+    bucket.scheduled++;
+  }
+
+  /** Takes a cell that is scheduled in this bucket; NO_CELL if there is none. */
+  #takeFrom(bucket: Bucket, unit: number): number {
+    for (let cell = bucket.pop(); cell !== undefined; cell = bucket.pop()) {
+      const segment = this.#segmentOf(cell);
+      if (segment[cell & MASK] !== unit) continue;
+      segment[cell & MASK] = NO_UNIT;
+      bucket.scheduled--;
+      return cell;
+    }
+    return NO_CELL;
+  }
+
+  /** Makes the entry of a cell stale, if it has one. */
+  #unschedule(cell: number): void {
+    const segment = this.#segmentOf(cell);
+    const unit = segment[cell & MASK] as number;
+    if (unit === NO_UNIT) return;
+    segment[cell & MASK] = NO_UNIT;
+    const bucket = this.#buckets.get(unit) as Bucket;
+    bucket.scheduled--;
+    if (bucket.length > 2 * bucket.scheduled + TOLERATED_STALE)
+      this.#buckets.set(unit, this.#merged([[unit, bucket]], unit));
+  }
+
+  /** Moves the cells of buckets into a new one for `to`. */
+  #merged(buckets: Iterable<readonly [unit: number, bucket: Bucket]>, to: number): Bucket {
+    // All cells are taken first. Otherwise a stale entry for `to` would look valid once its cell has moved.
+    const cells = new CellStack();
+    for (const [unit, bucket] of buckets)
+      for (let cell = this.#takeFrom(bucket, unit); cell !== NO_CELL; cell = this.#takeFrom(bucket, unit))
+        cells.push(cell);
+    const merged = new Bucket();
+    for (let cell = cells.pop(); cell !== undefined; cell = cells.pop()) this.#add(merged, to, cell);
+    return merged;
   }
 
   /** Opens the first bucket if it is due. */
