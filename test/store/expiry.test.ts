@@ -346,6 +346,17 @@ describe('an expiry', () => {
     expect(db.replica.ghosts.count).toBeGreaterThanOrEqual(10_000);
   });
 
+  it('of several large sets removes one right after the other', () => {
+    const { db, pass } = timed();
+    for (let key = 0; key < 4; key++) {
+      for (let i = 0; i < 2500; i++) db.set(`s${key}`).add(`${i}`);
+      db.expire(`s${key}`, 50);
+    }
+    pass(100);
+    for (let step = 0; step < 15; step++) pass(1);
+    expect(db.replica.ghosts.count).toBeGreaterThanOrEqual(10_000);
+  });
+
   it('of a million keys takes a few dozen bytes per key, and their removal a bounded number of keys per step', () => {
     const { db, pass } = timed();
     for (let i = 0; i < 20_000; i++) db.register(`session:${i}`).set(i, { ttl: MINUTE + i });

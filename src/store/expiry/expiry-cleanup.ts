@@ -84,6 +84,11 @@ export class ExpiryCleanup {
   #removedAt = Number.NEGATIVE_INFINITY;
   /** The removal that is in progress. A large container takes several calls of `removeDueKeys`. */
   #removal: { readonly key: string; readonly steps: Steps<void> } | undefined;
+  /**
+   * The expiry cells that were due during that removal, up to CELLS_PER_CALL. They follow as soon as it ends. If they
+   * waited for their next attempt, only one large key would be removed in each FIRST_RETRY_MS.
+   */
+  readonly #next = new Set<number>();
 
   constructor(access: Access) {
     this.#access = access;
@@ -113,13 +118,13 @@ export class ExpiryCleanup {
 
   /** Hides and removes a portion of the keys that are due. Returns whether more may be due. */
   #examineDueKeys(): boolean {
-    const { expiryIndex, cluster, self, vv } = this.#replica;
+    const { cluster, self, vv } = this.#replica;
     /** Computed once, and only if a key is due, because the computation visits all members. */
     let horizons: { readonly ofAll: Horizon | undefined; readonly ofLinked: Horizon | undefined } | undefined;
     // The removal of each cell takes a dot.
     const lastDot = vv.get(self) + CELLS_PER_CALL;
     for (let left = CELLS_PER_CALL; left > 0 && vv.get(self) < lastDot; left--) {
-      const expiryCell = expiryIndex.takeDue();
+      const expiryCell = this.#takeDue();
       if (expiryCell === NO_CELL) return false;
       if (!this.#hideKeyIfDue(expiryCell)) {
         this.#removeIfKeyIsGone(expiryCell);
@@ -127,10 +132,23 @@ export class ExpiryCleanup {
       }
       horizons ??= { ofAll: cluster.horizon('all'), ofLinked: cluster.horizon('linked') };
       // While a large key is being removed, other keys are only hidden.
-      if (this.#removal !== undefined) expiryIndex.retryAfter(expiryCell, FIRST_RETRY_MS);
+      if (this.#removal !== undefined) this.#postpone(expiryCell);
       else this.#removeIfSafe(expiryCell, this.#isRegister(expiryCell) ? horizons.ofLinked : horizons.ofAll);
     }
     return true;
+  }
+
+  /** The next expiry cell to examine, or NO_CELL. It may have been dropped, or belong to another key by now. */
+  #takeDue(): number {
+    if (this.#removal !== undefined || this.#next.size === 0) return this.#replica.expiryIndex.takeDue();
+    const expiryCell = this.#next.values().next().value as number;
+    this.#next.delete(expiryCell);
+    return expiryCell;
+  }
+
+  #postpone(expiryCell: number): void {
+    this.#replica.expiryIndex.retryAfter(expiryCell, FIRST_RETRY_MS);
+    if (this.#next.size < CELLS_PER_CALL) this.#next.add(expiryCell);
   }
 
   /** Whether an expiry cell is the key itself. */
