@@ -84,9 +84,17 @@ export function rejectAll(calls: readonly Call[], code: ErrorCode, message: (cal
   }
 }
 
+/**
+ * The map of the calls is replaced by a copy after this many calls, unless it has more entries. A map rebuilds its hash
+ * table whenever it grows or shrinks. Once the table is in V8's old generation, so are all its successors, and the
+ * abandoned ones keep their calls until a full garbage collection. Each minor collection would then copy thousands of
+ * answered calls. The table of a new map is young again.
+ */
+const CALLS_PER_MAP = 4096;
+
 export class PendingCalls {
   /** In the order of the calls. */
-  readonly #calls = new Map<number, Call>();
+  #calls = new Map<number, Call>();
   /** The number of the last call. */
   lastId = 0;
 
@@ -107,6 +115,7 @@ export class PendingCalls {
 
   add(kind: Call['kind'], target: Target, operation: Operation, durable = 0): Call {
     const call = new Call(kind, (this.lastId += 1), target, operation, durable);
+    if (!IN_PAGE && call.id % CALLS_PER_MAP === 0 && this.size < CALLS_PER_MAP) this.#calls = new Map(this.#calls);
     this.#calls.set(call.id, call);
     return call;
   }
