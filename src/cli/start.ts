@@ -1,13 +1,13 @@
 /** `merganser start`: runs a node until the process is stopped (shutdown.ts), and shows its addresses and its state. */
 import { styleText } from 'node:util';
 import type { MerganserNode } from '../node/node.js';
+import { permitMoreInlining } from '../node/compiler.js';
 import { urlHost } from '../node/config.js';
 import { hostForOthers, isLoopback } from '../node/reachability.js';
 import type { StorageStatus } from '../node/status.js';
 import { MEMORY_ONLY } from './status.js';
 import { onShutdown } from './shutdown.js';
 import { collectSmallHeapLessOften } from './collector.js';
-import { inlineMoreCalls } from './compiler.js';
 import { detachFromReader } from './detach-output.js';
 import { processLog } from './process-log.js';
 import { ProgressLine } from './progress-line.js';
@@ -29,8 +29,8 @@ export async function start(flags: Flags): Promise<void> {
     log,
     () => void server.node?.reloadCredentials(),
   );
+  permitMoreInlining();
   const node = await server.start();
-  inlineMoreCalls();
   if (Object.keys(node.status().objects.uploads).length > 0) collectSmallHeapLessOften();
   // Not on a terminal, where the operator has just entered the settings.
   if (!process.stdout.isTTY)

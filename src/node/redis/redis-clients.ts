@@ -1,6 +1,7 @@
 /** Accepts the connections of Redis clients on all ports of a node, and closes them when the node stops. */
 import type { Socket } from 'node:net';
 import type { Gateway } from '../clients/gateway.js';
+import { inlineMoreCalls } from '../compiler.js';
 import type { ConnectionMemory, Consumer } from '../memory/connection-memory.js';
 import { RedisConnection } from './connection.js';
 import { textOfError } from './redis-error.js';
@@ -37,6 +38,7 @@ export class RedisClients {
       server.gateway.access.timers.after(REFUSED_MS, () => socket.destroy());
       return;
     }
+    inlineMoreCalls();
     const host = {
       server,
       strings: this.#strings,
