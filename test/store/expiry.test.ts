@@ -30,6 +30,17 @@ function timed(firstOffset = 0): { db: Engine; pass: (ms: number) => void; setCl
   return { db, pass, setClock };
 }
 
+it('looks for expired keys before a write without reading the clock, as long as no key has an expiry', () => {
+  const clock = vi.fn<() => number>(() => START);
+  const db = new Engine({ node: 'a', incarnation: 1, clock });
+  clock.mockClear();
+  expect(db.removeBeforeCreation(['calls'])).toBeUndefined();
+  expect(clock).not.toHaveBeenCalled();
+  db.increment('calls', 1, { ttl: 10 });
+  clock.mockReturnValue(START + 1000);
+  expect(db.replica.expiryIndex.mayHideKeys).toBe(true);
+});
+
 describe('keys that cannot be removed yet', () => {
   it('are examined less and less often while a member is unreachable', () => {
     const { db, pass } = timed();

@@ -46,13 +46,24 @@ export function performWrite(
   if (code === Op.store.expire) return target.expire(store, expiry ?? NO_OPTIONS);
   if (code === Op.store.delete) return deleteKey(store, target);
   if (code === Op.store.updateDocument) return writeDocument(store, target.name, operation);
-  if (code === Op.store.setDocument)
-    return writeAfterExpiry(store, target, () => writeDocument(store, target.name, operation));
+  if (code === Op.store.setDocument) return setDocument(store, target, operation);
   if (code === Op.store.declareCollection) return declareCollection(store, operation);
   if (code === Op.store.transaction) return performTransaction(store, operation, 'ignore');
   if (expiry !== undefined) checkMayExpire(code);
   const handle = target.handle(store);
-  if (!addsContent(code)) return call(handle, operation);
+  // The usual write allocates nothing. A closure in this function would cost an allocation in each call.
+  const concernsExpiry = expiry !== undefined || store.replica.expiryIndex.mayHideKeys;
+  return concernsExpiry && addsContent(code) ? addContent(store, target, operation, call) : call(handle, operation);
+}
+
+function setDocument(store: Engine, target: Target, operation: Operation): unknown {
+  return writeAfterExpiry(store, target, () => writeDocument(store, target.name, operation));
+}
+
+/** Executes a write that creates its key if that is missing or has expired, and sets the operation's expiry. */
+function addContent(store: Engine, target: Target, operation: Operation, call: typeof perform): unknown {
+  const { code, expiry } = operation;
+  const handle = target.handle(store);
   return writeAfterExpiry(store, target, () => {
     if (expiry === undefined) return call(handle, operation);
     // Faster, for the most frequent write with an expiry.

@@ -136,6 +136,10 @@ export class Deadlines {
     this.#openUnit = NO_UNIT;
   }
 
+  get isEmpty(): boolean {
+    return this.#buckets.size === 0;
+  }
+
   /** No scheduled time comes before this one. */
   get earliest(): number {
     return this.#openUnit === NO_UNIT ? this.#start + (this.#earliestUnit - FIRST_UNIT) * UNIT_MS : 0;

@@ -104,7 +104,8 @@ export class ExpiryIndex {
 
   /** Whether there may be a key that has expired but is not removed yet. Registers do not count. */
   get mayHideKeys(): boolean {
-    return this.#hidden > 0 || this.clock.now() >= this.#deadlines.earliest;
+    // Each write of a client checks this, and reading the clock takes longer than an increment.
+    return this.#hidden > 0 || (!this.#deadlines.isEmpty && this.clock.now() >= this.#deadlines.earliest);
   }
 
   /** Schedules a changed expiry cell, and sets the flags of its key. @param time the expiry time, or NEVER */
