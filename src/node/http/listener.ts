@@ -25,6 +25,7 @@ import { administrativeAction } from './audit.js';
 import { isDataUrl } from './data/address.js';
 import { STARTING_STATUS } from '../peers/peer-socket.js';
 import { refuseCredentials } from './refuse-credentials.js';
+import { sendHeldAnswers } from './held-answers.js';
 import { type HostRules, Hosts } from './hosts.js';
 import { NewConnections } from './new-connections.js';
 import { allowPage, Origins } from './origins.js';
@@ -280,6 +281,7 @@ export class Listener {
   async close(): Promise<void> {
     this.retire();
     this.#newConnections.destroy();
+    sendHeldAnswers();
     this.#server.closeAllConnections();
     for (const socket of this.#upgraded) socket.destroy();
     await this.#closed;

@@ -15,6 +15,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../base/error.js';
 import { TURN_MS } from '../clients/turn-queue.js';
+import { sendHeldAnswers } from './held-answers.js';
 import { noteProgress, TEXT_BYTES, unfinishedHeadBytes } from './unfinished-head.js';
 import { unreadBytes } from './unread-body.js';
 
@@ -42,6 +43,8 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
     noteProgress(request.socket);
     // A response has a socket from the time at which all earlier ones were sent.
     if (response.socket !== null) return execute(request, response);
+    // A held answer would keep the later requests of its connection waiting.
+    sendHeldAnswers();
     const { socket } = request;
     const waiting = waitingAt.get(socket) ?? new Map<IncomingMessage, number>();
     waitingAt.set(socket, waiting.set(request, headBytes(request)));
@@ -57,6 +60,7 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
         // Removes the short idle timeout that `closeWhenIdle` has set if the earlier request was refused.
         socket.setTimeout(0);
         execute(request, response);
+        sendHeldAnswers();
       });
     });
   };

@@ -1,5 +1,6 @@
 /** Sends an answer whose body is at hand, in the way that costs Node.js the least time. */
 import type { ServerResponse } from 'node:http';
+import { endNow, endSoon } from './held-answers.js';
 
 /**
  * The headers of an answer, as names and values in turn. Node.js writes such a list faster than an object, and adding
@@ -20,7 +21,8 @@ export function shortText(bytes: Uint8Array): string | undefined {
 }
 
 /**
- * Sends the status, the headers and the body, and ends the answer.
+ * Sends the status, the headers and the body, and ends the answer. A short answer to a GET may wait for others
+ * (held-answers.ts).
  * @param headers must include the length of the body
  * @param text the result of `shortText` for a body of bytes, if the caller has kept it
  */
@@ -35,6 +37,6 @@ export function sendWhole(
   response.writeHead(status, headers).cork();
   if (text === undefined) response.write(body);
   else response.write(text, 'latin1');
-  response.uncork();
-  response.end();
+  if (response.req.method === 'GET' && body.length <= MAX_COPIED_BYTES) endSoon(response);
+  else endNow(response);
 }
