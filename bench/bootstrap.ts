@@ -27,6 +27,8 @@ async function joinMerganser(): Promise<Joined> {
   for (let i = 0; i < KEYS; i++) node.store.increment(keyOf(i));
   const link = new DelayedLink({ oneWayMs: ONE_WAY_MS });
   const door = await link.portTo(port);
+  // The first `fetch` of a process loads its HTTP client, which blocks the event loop longer than the node does.
+  await keysOf(`http://127.0.0.1:${port}`);
   const stalls = watchLoop();
   const begin = performance.now();
   const joined = await startRegion('eu', [`ws://127.0.0.1:${door}/peer`]);
