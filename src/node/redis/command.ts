@@ -139,6 +139,11 @@ export interface Command {
    * if it holds keys itself. A command that changes data and has no `keys` always waits.
    */
   readonly mayWriteAnyKey?: true;
+  /**
+   * Whether the command writes, and its reply hands stored data to the client, as those of LPOP and GETDEL do. If it
+   * lacks memory in a transaction, its key must not get an expiry (commands/transactions.ts).
+   */
+  readonly handsOutData?: true;
   /** Absent if a request must take effect as a whole, or is never long. */
   readonly splitting?: Splitting;
   /** Whether a client can use the command before it has authenticated. */

@@ -37,6 +37,7 @@ export function blockingPop<End extends string>({ type, mergeNote, popOne }: Pop
     arity: atLeast(3),
     keys: { first: 1, last: -2 },
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote,
     run(context, request) {
       const keys = request.keys(1, request.count - 1);
@@ -54,6 +55,7 @@ export function multiPop<End extends string>({ mergeNote, ends, popMany }: Poppi
     arity: atLeast(4),
     keys: countedKeys(1),
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote,
     run(context, request) {
       const { keys, end, length } = multiPopOptions(request, 1, ends);
@@ -78,6 +80,7 @@ export function blockingMultiPop<End extends string>({
     arity: atLeast(5),
     keys: countedKeys(2),
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote,
     run(context, request) {
       const timeoutMs = timeoutIn(request, 1);

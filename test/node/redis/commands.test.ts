@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { COMMANDS, FAMILIES, findCommand } from '../../../src/node/redis/command-table.js';
-import type { Commands } from '../../../src/node/redis/command.js';
+import { changesData, type Commands } from '../../../src/node/redis/command.js';
 import { Request } from '../../../src/node/redis/request.js';
 
 function requestNamed(name: string): Request {
@@ -27,6 +27,14 @@ it('a command that changes keys says what happens in two regions', () => {
     ([, { effects = [], mergeNote }]) => mergeNote === undefined && effects.some((effect) => effect !== 'read'),
   );
   expect(silent.map(([name]) => name)).toEqual([]);
+});
+
+it('each command that pops, moves, claims or gets data while it writes declares that it hands out data', () => {
+  const writes = [...COMMANDS].filter(([, command]) => changesData(command));
+  const expected = writes.filter(([name]) => /pop|lmove$|claim$|^get|^xreadgroup$/.test(name));
+  expect(writes.filter(([, { handsOutData }]) => handsOutData).map(([name]) => name)).toEqual(
+    expected.map(([name]) => name),
+  );
 });
 
 /** A row for each behaviour, with all commands that have it. */

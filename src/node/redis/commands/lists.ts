@@ -334,6 +334,7 @@ function pop(end: End): Command {
       return popAll(context, list, end, length, (count) => reply.array(count));
     }),
     effects: ['read', 'write'],
+    handsOutData: true,
   };
 }
 
@@ -358,6 +359,7 @@ function move(arity: number, endsIn: (request: Request) => Ends): Command {
     arity,
     keys: TWO_KEYS,
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote: MOVES,
     run(context, request) {
       if (!moveOne(context, request.key(1), request.key(2), endsIn(request))) context.reply.null();
@@ -371,6 +373,7 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
     arity,
     keys: TWO_KEYS,
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote: MOVES,
     run(context, request) {
       const [source, target, ends] = [request.key(1), request.key(2), endsIn(request)];

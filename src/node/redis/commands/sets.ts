@@ -59,6 +59,7 @@ export const SETS: Commands = {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote: 'both may return the same element',
     run: popRandom,
   },

@@ -337,6 +337,7 @@ function pop(end: End): Command {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote: POPS,
     run(context, request) {
       const { reply, store } = context;

@@ -65,6 +65,7 @@ export const STREAM_GROUPS: Commands = {
     arity: atLeast(7),
     keys: keysAfterStreams(4),
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote: READS,
     run: xreadgroup,
   },
@@ -81,8 +82,22 @@ export const STREAM_GROUPS: Commands = {
     },
   },
   xpending: { arity: atLeast(3), keys: ONE_KEY, effects: ['read'], run: xpending },
-  xclaim: { arity: atLeast(6), keys: ONE_KEY, effects: ['read', 'write'], mergeNote: CLAIMS, run: xclaim },
-  xautoclaim: { arity: atLeast(6), keys: ONE_KEY, effects: ['read', 'write'], mergeNote: CLAIMS, run: xautoclaim },
+  xclaim: {
+    arity: atLeast(6),
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    handsOutData: true,
+    mergeNote: CLAIMS,
+    run: xclaim,
+  },
+  xautoclaim: {
+    arity: atLeast(6),
+    keys: ONE_KEY,
+    effects: ['read', 'write'],
+    handsOutData: true,
+    mergeNote: CLAIMS,
+    run: xautoclaim,
+  },
 };
 
 /** The group that KEY GROUP names, in the arguments 1 and 2. Errors: NOGROUP. */

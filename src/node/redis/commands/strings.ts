@@ -51,6 +51,7 @@ export const STRINGS: Commands = {
     arity: 3,
     keys: ONE_KEY,
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote: LAST_WINS,
     run({ strings, reply }, request) {
       const key = request.key(1);
@@ -62,6 +63,7 @@ export const STRINGS: Commands = {
     arity: 2,
     keys: ONE_KEY,
     effects: ['read', 'delete'],
+    handsOutData: true,
     mergeNote: 'both may return the value',
     run({ strings, reply }, request) {
       const key = request.key(1);
@@ -74,6 +76,7 @@ export const STRINGS: Commands = {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read', 'write'],
+    handsOutData: true,
     mergeNote: 'the latest expiry wins',
     run: getex,
   },

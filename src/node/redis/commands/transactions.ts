@@ -26,8 +26,6 @@ const LONG_MS = 50;
 const PART_BYTES = 1 << 20;
 const NOT_EXECUTED = 'OOM not executed, because an earlier command of the transaction needed too much memory';
 const EXPIRY_COMMANDS: ReadonlySet<string> = new Set(['expire', 'pexpire', 'expireat', 'pexpireat']);
-/** The names of writes that also hand data to their client, such as LPOP and GETDEL. */
-const HANDS_OUT_DATA = /pop|^get|^xreadgroup$/;
 
 export const TRANSACTIONS: Commands = {
   multi: {
@@ -207,7 +205,8 @@ class UnservedKeys {
     this.#keys ??= new Map();
     this.#includesAll ||= keys === undefined;
     // After a read, a pop or a copy, an expiry could remove data that has arrived nowhere else.
-    const onlyWrites = mayWrite(this.#context, request, () => true) && !HANDS_OUT_DATA.test(request.word(0));
+    const handsOutData = this.#context.commands.get(request.word(0))?.handsOutData === true;
+    const onlyWrites = mayWrite(this.#context, request, () => true) && !handsOutData;
     const mayExpire = onlyWrites && keys?.length === 1;
     for (const key of keys ?? []) this.#keys.set(key, mayExpire && this.#keys.get(key) !== false);
   }
