@@ -1,6 +1,7 @@
 /**
  * The connection of one Redis client. It executes the requests in their order, usually as soon as they arrive, and
- * sends the replies to all requests that arrived together in one write.
+ * sends the replies to all requests that arrived together in one write. Pushed messages leave with these replies, or
+ * together after the turn (output.ts).
  *
  * `#receive` buffers the bytes of the socket. `#work` then calls `#executeNext` in a loop, which parses one request and
  * executes it (execution.ts). A command has one of three results:
@@ -37,6 +38,7 @@ import { type Blocked, changesData, type Context } from './command.js';
 import { COMMANDS } from './command-table.js';
 import { DirectSocket } from './direct-socket.js';
 import { attempt, commandOf, execute } from './execution.js';
+import { BATCH_BYTES, Output, type Outputs } from './output.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import { mayWriteHeldKey } from './request-keys.js';
@@ -48,8 +50,6 @@ import type { Strings } from './strings.js';
 const FULL_BYTES = 1 << 20;
 /** With more buffered input than this, the memory budget is checked, and a connection that must wait stops reading. */
 const LARGE_INPUT_BYTES = 1 << 20;
-/** Replies are collected up to this size before they are sent. */
-const BATCH_BYTES = 64 << 10;
 /** The largest incomplete request of a client without credentials. */
 const MAX_UNAUTHENTICATED_BYTES = 64 << 10;
 /**
@@ -84,6 +84,7 @@ export interface ConnectionHost {
    * another client.
    */
   readonly messages: ReplyWriter;
+  readonly outputs: Outputs;
   /** Checks the memory for connections, because a request or a command grows. It may destroy the connection. */
   noteGrowth(): void;
 }
@@ -96,6 +97,7 @@ export class RedisConnection implements ClientConnection {
   readonly #host: ConnectionHost;
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
+  readonly #output: Output;
   readonly #reader = new RequestReader();
   readonly #context: Context;
   readonly #turnShare: TurnShare;
@@ -132,6 +134,7 @@ export class RedisConnection implements ClientConnection {
     this.#host = host;
     this.#turnShare = new TurnShare(server.gateway.turns);
     this.#socket = socket;
+    this.#output = new Output(host.outputs, (bytes) => this.#write(bytes));
     this.address = `${socket.remoteAddress}:${socket.remotePort}`;
     this.localAddress = `${socket.localAddress}:${socket.localPort}`;
     this.client = new Client(id, this, server.gateway.sessions.newShares());
@@ -177,7 +180,7 @@ export class RedisConnection implements ClientConnection {
       idleMs: this.#turnShare.idleMs ?? Date.now() - this.client.connectedAt,
       isBlocked: this.#unblock !== undefined,
       inputBytes: this.#reader.usedBytes,
-      outputBytes: this.#socket.writableLength,
+      outputBytes: this.#unsentBytes,
     };
   }
 
@@ -189,7 +192,7 @@ export class RedisConnection implements ClientConnection {
   }
 
   get #unsentBytes(): number {
-    return this.#socket.writableLength + this.#ownMessageBytes;
+    return this.#socket.writableLength + this.#output.collectedBytes + this.#ownMessageBytes;
   }
 
   get #isLargeReader(): boolean {
@@ -259,16 +262,16 @@ export class RedisConnection implements ClientConnection {
     if (this.#isWorking) {
       this.#ownMessages.push(Buffer.from(message));
       this.#ownMessageBytes += message.length;
-    } else this.#send(message);
+    } else this.#output.sendSoon(message);
     // One PUBLISH can push thousands of messages, one for each pattern, so the budget is checked as they add up.
     if (Math.floor(this.#unsentBytes / FULL_BYTES) > Math.floor(before / FULL_BYTES)) this.#host.noteGrowth();
   }
 
   #sendOwnMessages(): void {
     if (this.#ownMessages.length === 0) return;
-    this.#sendReplies();
+    this.#output.sendSoon(this.#host.replies.take());
     this.#ownMessageBytes = 0;
-    this.#send(Buffer.concat(this.#ownMessages.splice(0)));
+    this.#output.sendSoon(Buffer.concat(this.#ownMessages.splice(0)));
   }
 
   answerWhileBusy(): void {
@@ -288,6 +291,8 @@ export class RedisConnection implements ClientConnection {
         isMalformed = true;
       }
     });
+    // The turn ends only with the script.
+    this.#output.flush();
     if (isMalformed) this.end();
   }
 
@@ -322,6 +327,7 @@ export class RedisConnection implements ClientConnection {
 
   /** Ends the sending half of the connection. The client reads its last replies, and then ends the other half. */
   #endSocket(): void {
+    this.#output.flush();
     this.#socket.end();
     // Keep reading, to notice when the client closes its half. `#receive` drops the bytes.
     this.#socket.resume();
@@ -418,9 +424,9 @@ export class RedisConnection implements ClientConnection {
     }
     this.#turnShare.endWork();
     this.#isWorking = false;
-    this.#sendReplies();
     // Messages can be left if an error has ended the loop.
     this.#sendOwnMessages();
+    this.#sendReplies();
     if (this.#socket.destroyed) this.#closed();
     else if (this.isEnding) this.#endSocket();
     else if (this.#isFinished) this.end();
@@ -491,7 +497,7 @@ export class RedisConnection implements ClientConnection {
   #serveWaiting(): void {
     const { replies, server } = this.#host;
     if (!server.waiting.isAnyReady) return;
-    this.#sendReplies();
+    this.#output.sendSoon(replies.take());
     server.waiting.serve();
     // The other clients have set the shared writer to their own RESP version.
     replies.respVersion = this.client.respVersion;
@@ -538,7 +544,7 @@ export class RedisConnection implements ClientConnection {
       if (outcome === false) return false;
       if (outcome !== true) this.#steps = isSilent ? withoutReply(outcome, replies) : outcome;
       const reply = replies.take();
-      if (!isSilent) this.#send(reply);
+      if (!isSilent) this.#output.send(reply);
       unblock();
       return true;
     };
@@ -598,18 +604,19 @@ export class RedisConnection implements ClientConnection {
   /** Holds back the replies after wrong credentials. */
   #delayReplies(): void {
     const held = Buffer.from(this.#host.replies.take());
-    this.#pauseFor(this.#delayMs, () => this.#send(held));
+    this.#pauseFor(this.#delayMs, () => this.#output.send(held));
     this.#delayMs = 0;
   }
 
   #sendReplies(): void {
     const { replies } = this.#host;
     const { size } = replies;
-    if (size > 0 && this.#send(replies.take())) replies.reuse(size);
+    if (size === 0) this.#output.flush();
+    else if (this.#output.send(replies.take())) replies.reuse(size);
   }
 
   /** Returns whether the memory of the bytes can be reused, because they were sent or dropped. */
-  #send(bytes: Buffer): boolean {
+  #write(bytes: Buffer): boolean {
     if (bytes.length === 0 || !this.isReachable || this.#direct.write(bytes)) return true;
     if (!this.#isFull && this.#socket.writableLength >= FULL_BYTES) {
       this.#isFull = true;

@@ -4,6 +4,7 @@ import type { Gateway } from '../clients/gateway.js';
 import { inlineMoreCalls } from '../compiler.js';
 import type { ConnectionMemory, Consumer } from '../memory/connection-memory.js';
 import { RedisConnection } from './connection.js';
+import { Outputs } from './output.js';
 import { textOfError } from './redis-error.js';
 import { ReplyWriter } from './reply-writer.js';
 import { Server } from './server.js';
@@ -17,6 +18,7 @@ export class RedisClients {
   readonly #strings: Strings;
   readonly #replies = new ReplyWriter();
   readonly #messages = new ReplyWriter();
+  readonly #outputs = new Outputs();
   readonly #memory: ConnectionMemory;
   readonly #connections = new Set<RedisConnection>();
 
@@ -44,6 +46,7 @@ export class RedisClients {
       strings: this.#strings,
       replies: this.#replies,
       messages: this.#messages,
+      outputs: this.#outputs,
       noteGrowth: (): void => this.#memory.noteGrowth(consumer),
     };
     server.connectionCount++;

@@ -1,0 +1,83 @@
+/**
+ * Collects the bytes for a client that can wait until the end of the turn, such as the messages of subscriptions, so
+ * that they leave in one system call. That call takes longer than a hundred messages take to copy.
+ *
+ * Example: a pipeline publishes 100 messages to 50 subscribers. The node makes 50 writes for them, not 5,000.
+ *
+ * Invariants: bytes leave in the order of the calls. A connection collects less than `BATCH_BYTES`, and all together
+ * less than `MAX_COLLECTED_BYTES`; further bytes leave at once. So a message to thousands of clients that read it does
+ * not exhaust the memory budget.
+ */
+import { TurnQueue } from '../clients/turn-queue.js';
+
+/** Replies and messages are collected up to this size before they are sent. */
+export const BATCH_BYTES: number = 64 << 10;
+const MAX_COLLECTED_BYTES = 1 << 20;
+
+/** The state that the outputs of all connections share. */
+export class Outputs {
+  collectedBytes = 0;
+  /** Spreads the writes to thousands of clients over several turns. They do not wait behind the busy clients. */
+  readonly turns: TurnQueue = new TurnQueue();
+}
+
+export class Output {
+  readonly #all: Outputs;
+  readonly #write: (bytes: Buffer) => boolean;
+  #parts: Buffer[] = [];
+  #collectedBytes = 0;
+  #isScheduled = false;
+
+  /** @param write sends bytes, and returns whether their memory can be reused */
+  constructor(all: Outputs, write: (bytes: Buffer) => boolean) {
+    this.#all = all;
+    this.#write = write;
+  }
+
+  get collectedBytes(): number {
+    return this.#collectedBytes;
+  }
+
+  /** Sends bytes with the next ones, or after the present turn. The caller must not overwrite them. */
+  sendSoon(bytes: Buffer): void {
+    if (bytes.length === 0) return;
+    const isTooMuch =
+      this.#collectedBytes + bytes.length >= BATCH_BYTES ||
+      this.#all.collectedBytes + bytes.length >= MAX_COLLECTED_BYTES;
+    if (isTooMuch) return void this.send(bytes);
+    this.#collect(bytes);
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#all.turns.add(() => {
+      this.#isScheduled = false;
+      this.flush();
+    });
+  }
+
+  /** Sends the collected bytes and then these. Returns whether the memory of these can be reused. */
+  send(bytes: Buffer): boolean {
+    if (this.#collectedBytes === 0) return this.#write(bytes);
+    // Joining copies the bytes, which takes longer than another write if they are many.
+    const isJoined = bytes.length < BATCH_BYTES;
+    if (isJoined) this.#collect(bytes);
+    this.flush();
+    return isJoined || this.#write(bytes);
+  }
+
+  /** Sends the collected bytes. */
+  flush(): void {
+    if (this.#collectedBytes === 0) return;
+    const parts = this.#parts;
+    const bytes = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts, this.#collectedBytes);
+    this.#all.collectedBytes -= this.#collectedBytes;
+    this.#collectedBytes = 0;
+    this.#parts = [];
+    this.#write(bytes);
+  }
+
+  #collect(bytes: Buffer): void {
+    this.#parts.push(bytes);
+    this.#collectedBytes += bytes.length;
+    this.#all.collectedBytes += bytes.length;
+  }
+}
