@@ -101,3 +101,12 @@ export class TurnQueue {
     }
   }
 }
+
+/** Runs steps for `TURN_MS` in each turn, beginning with the next one. */
+export function runInTurns(turns: TurnQueue, steps: Iterator<unknown>): void {
+  turns.add(() => {
+    const end = performance.now() + TURN_MS;
+    while (steps.next().done !== true) if (performance.now() >= end) return runInTurns(turns, steps);
+    return undefined;
+  });
+}

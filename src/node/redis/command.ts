@@ -191,15 +191,17 @@ export function acceptsCount({ arity }: Command, count: number): boolean {
 }
 
 /** A command that waits until another client has changed something, such as BZPOPMIN. */
-export interface Blocked extends Wait {
+export interface Blocked {
+  /** The keys for whose changes it waits, if any. */
+  readonly wait?: Wait;
   /** In milliseconds; 0: without a limit. */
   readonly timeoutMs: number;
   /** If the command can be completed now: writes the reply and returns true, or returns steps that write a long one. */
   attempt(): boolean | Steps<void>;
   /** Writes the reply for a timeout. Transactions and scripts cannot wait, so they call this at once. */
   replyTimeout(this: void): void;
-  /** Calls `changed` whenever `attempt` may succeed. Returns a function that stops watching. */
-  watch(changed: () => void): () => void;
+  /** Calls `changed` whenever `attempt` may succeed for another reason. Returns a function that stops watching. */
+  watch?(changed: () => void): () => void;
 }
 
 export type Commands = Readonly<Record<string, Command>>;

@@ -557,11 +557,11 @@ export class RedisConnection implements ClientConnection {
     // 1. The timeout.
     const cancelTimer =
       timeoutMs > 0 ? access.timers.after(timeoutMs, () => tryReplyAndResume(replyTimeout)) : undefined;
-    // 2. A change from anywhere, such as another region.
-    const unwatch = command.watch(() => turns.add(() => tryReplyAndResume()));
-    // 3. A write of another Redis client. That client's connection calls `#serveWaiting`.
-    const stopWaiting = server.waiting.add(command, () => {
-      // The writing client is being served now, so this client's next requests follow in a later turn.
+    // 2. An event of the command itself, such as an acknowledgement for WAIT.
+    const unwatch = command.watch?.(() => turns.add(() => tryReplyAndResume()));
+    // 3. A change of one of its keys.
+    const stopWaiting = server.waiting.add(command.wait, () => {
+      // Other clients are being served now, so this client's next requests follow in a later turn.
       if (tryReply()) turns.add(() => this.#resume());
     });
     const unblock = (): void => {
@@ -569,7 +569,7 @@ export class RedisConnection implements ClientConnection {
       this.#interrupt = undefined;
       stopWaiting();
       cancelTimer?.();
-      unwatch();
+      unwatch?.();
     };
     this.#unblock = unblock;
     // 4. CLIENT UNBLOCK.

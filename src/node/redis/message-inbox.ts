@@ -8,7 +8,7 @@
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
 import { finish, listInSteps, sortInSteps, type Steps } from '../../base/steps.js';
-import { TURN_MS, type TurnQueue } from '../clients/turn-queue.js';
+import { runInTurns, type TurnQueue } from '../clients/turn-queue.js';
 import { bytesOfMessage, type Message, MESSAGE_BYTES, type MessageLogs, RECEIPT_BYTES } from './message-logs.js';
 
 /** The progress in the log of one node. */
@@ -89,16 +89,7 @@ export class MessageInbox {
     this.#changed.add(node);
     if (this.#isReceiving) return;
     this.#isReceiving = true;
-    this.#continueLater(this.#receive());
-  }
-
-  /** Runs steps for a few milliseconds in each turn. */
-  #continueLater(steps: Steps<void>): void {
-    this.#turns.add(() => {
-      const end = performance.now() + TURN_MS;
-      while (steps.next().done !== true) if (performance.now() >= end) return this.#continueLater(steps);
-      return undefined;
-    });
+    runInTurns(this.#turns, this.#receive());
   }
 
   *#receive(): Steps<void> {

@@ -143,7 +143,7 @@ export function blockOnKeys(
   checkOpenedKeys(keys);
   let isFirstAttempt = true;
   return {
-    keys,
+    wait: { type, keys },
     timeoutMs,
     attempt() {
       const candidates = isFirstAttempt ? keys : keys.filter((key) => store.type(key) === type);
@@ -151,12 +151,6 @@ export function blockOnKeys(
       return candidates.length > 0 && attempt(candidates);
     },
     replyTimeout: () => reply.nullArray(),
-    watch(changed) {
-      const unwatchers = keys.map((key) => store.watch(type, key, changed));
-      return () => {
-        for (const unwatch of unwatchers) unwatch();
-      };
-    },
   };
 }
 
@@ -188,11 +182,7 @@ export function afterExpiryOf(
     watch(changed) {
       retry = changed;
       if (removal !== undefined) changed();
-      const unwatch = blocked.watch(changed);
-      return () => {
-        removal?.return();
-        unwatch();
-      };
+      return () => removal?.return();
     },
   };
 }

@@ -35,7 +35,7 @@ export class Server {
   largeReader: Client | undefined;
   /** Clients whose connection has closed while their command, which changes data, is still running. */
   readonly departed: Set<Client> = new Set();
-  readonly waiting: WaitingClients = new WaitingClients();
+  readonly waiting: WaitingClients;
   readonly heldKeys: HeldKeys = new HeldKeys();
   readonly monitors: Monitors = new Monitors();
   /** The ID of the newest client. IDs are never used again, as CLIENT KILL and CLIENT UNBLOCK name clients by them. */
@@ -50,6 +50,7 @@ export class Server {
     this.gateway = gateway;
     this.connectionMemory = connectionMemory;
     this.channels = new Channels(gateway.store, gateway.access.timers, gateway.turns);
+    this.waiting = new WaitingClients(gateway.store, gateway.turns);
     this.keyEvents = new KeyEvents(gateway.store, this.channels);
     this.settings = new Settings(this.keyEvents, gateway.slowLog);
     this.scripts = new Scripts(gateway.log);

@@ -155,7 +155,6 @@ function addToBounded(
   };
   if (attempt()) return undefined;
   return {
-    keys: [],
     timeoutMs: RIGHTS_MS,
     attempt,
     replyTimeout: () => reply.error(textOfError(refusal)),

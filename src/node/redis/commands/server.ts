@@ -82,7 +82,6 @@ function waitForRegions({ server: { gateway }, reply }: Context, request: Reques
   const lastWrite = gateway.store.dot;
   const replyCount = (): void => reply.integer(gateway.countRegionsWith(lastWrite));
   return {
-    keys: [],
     timeoutMs,
     attempt() {
       const isDone = gateway.countRegionsWith(lastWrite) >= wanted;

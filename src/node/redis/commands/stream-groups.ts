@@ -228,7 +228,8 @@ function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
   if (!canBlock) return replyFound(context, read());
   // Replaces the usual attempt, which skips deleted keys. A client whose group is gone must receive an error instead.
   const attempt = (): boolean | Steps<void> => replyIfFound(context, read());
-  return { ...blockOnKeys(context, 'stream', keys, timeoutMs, attempt), attempt, endsWithKey: true };
+  const wait = { type: 'stream', keys, endsWithKey: true } as const;
+  return { ...blockOnKeys(context, 'stream', keys, timeoutMs, attempt), attempt, wait };
 }
 
 /** Errors: NOGROUP, WRONGTYPE. */

@@ -1,0 +1,44 @@
+import { expect, it, vi } from 'vitest';
+import type { MerganserNode } from '../../../src/node/index.js';
+import { engineOf } from '../../../src/store/engine.js';
+import { aNode, urlOf } from '../nodes.js';
+import { RawClient } from './raw-client.js';
+
+/** Clients that have begun to wait in this order. */
+async function waiting(node: MerganserNode, commands: readonly string[]): Promise<RawClient[]> {
+  const clients: RawClient[] = [];
+  for (const command of commands) {
+    const client = await RawClient.open(urlOf(node));
+    await client.call('PING');
+    client.send(`PING\r\n${command}\r\n`);
+    await client.reply();
+    clients.push(client);
+  }
+  return clients;
+}
+
+const PUSHES: Readonly<Record<string, (node: MerganserNode, key: string, job: string) => unknown>> = {
+  'a Redis client': async (node, key, job) => (await RawClient.open(urlOf(node))).call('RPUSH', key, job),
+  'another writer': (node, key, job) => node.store.list(key).append(job),
+};
+
+it.each(Object.entries(PUSHES))('an element of %s costs the same, however many clients wait', async (_, push) => {
+  const node = await aNode();
+  const workers = await waiting(node, Array<string>(30).fill('BLPOP urgent jobs 0'));
+  const lookups = vi.spyOn(engineOf(node.store), 'type');
+  for (const [i, worker] of workers.slice(0, 3).entries()) {
+    await push(node, 'jobs', `${i}`);
+    expect(await worker.reply()).toEqual(['jobs', `${i}`]);
+  }
+  expect(lookups.mock.calls.length).toBeLessThan(workers.length);
+});
+
+it.each(Object.entries(PUSHES))('an element of %s passes clients of other types, and moves on', async (_, push) => {
+  const node = await aNode();
+  const commands = ['BZPOPMIN new 0', 'BLPOP taken 0', 'BLMOVE new taken LEFT LEFT 0'];
+  const [ofSortedSet, ofTarget, mover] = await waiting(node, commands);
+  await push(node, 'new', 'job');
+  expect([await mover!.reply(), await ofTarget!.reply()]).toEqual(['job', ['taken', 'job']]);
+  node.store.sorted('new').set('member', 1);
+  expect(await ofSortedSet!.reply()).toEqual(['new', 'member', '1']);
+});
