@@ -30,17 +30,15 @@ export type Message = readonly [kind: 'channel' | 'shard', channel: string, cont
 
 export class MessageLogs {
   readonly store: Engine;
+  readonly subscribers: Presence;
   readonly #timers: Timers;
   /** The nodes for whose logs `clearWhenIdle` has started a timer. */
   readonly #scheduled = new Set<string>();
 
   constructor(store: Engine, timers: Timers) {
     this.store = store;
+    this.subscribers = store.reservedPresence(SUBSCRIBERS);
     this.#timers = timers;
-  }
-
-  get subscribers(): Presence {
-    return this.store.reservedPresence(SUBSCRIBERS);
   }
 
   logOf(node: string): ReservedLog {

@@ -37,6 +37,7 @@ interface Batch {
 export class MessageOutbox {
   readonly #logs: MessageLogs;
   readonly #node: string;
+  readonly #log: ReservedLog;
   /** Oldest first. Entries of an earlier process belong to no batch, and are removed with the first one. */
   readonly #batches: Batch[] = [];
   #bytes = 0;
@@ -48,6 +49,7 @@ export class MessageOutbox {
   constructor(logs: MessageLogs) {
     this.#logs = logs;
     this.#node = logs.store.replica.node;
+    this.#log = logs.logOf(this.#node);
   }
 
   /** Whether publishers must wait until other nodes have delivered more. */
@@ -59,7 +61,7 @@ export class MessageOutbox {
 
   /** Does nothing if no other node has subscribers. Errors: those of writes. */
   send(message: Message): void {
-    if (this.#receivers().length === 0) return;
+    if (!this.#hasReceivers) return;
     const log = this.#log;
     try {
       log.append(message);
@@ -132,12 +134,15 @@ export class MessageOutbox {
     return 0;
   }
 
+  /** Each message needs this, so it does not list the `#receivers`. */
+  get #hasReceivers(): boolean {
+    const { subscribers } = this.#logs;
+    const count = subscribers.count();
+    return count > 1 || (count === 1 && !subscribers.has(this.#node));
+  }
+
   /** The other nodes that are up and have subscribers. */
   #receivers(): string[] {
     return this.#logs.subscribers.members().flatMap(({ member }) => (member === this.#node ? [] : member));
-  }
-
-  get #log(): ReservedLog {
-    return this.#logs.logOf(this.#node);
   }
 }
