@@ -70,6 +70,11 @@ function millisecondOf(time: number): number {
   return Math.floor(toMilliseconds(time));
 }
 
+/** Whether the encoded write at `start` has an expiry. */
+export function hasExpiryAt(bytes: Uint8Array, start: number): boolean {
+  return bytes[bytes[start] === CACHED ? start + 1 : start] === EXPIRES;
+}
+
 /** The result of `plainValueAt` for a write with increments. Readers see another value than the stored one. */
 export const NOT_PLAIN = 0;
 

@@ -14,9 +14,9 @@ import { readCheckedValue, type Storable, type Value } from '../base/value.js';
 import { hasStoredValue, isEvicted, timeOfEvicted } from './evicted.js';
 import { REMOVED } from './observed-remove.js';
 import type { Recent } from './recent-values.js';
-import { encodeWrite, readHeader, type WriteHeader } from './register-codec.js';
+import { encodeWrite, hasExpiryAt, readHeader, type WriteHeader } from './register-codec.js';
 import { NO_OWNER } from './relocation.js';
-import { NO_SLOT, type Slots } from './slots.js';
+import { FIRST_BLOCK, NO_SLOT, type Slots } from './slots.js';
 
 /** Memory of a recent write besides its value, in bytes. */
 const WRITE_BYTES = 80;
@@ -98,6 +98,14 @@ export function headerOf(slots: Slots, slot: number): WriteHeader {
   const stored = slots.value(slot);
   if (isEvicted(stored)) return { time: timeOfEvicted(stored), until: NEVER, isCached: true, added: 0, isCopy: false };
   return recentWrite(slots, stored) ?? readHeader(readerOf(slots, slot));
+}
+
+/** `headerOf(slots, slot).until`. Each merge needs it, so it decodes no header that has no expiry. */
+export function untilOf(slots: Slots, slot: number): number {
+  const { arena } = slots;
+  const stored = slots.value(slot);
+  const isLasting = stored >= FIRST_BLOCK && !hasExpiryAt(arena.bufferOf(stored), arena.startOf(stored));
+  return isLasting ? NEVER : headerOf(slots, slot).until;
 }
 
 /** The value that was written to a slot, deeply frozen. Later increments are not added. The slot must have a value. */

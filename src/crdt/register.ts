@@ -32,7 +32,7 @@ import { readHeader } from './register-codec.js';
 import { value } from './register-reads.js';
 import { REGISTER_CACHE, REGISTER_STATE } from './register-state.js';
 import { isIncremented } from './register-sums.js';
-import { hasValue, headerOf, readerOf, storeWrite, winnerOf } from './register-writes.js';
+import { hasValue, headerOf, readerOf, storeWrite, untilOf, winnerOf } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from './slots.js';
 
 export * from './register-reads.js';
@@ -107,7 +107,7 @@ function lastToExpire(slots: Slots, head: number): number {
   let last = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (!hasValue(slots, slot)) continue;
-    if (last === NO_SLOT || headerOf(slots, slot).until > headerOf(slots, last).until) last = slot;
+    if (last === NO_SLOT || untilOf(slots, slot) > untilOf(slots, last)) last = slot;
   }
   return last;
 }
@@ -120,7 +120,7 @@ export const register: Crdt = {
   expiry: {
     time(slots, head) {
       const slot = lastToExpire(slots, head);
-      return slot === NO_SLOT ? NEVER : headerOf(slots, slot).until;
+      return slot === NO_SLOT ? NEVER : untilOf(slots, slot);
     },
     slot: lastToExpire,
   },

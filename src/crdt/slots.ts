@@ -81,7 +81,7 @@ const TWO_32 = 2 ** 32;
 /** The result of `soleBlock` if there is no reference to a block of the arena (byte-arena.ts). */
 export const NO_BLOCK: number = 0;
 /** The smallest reference to a block: a reference has the length of the content above its lower 32 bits. */
-const FIRST_BLOCK = TWO_32;
+export const FIRST_BLOCK: number = TWO_32;
 
 /** Reused to encode each recent value. */
 const draft = new Writer();
