@@ -23,6 +23,7 @@ import { NO_CELL } from '../../store/cells.js';
 import { hashPart } from '../../store/name-buffer.js';
 import type { Replica } from '../../store/replica.js';
 import type { ActorNumbers } from './actor-numbers.js';
+import { CellBitSet } from './cell-bit-set.js';
 import { CellDefinitions } from './cell-definitions.js';
 import { BARE, DEFINED } from './cell-encoder.js';
 import type { CellNumbers } from './cell-numbers.js';
@@ -74,6 +75,12 @@ const CHECKED_BYTES = 64 << 10;
 const PREFETCH_GROUP = 32;
 const HASHES = new Int32Array(PREFETCH_GROUP);
 
+/**
+ * The sender's numbers of the cells with a state in the message that is being read; empty between messages. A `Set`
+ * for each message would take longer than decoding a counter.
+ */
+const WITH_STATE = new CellBitSet();
+
 /** A container that the message defines. */
 interface DefinedContainer {
   readonly type: Crdt;
@@ -94,7 +101,7 @@ class CellDecoder {
   /** The containers among the definitions, by the sender's numbers. */
   readonly #containers = new Map<number, DefinedContainer>();
   /** The cells with a state, by the sender's numbers, and the heads of their states. */
-  readonly #cellsWithState = new DistinctNumbers();
+  readonly #cellsWithState: number[] = [];
   readonly #heads: number[] = [];
 
   constructor(replica: Replica, { actors, cells }: PeerNumbers, r: Reader) {
@@ -106,6 +113,14 @@ class CellDecoder {
 
   /** Reads all cells without changing the replica. Returns false if one of them has an undefined number. */
   read(top: VersionVector, staging: Slots): boolean {
+    try {
+      return this.#readCells(top, staging);
+    } finally {
+      for (const remote of this.#cellsWithState) WITH_STATE.delete(remote);
+    }
+  }
+
+  #readCells(top: VersionVector, staging: Slots): boolean {
     const r = this.#r;
     const context = { top, actor: (remote: number): number => this.#actors.toLocal(remote) };
     let previous = 0;
@@ -125,12 +140,14 @@ class CellDecoder {
       const type = isDefined ? this.#readDefinition(remote, isBare) : this.#typeOf(remote);
       if (type === undefined) return false;
       if (isBare) continue;
-      if (!this.#cellsWithState.add(remote)) throwMalformed('a cell appears twice in a frame');
+      if (WITH_STATE.has(remote)) throwMalformed('a cell appears twice in a frame');
+      WITH_STATE.add(remote);
+      this.#cellsWithState.push(remote);
       this.#heads.push(type.read(staging, r, context));
     }
     for (const [remote, { hasChild }] of this.#containers) {
       if (!hasChild) throwMalformed('a container is defined without a child');
-      if (this.#cellsWithState.has(remote)) throwMalformed('a container has a state');
+      if (WITH_STATE.has(remote)) throwMalformed('a container has a state');
     }
     return true;
   }
@@ -152,7 +169,7 @@ class CellDecoder {
       this.#cellNumbers.set(definitions.number(i), local);
     }
     return {
-      cells: this.#allToLocal(this.#cellsWithState.list),
+      cells: this.#allToLocal(this.#cellsWithState),
       heads: this.#heads,
       containers: this.#allToLocal([...this.#containers.keys()]),
     };
@@ -164,7 +181,7 @@ class CellDecoder {
     const definedTypes = new Map<number, Crdt | undefined>();
     for (let i = 0; i < definitions.count; i++) definedTypes.set(definitions.number(i), typeOfTag(definitions.tag(i)));
     this.#heads.forEach((head, i) => {
-      const remote = this.#cellsWithState.list[i] as number;
+      const remote = this.#cellsWithState[i] as number;
       (definedTypes.get(remote) ?? this.#typeOf(remote))?.free(staging, head);
     });
   }
@@ -208,7 +225,7 @@ class CellDecoder {
       return container.type;
     }
     // The number may have been that of a container, before this message defined it again.
-    if (this.#cellsWithState.has(remote)) throwMisplaced(child);
+    if (WITH_STATE.has(remote)) throwMisplaced(child);
     const local = this.#toLocal(remote);
     if (local === NO_CELL) return undefined;
     if (!this.#replica.isContainer(local)) throwMisplaced(child);
@@ -286,37 +303,6 @@ function isText(message: Uint8Array, start: number, end: number): boolean {
   let i = start;
   while (i < end && (message[i] as number) < 128) i++;
   return i === end || isUtf8(message.subarray(i, end));
-}
-
-/** A list that refuses repeated numbers. As long as they increase, as in most messages, that needs no set. */
-class DistinctNumbers {
-  readonly list: number[] = [];
-  #last = 0;
-  #all: Set<number> | undefined;
-
-  /** Returns false if the list contains the number. */
-  add(n: number): boolean {
-    if (this.#all !== undefined || n <= this.#last) {
-      this.#all ??= new Set(this.list);
-      if (this.#all.has(n)) return false;
-      this.#all.add(n);
-    }
-    this.#last = n;
-    this.list.push(n);
-    return true;
-  }
-
-  has(n: number): boolean {
-    if (this.#all !== undefined) return this.#all.has(n);
-    // The list ascends, so a binary search finds the number.
-    let low = 0;
-    for (let high = this.list.length; low < high;) {
-      const middle = (low + high) >>> 1;
-      if ((this.list[middle] as number) < n) low = middle + 1;
-      else high = middle;
-    }
-    return low < this.list.length && this.list[low] === n;
-  }
 }
 
 /** The inverse of `zigzag` in cell-encoder.ts. */

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { Reader, Writer } from '../../../src/base/bytes.js';
+import { Slots } from '../../../src/crdt/slots.js';
 import { SpilledBytes } from '../../../src/crdt/spilled-bytes.js';
 import { ActorNumbers } from '../../../src/sync/wire/actor-numbers.js';
 import { stageCells } from '../../../src/sync/wire/cell-decoder.js';
@@ -29,4 +30,23 @@ it('a message that cannot be used leaves no values on disk', () => {
   expect(b.replica.diskBytes).toBe(0);
   stage(w.finish());
   expect(b.replica.diskBytes).toBeGreaterThan(10_000);
+});
+
+it('a message that has a cell twice is refused, and the next one may have its cells in any order', () => {
+  const [a, b] = [store('a'), store('b')];
+  const cells = ['x', 'y'].map((key) => (a.increment(key), a.replica.cells.cellsOfKey(key)[0]!));
+  const actors = new ActorNumbers(b.replica);
+  actors.toLocal = (remote) => remote;
+  const known = new CellNumbers();
+  const stage = (...order: readonly number[]): number | undefined => {
+    const w = new Writer();
+    const encoder = new CellEncoder(a.replica, w, new CellBitSet());
+    for (const i of order) encoder.write(cells[i]!, undefined);
+    const numbers = { actors, cells: known };
+    return stageCells(b.replica, numbers, new Reader(w.finish()), a.replica.vv, new Slots(b.replica.actors))?.cells
+      .length;
+  };
+  const before = stage(0, 1);
+  expect(() => stage(1, 0, 1)).toThrow('appears twice');
+  expect([before, stage(1, 0)]).toEqual([2, 2]);
 });
