@@ -89,14 +89,14 @@ export class Watch {
   }
 
   /**
-   * Whether any watched key has changed. A container, such as a set, always counts as changed, because only a scan
-   * finds the changes of its elements. Every node watches some of its own settings, which must not cost a scan of all
-   * changes.
+   * Whether any watched key has changed. A container with elements, also removed ones, always counts as changed,
+   * because only a scan finds their changes. Every node watches some of its own settings, which must not cost a scan of
+   * all changes.
    */
   #mayHaveChanged(from: number): boolean {
     const replica = this.#replica;
     for (const key of this.#watchers.keys())
-      if (replica.type(key).hasChildren || replica.changes.positionOf(key) > from) return true;
+      if (replica.containers.size(key) > 0 || replica.changes.positionOf(key) > from) return true;
     return false;
   }
 

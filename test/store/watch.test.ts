@@ -42,6 +42,20 @@ describe('a watcher', () => {
     expect([told(), scan.mock.calls.length]).toEqual([1, 1]);
   });
 
+  it('of a set costs no scan until the set has an element, and reports the removal of the last one', () => {
+    const { db } = watched();
+    const changed = vi.fn<() => void>();
+    db.watch('set', 'tags', changed);
+    const scan = vi.spyOn(db.replica.changes, 'scan');
+    const counts = [() => undefined, () => db.set('tags').add('x'), () => db.set('tags').delete('x')].map((change) => {
+      for (const key of ['a', 'b', 'c']) db.increment(key);
+      change();
+      db.notifyWatchers();
+      return [changed.mock.calls.length, scan.mock.calls.length];
+    });
+    expect(counts).toEqual([0, 1, 2].map((n) => [n, n]));
+  });
+
   it('that throws does not affect others, and is notified of the next change as well', () => {
     const { db, told } = watched();
     db.watch('counter', 'first', () => {
