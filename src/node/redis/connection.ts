@@ -554,16 +554,16 @@ export class RedisConnection implements ClientConnection {
       this.#resume();
     };
     const { timeoutMs, replyTimeout } = command;
-    // 1. The timeout.
-    const cancelTimer =
-      timeoutMs > 0 ? access.timers.after(timeoutMs, () => tryReplyAndResume(replyTimeout)) : undefined;
-    // 2. An event of the command itself, such as an acknowledgement for WAIT.
-    const unwatch = command.watch?.(() => turns.add(() => tryReplyAndResume()));
-    // 3. A change of one of its keys.
+    // 1. A change of one of its keys. This comes first, because it can throw.
     const stopWaiting = server.waiting.add(command.wait, () => {
       // Other clients are being served now, so this client's next requests follow in a later turn.
       if (tryReply()) turns.add(() => this.#resume());
     });
+    // 2. The timeout.
+    const cancelTimer =
+      timeoutMs > 0 ? access.timers.after(timeoutMs, () => tryReplyAndResume(replyTimeout)) : undefined;
+    // 3. An event of the command itself, such as an acknowledgement for WAIT.
+    const unwatch = command.watch?.(() => turns.add(() => tryReplyAndResume()));
     const unblock = (): void => {
       this.#unblock = undefined;
       this.#interrupt = undefined;

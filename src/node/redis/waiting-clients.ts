@@ -72,21 +72,28 @@ export class WaitingClients {
   }
 
   /**
-   * Adds a waiting client. Returns a function that ends the wait.
+   * Adds a waiting client. Returns a function that ends the wait. Errors: those of `watch`; then nothing has changed.
    * @param wait undefined if the client waits for no key, and only counts
    */
   add(wait: Wait | undefined, attempt: () => void): () => void {
     const waiter = wait && { wait, attempt };
-    if (waiter !== undefined) this.#enqueue(waiter);
-    this.count++;
-    return () => {
+    const remove = (): void => {
       this.count--;
       if (waiter !== undefined) this.#dequeue(waiter);
     };
+    this.count++;
+    try {
+      if (waiter !== undefined) this.#enqueue(waiter);
+    } catch (error) {
+      remove();
+      throw error;
+    }
+    return remove;
   }
 
   #enqueue(waiter: Waiter): void {
     const { type, keys, endsWithKey } = waiter.wait;
+    if (endsWithKey === true) this.#countNeeded(keys, 1);
     for (const key of keys) {
       const queue: Queue = this.#queues.get(key) ?? { waiters: new Set(), unwatchers: new Map() };
       const unwatch = queue.unwatchers.get(type) ?? this.#store.watch(type, key, () => this.#report(key));
@@ -94,7 +101,6 @@ export class WaitingClients {
       queue.waiters.add(waiter);
       this.#queues.set(key, queue);
     }
-    if (endsWithKey === true) this.#countNeeded(keys, 1);
   }
 
   #dequeue(waiter: Waiter): void {

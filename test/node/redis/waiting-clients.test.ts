@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { MerganserError } from '../../../src/base/error.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
@@ -41,4 +42,19 @@ it.each(Object.entries(PUSHES))('an element of %s passes clients of other types,
   expect([await mover!.reply(), await ofTarget!.reply()]).toEqual(['job', ['taken', 'job']]);
   node.store.sorted('new').set('member', 1);
   expect(await ofSortedSet!.reply()).toEqual(['new', 'member', '1']);
+});
+
+it('a client whose second key cannot be watched does not keep waiting for the first one', async () => {
+  const node = await aNode();
+  const engine = engineOf(node.store);
+  const watch = engine.watch.bind(engine);
+  vi.spyOn(engine, 'watch')
+    .mockImplementationOnce(watch)
+    .mockImplementationOnce(() => {
+      throw new MerganserError('TOO_MANY_KEYS', 'no room');
+    });
+  const [refused, worker] = await waiting(node, ['BLPOP jobs more 0', 'BLPOP jobs 0']);
+  expect(String(await refused!.reply())).toMatch('no room');
+  node.store.list('jobs').append('job');
+  expect(await worker!.reply()).toEqual(['jobs', 'job']);
 });
