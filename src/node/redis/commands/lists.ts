@@ -152,7 +152,8 @@ function* withTexts(batches: Iterable<readonly Omit<Item, 'text'>[] | typeof LAT
 function itemAt(list: List, index: number): Item | undefined {
   const i = index < 0 ? list.size() + index : index;
   const [element] = i < 0 || i >= list.size() ? [] : listAll(list.rangeInSteps(i, i + 1));
-  return element && { ...element, text: textOf(element.value) as Text };
+  // A spread with a further field would take a slow path of V8.
+  return element && { id: element.id, value: element.value, text: textOf(element.value) as Text };
 }
 
 function itemAtEnd(list: List, end: End): Item | undefined {
