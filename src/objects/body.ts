@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { MerganserError } from '../base/error.js';
 import type { SliceCheck } from './blob-checks.js';
 import { hashInTurns } from './expected-checksum.js';
-import { HeldSlices, countMemory } from './held-memory.js';
+import { countMemory, HeldSlices, type SliceReaders } from './held-memory.js';
 import type { BodyOptions } from './object-store.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
 import { type Blob, type SentBlob, SLICE_BYTES, sliceCount, sliceName } from './slices/slice.js';
@@ -173,7 +173,7 @@ export async function storeBody(
 /**
  * Joins the bytes from `start` to `end` of several blobs. The next slice is read while the reader uses the present one.
  * Errors: those of `read` and of the checks, and the reason of the signal.
- * @param isInMemory whether the node keeps these very bytes in memory, also without a reader
+ * @param readers all readers of the node
  * @param checkFor returns the check for the slices of a blob, if it has one
  */
 export async function* joinSlices(
@@ -182,11 +182,11 @@ export async function* joinSlices(
   end: number,
   signal: AbortSignal,
   read: (blob: Blob, index: number) => Promise<Buffer | ArrivingSlice>,
-  isInMemory: (name: string, bytes: Buffer) => boolean,
+  readers: SliceReaders,
   checkFor?: (blob: Blob, readsAllSlices: boolean) => SliceCheck | undefined,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const parts = partsOf(blobs, start, end);
-  const held = new HeldSlices(isInMemory);
+  const held = new HeldSlices(readers);
   const readPart = async ({ blob, index }: SlicePart): Promise<Buffer | ArrivingSlice> => {
     const slice = await read(blob, index);
     held.add(sliceName(blob.id, index), slice instanceof ArrivingSlice ? slice.bytes : slice);

@@ -2,21 +2,25 @@
  * Reads blobs from a backing store, slice by slice. Concurrent readers of a blob share one request to the store, and
  * receive bytes while the slice still arrives. Complete slices stay on this node until they are evicted.
  *
- * A request pauses after each slice until a reader wants the next one, and ends if no reader does so within IDLE_MS. So
- * a slow reader does not make the node fill its memory, and nothing is read that no reader wants.
+ * A request pauses after each slice until a reader wants the next one. So a slow reader does not make the node fill its
+ * memory, and nothing is read that no reader wants. The pause lasts as long as a reader is busy with one of the last
+ * slices: a thousand readers can need many seconds for each. Without such a reader, the request ends within IDLE_MS.
  *
  * An interrupted request is repeated from the byte at which it ended.
  */
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
 import { describeFailure } from './backing/failure.js';
+import type { SliceReaders } from './held-memory.js';
 import { ArrivingSlice } from './slices/arriving-slice.js';
 import { type Blob, sliceCount, sliceLength, sliceName, SLICE_BYTES } from './slices/slice.js';
 
-/** How long a request waits for a reader of the next slice. */
+/** How long a request waits for a new reader of the next slice, such as that of the next range. */
 const IDLE_MS = 5_000;
 /** A reader joins a running request if it wants a slice at most this far ahead. Otherwise it begins another request. */
 const MAX_SLICES_AHEAD = 4;
+/** A request waits for readers that are at most this far behind. So a reader that stalls keeps few requests open. */
+const MAX_SLICES_BEHIND = 4;
 /** A fetch fails after this many failed attempts in a row. An attempt that received bytes restarts the count. */
 const MAX_ATTEMPTS = 3;
 
@@ -27,19 +31,21 @@ export type SliceReceiver = (name: string, bytes: Buffer) => Promise<void>;
 
 export class Fetches {
   readonly #received: SliceReceiver;
+  readonly #readers: SliceReaders;
   /** By the id of the blob. A blob has several fetches if its readers are far apart. */
   readonly #running = new Map<string, Fetch[]>();
 
   /** @param received called with each complete slice, before readers receive its last bytes */
-  constructor(received: SliceReceiver) {
+  constructor(received: SliceReceiver, readers: SliceReaders) {
     this.#received = received;
+    this.#readers = readers;
   }
 
   /** Returns a slice that will arrive. Joins a running request, or begins one. */
   slice(blob: Blob, index: number, source: BlobSource): ArrivingSlice {
     const arriving = this.join(blob, index);
     if (arriving !== undefined) return arriving;
-    const fetch = new Fetch(blob, index, source, this.#received);
+    const fetch = new Fetch(blob, index, source, this.#received, this.#readers);
     this.#running.set(blob.id, [...(this.#running.get(blob.id) ?? []), fetch]);
     const slice = fetch.want(index);
     void this.#run(blob, fetch);
@@ -80,6 +86,7 @@ class Fetch {
   readonly #blob: Blob;
   readonly #source: BlobSource;
   readonly #received: SliceReceiver;
+  readonly #readers: SliceReaders;
   readonly #ended = new AbortController();
   /** The slices that readers want or that have begun to arrive, by index. */
   readonly #slices = new Map<number, ArrivingSlice>();
@@ -94,10 +101,11 @@ class Fetch {
   /** Whether the blob is complete, or no reader has wanted the next slice in time. */
   #isOver = false;
 
-  constructor(blob: Blob, index: number, source: BlobSource, received: SliceReceiver) {
+  constructor(blob: Blob, index: number, source: BlobSource, received: SliceReceiver, readers: SliceReaders) {
     this.#blob = blob;
     this.#source = source;
     this.#received = received;
+    this.#readers = readers;
     this.#index = index;
     this.#wanted = index;
     this.#position = index * SLICE_BYTES;
@@ -209,6 +217,7 @@ class Fetch {
     if (this.#wanted >= this.#index) return true;
     await new Promise<void>((resolve) => {
       const timer = setTimeout(() => {
+        if (this.#hasReaderBehind()) return void timer.refresh();
         this.#isOver = true;
         resolve();
       }, IDLE_MS);
@@ -220,6 +229,12 @@ class Fetch {
     });
     this.#resume = () => undefined;
     return !this.#isOver;
+  }
+
+  #hasReaderBehind(): boolean {
+    for (let index = Math.max(0, this.#index - MAX_SLICES_BEHIND); index < this.#index; index++)
+      if (this.#readers.hold(sliceName(this.#blob.id, index))) return true;
+    return false;
   }
 }
 

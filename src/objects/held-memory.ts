@@ -25,33 +25,58 @@ export function heldBytes(signal: AbortSignal | undefined): number {
 /** The number of readers that hold the same bytes. */
 const readerCounts = new WeakMap<Buffer, number>();
 
+/** The readers of a node, as far as they hold slices. */
+export class SliceReaders {
+  /** Whether the node keeps these very bytes in memory, also without a reader. */
+  readonly isInMemory: (name: string, bytes: Buffer) => boolean;
+  /** By the name of a slice. */
+  readonly #counts = new Map<string, number>();
+
+  constructor(isInMemory: (name: string, bytes: Buffer) => boolean) {
+    this.isInMemory = isInMemory;
+  }
+
+  /** Whether a reader sends this slice now, or will send it next. */
+  hold(name: string): boolean {
+    return this.#counts.has(name);
+  }
+
+  count(name: string, change: 1 | -1): void {
+    const count = (this.#counts.get(name) ?? 0) + change;
+    if (count === 0) this.#counts.delete(name);
+    else this.#counts.set(name, count);
+  }
+}
+
 /** The slices that one reader holds. If four readers hold the same buffer of 4 MB, each is charged 1 MB. */
 export class HeldSlices {
-  readonly #isInMemory: (name: string, bytes: Buffer) => boolean;
+  readonly #readers: SliceReaders;
   readonly #slices = new Map<string, Buffer>();
   #isClosed = false;
 
-  /** @param isInMemory whether the node keeps these very bytes in memory, also without a reader */
-  constructor(isInMemory: (name: string, bytes: Buffer) => boolean) {
-    this.#isInMemory = isInMemory;
+  constructor(readers: SliceReaders) {
+    this.#readers = readers;
   }
 
   get usedBytes(): number {
     let sum = 0;
     for (const [name, bytes] of this.#slices)
-      if (!this.#isInMemory(name, bytes)) sum += Math.ceil(bytes.length / (readerCounts.get(bytes) as number));
+      if (!this.#readers.isInMemory(name, bytes)) sum += Math.ceil(bytes.length / (readerCounts.get(bytes) as number));
     return sum;
   }
 
   add(name: string, bytes: Buffer): void {
-    if (this.#isClosed) return;
+    if (this.#isClosed || this.#slices.has(name)) return;
     this.#slices.set(name, bytes);
+    this.#readers.count(name, 1);
     readerCounts.set(bytes, (readerCounts.get(bytes) ?? 0) + 1);
   }
 
   remove(name: string): void {
     const bytes = this.#slices.get(name);
-    if (bytes !== undefined) readerCounts.set(bytes, (readerCounts.get(bytes) as number) - 1);
+    if (bytes === undefined) return;
+    readerCounts.set(bytes, (readerCounts.get(bytes) as number) - 1);
+    this.#readers.count(name, -1);
     this.#slices.delete(name);
   }
 

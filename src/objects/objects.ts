@@ -25,6 +25,7 @@ import { CopyQueue } from './copy-queue.js';
 import { checkCondition } from './condition.js';
 import { type BlobSource, Fetches } from './fetches.js';
 import { Garbage } from './garbage.js';
+import { SliceReaders } from './held-memory.js';
 import { listNames, mergePages } from './listing.js';
 import type {
   BodyOptions,
@@ -136,7 +137,7 @@ export class Objects implements ObjectStore {
   readonly #stopped = new AbortController();
   /** The other nodes that were up at the last call of `follow`. */
   #otherNames: readonly string[] = [];
-  readonly #isInMemory = (name: string, bytes: Buffer): boolean => this.#slices.isInMemory(name, bytes);
+  readonly #readers = new SliceReaders((name, bytes) => this.#slices.isInMemory(name, bytes));
   /** Whether this node passes its slices on, and so takes no further ones. */
   #isHandingOver = false;
   /** The unfinished writes of `keepSlice`. */
@@ -156,7 +157,7 @@ export class Objects implements ObjectStore {
     const receive = (name: string, bytes: Buffer): Promise<void> => this.#receive(name, bytes);
     const { uploadFailed = () => undefined, orderUnprotected = () => undefined } = options;
     this.#copies = new Copies(this.#cluster, options.copies, receive);
-    this.#fetches = new Fetches(receive);
+    this.#fetches = new Fetches(receive, this.#readers);
     this.buckets = {
       list: () => this.#listBuckets(),
       find: async (name) => this.#findBucket(name) ?? options.caughtUp().then(() => this.#findBucket(name)),
@@ -178,7 +179,7 @@ export class Objects implements ObjectStore {
     const storage = {
       records: this.#records,
       read: (record: ObjectRecord, blob: Blob, signal: AbortSignal) =>
-        joinSlices([blob], 0, blob.size, signal, (_, index) => this.#readSlice(record, blob, index), this.#isInMemory),
+        joinSlices([blob], 0, blob.size, signal, (_, index) => this.#readSlice(record, blob, index), this.#readers),
       fetch: (blob: Blob, source: BlobSource) => this.#fetches.begin(blob, source),
       release: (blobs: readonly Blob[]) => this.#release(blobs),
       cluster: this.#cluster,
@@ -561,7 +562,7 @@ export class Objects implements ObjectStore {
         backed === undefined && record.etag.includes('-')
           ? blobs.map((blob, i) => ({ size: blob.size, checksum: record.partChecksums?.[i] }))
           : undefined,
-      read: (start, end, signal) => joinSlices(blobs, start, end, signal, readSlice, this.#isInMemory, checkFor),
+      read: (start, end, signal) => joinSlices(blobs, start, end, signal, readSlice, this.#readers, checkFor),
       readNow: (start, end) =>
         firstSlice === undefined ? undefined : this.#readMemory(firstSlice, start, end, isCorrect),
     };
@@ -627,6 +628,8 @@ export class Objects implements ObjectStore {
     if (source !== undefined && this.#checks.wasDamaged(blob)) return this.#fetches.slice(blob, index, source);
     const bytes = await this.#copies.read(blob, name, source === undefined ? 'all nodes' : 'owners in this region');
     if (bytes !== undefined) return bytes;
+    // The request of another reader may have brought the slice while this one waited for the other nodes.
+    if (diskFailure === undefined && this.#slices.has(name)) return this.#readSlice(record, blob, index, findSource);
     // The backing store may have received the object meanwhile.
     source ??= findSource?.();
     if (source !== undefined) return this.#fetches.slice(blob, index, source);

@@ -4,16 +4,28 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { LATER } from '../../src/base/steps.js';
 import { Driver } from '../../src/node/driver.js';
+import type { BackingStore } from '../../src/objects/backing/backing-store.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
-import { ALONE } from '../../src/objects/copies.js';
+import { ALONE, type Cluster } from '../../src/objects/copies.js';
 import { objectKeyOf } from '../../src/objects/document-objects.js';
+import type { ObjectReader } from '../../src/objects/object-store.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { type ObjectRecord, Records } from '../../src/objects/records.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
-import { newBlobId, seal, sliceName } from '../../src/objects/slices/slice.js';
+import { newBlobId, seal, SLICE_BYTES, sliceName } from '../../src/objects/slices/slice.js';
 import { Engine } from '../../src/store/engine.js';
 import { aNode, holdMessages, urlOf } from '../node/nodes.js';
-import { inChunks, md5, objectStore, plain, read, type Storage, testFolder } from './an-object-store.js';
+import {
+  inChunks,
+  md5,
+  never,
+  objectStore,
+  plain,
+  read,
+  readAll,
+  type Storage,
+  testFolder,
+} from './an-object-store.js';
 
 const EVERYTHING = { prefix: '', delimiter: '', after: '', limit: 100 };
 const WITH_B = { ...ALONE, self: 'a', others: () => [{ name: 'b', isNear: true }] };
@@ -182,6 +194,68 @@ describe('a bucket with a backing store', () => {
     const failing = vi.spyOn(DiskTier.prototype, 'read').mockRejectedValue(new MerganserError('DISK_FAILED', 'EIO'));
     onTestFinished(() => failing.mockRestore());
     expect(String(await read(objects, 'k'))).toBe('text');
+  });
+});
+
+describe('a request for the bytes of an object', () => {
+  const BYTES = Buffer.alloc(3 * SLICE_BYTES + 1);
+
+  /** Opens an object of the store. Also returns the signals of all requests for its bytes. */
+  async function opened(storage: Storage = {}): Promise<[ObjectReader, AbortSignal[]]> {
+    const backing = await aStore();
+    const info = { key: 'k', size: BYTES.length, etag: 'one', modified: 0, headers: {} };
+    const requests: AbortSignal[] = [];
+    const source = backing as BackingStore;
+    source.info = async () => info;
+    source.read = async (_key, start, _etag, signal) => {
+      requests.push(signal);
+      return { info, body: inChunks(BYTES.subarray(start), SLICE_BYTES) };
+    };
+    const [objects] = await started(storage, backing);
+    return [(await objects.open('box', 'k', 'describe'))!, requests];
+  }
+
+  /** Begins to read from the first byte, and lets a minute pass. */
+  async function stalled(reader: ObjectReader): Promise<AsyncIterable<Uint8Array>> {
+    const chunks = reader.read(0, BYTES.length, never);
+    await chunks[Symbol.asyncIterator]().next();
+    await vi.advanceTimersByTimeAsync(60_000);
+    return chunks;
+  }
+
+  function withFakeTimers(): void {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+  }
+
+  it('waits for a slow reader, also after a faster one has left', async () => {
+    const [reader, requests] = await opened();
+    withFakeTimers();
+    await readAll(reader.read(0, 2 * SLICE_BYTES + 1, never));
+    await readAll(await stalled(reader));
+    expect(requests).toHaveLength(1);
+  });
+
+  it('ends after its last reader has left', async () => {
+    const [reader, requests] = await opened();
+    withFakeTimers();
+    const chunks = await stalled(reader);
+    expect(requests).toMatchObject([{ aborted: false }]);
+    await chunks[Symbol.asyncIterator]().return!();
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(requests).toMatchObject([{ aborted: true }]);
+  });
+
+  it('is not repeated for a slice that has arrived while its reader waited for another node', async () => {
+    const fromOther = vi.fn<Cluster['read']>(() => Promise.resolve(undefined));
+    const [reader, requests] = await opened({ cluster: { ...WITH_B, read: fromOther } });
+    let answer!: (nothing: undefined) => void;
+    fromOther.mockReturnValueOnce(new Promise((resolve) => (answer = resolve)));
+    const last = readAll(reader.read(BYTES.length - 1, BYTES.length, never));
+    await readAll(reader.read(0, BYTES.length, never));
+    answer(undefined);
+    expect(await last).toHaveLength(1);
+    expect(requests).toHaveLength(1);
   });
 });
 
