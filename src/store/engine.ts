@@ -138,7 +138,13 @@ export class Engine extends Store {
     return names.map((name) => name.slice(RESERVED.length));
   }
 
-  /** The names of the few reserved keys with a prefix. Omits those that are only in a large frame that is not merged. */
+  /** Waits until large frames are merged, and indexes the new reserved keys, of which objects can have millions. */
+  *indexReservedNames(): Steps<void> {
+    do yield* this.reservedNamesInSteps('', '', 0);
+    while (this.replica.overlay !== undefined);
+  }
+
+  /** The names of the few reserved keys with a prefix. Without `indexReservedNames` before, it can be slow, and omit some. */
   reservedNames(prefix: string): string[] {
     const names = finish(this.replica.reservedKeyOrder.page(RESERVED + prefix, '', Number.POSITIVE_INFINITY));
     return names.map((name) => name.slice(RESERVED.length));

@@ -402,6 +402,24 @@ it('SUBSCRIBE omits the old messages in a large frame that is not merged yet', a
   expect(await subscriber.reply()).toEqual(['message', 'news', 'new']);
 });
 
+it('the first SUBSCRIBE indexes the reserved keys in steps', async () => {
+  const node = await aNode();
+  const engine = engineOf(node.store);
+  for (let n = 0; n < 100; n++) engine.reservedRegister(`many/${n}`).set(n);
+  const indexed = vi.spyOn(engine.replica.orderTrees, 'update');
+  const names = engine.reservedNames.bind(engine);
+  let indexedAtOnce: number | undefined;
+  vi.spyOn(engine, 'reservedNames').mockImplementation((prefix) => {
+    indexed.mockClear();
+    const found = names(prefix);
+    indexedAtOnce = indexed.mock.calls.length;
+    return found;
+  });
+  await redisAt(node).subscribe('news');
+  // The list of the subscribers is new.
+  expect(indexedAtOnce).toBe(1);
+});
+
 it('a log is cleared only when its newest message is old', async () => {
   const checks: (() => void)[] = [];
   const timers = { ...realTimers, after: (_: number, check: () => void) => (checks.push(check), () => undefined) };

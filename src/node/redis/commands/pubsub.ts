@@ -3,7 +3,7 @@
  * `write` to publish, `read` to subscribe.
  */
 import { MAX_SUBSCRIPTIONS } from '../../../base/limits.js';
-import { LATER, type Steps } from '../../../base/steps.js';
+import type { Steps } from '../../../base/steps.js';
 import type { SubscriptionKind } from '../client.js';
 import { atLeast, type Command, type Commands, type Context, withSubcommands } from '../command.js';
 import { Glob } from '../glob.js';
@@ -56,7 +56,7 @@ function subscribe(kind: SubscriptionKind, commandName: string): Command {
     isForSubscribers: true,
     *run({ store, server, client, reply }, request): Steps<void> {
       // A large frame can contain old messages, which the client must not receive.
-      while (store.replica.overlay !== undefined) yield LATER;
+      yield* store.indexReservedNames();
       const names = request.names(1);
       if (names.length + client.subscriptionCount > MAX_SUBSCRIPTIONS)
         throw new RedisError(`ERR a client can have at most ${MAX_SUBSCRIPTIONS} subscriptions`);
