@@ -13,6 +13,7 @@
  *
  * Names of buckets contain no slash, so names are unambiguous.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { checkBucket } from '../base/bucket-name.js';
 import { MerganserError } from '../base/error.js';
 import { HybridClock } from '../base/hlc.js';
@@ -27,8 +28,10 @@ import { Turn } from './turn.js';
 
 /** The beginning of the names of all records. */
 const ROOT = 'obj';
-/** The number of names that `eachBlob` reads at once. */
+/** The number of names that are read from the index at once. */
 const PAGE = 500;
+/** The most unreported names in one `Set`, which moves all its entries at once when it grows or shrinks. */
+const BATCH_NAMES = 4096;
 /** The kinds of records that refer to blobs. A blob passes from one kind only to a later one. */
 const KINDS_WITH_BLOBS = ['part', 'object', 'backed'] as const;
 /** The numbers of parts, up to 10,000, are padded to this length, so that their names sort by number. */
@@ -98,6 +101,8 @@ type AnyRecord = Partial<Pick<ObjectRecord, 'blobs'> & Pick<PartRecord, 'blob'>>
 export class Records {
   readonly #store: Engine;
   readonly #steadyTimestamps = new HybridClock(() => this.steadyTime());
+  /** The names of the changed records that `watchObjects` has not reported yet, in batches, oldest first. */
+  readonly #unreported: Set<string>[] = [];
 
   constructor(store: Engine) {
     this.#store = store;
@@ -145,24 +150,32 @@ export class Records {
   /**
    * Calls `changed` after a record has changed, here or at another node, until the signal is aborted. Many changes are
    * reported over several turns of the event loop, so that clients are served in between. `changed` must not throw.
+   *
+   * Reports wait while a large frame is merged. The node sends no write until then, so no write of an object is
+   * answered, and the work that the reports cause would make the merge many times longer.
    */
   watchObjects(changed: (kind: RecordKind, bucket: string, key: string) => void, signal: AbortSignal): void {
-    const names = new Set<string>();
+    const batches = this.#unreported;
     const report = (): void => {
       const turn = new Turn();
-      for (const name of names) {
-        if (signal.aborted) return;
-        if (turn.isOver) return void setImmediate(report);
-        const [, kind = '', bucket = '', ...keyParts] = name.split('/');
-        if (kind !== 'bucket') changed(kind as RecordKind, bucket, keyParts.join('/'));
-        names.delete(name);
+      for (let names = batches[0]; names !== undefined; names = batches[0]) {
+        for (const name of names) {
+          if (signal.aborted) return void batches.splice(0);
+          if (turn.isOver || this.#store.replica.overlay !== undefined) return void setImmediate(report);
+          const [, kind = '', bucket = '', ...keyParts] = name.split('/');
+          if (kind !== 'bucket') changed(kind as RecordKind, bucket, keyParts.join('/'));
+          names.delete(name);
+        }
+        batches.shift();
       }
     };
     this.#store.watchReservedNames(ROOT, (name) => {
+      const last = batches.at(-1);
       // The store must not be used before its change is complete. The microtask places the report after the step that
       // sends or acknowledges the change, for which a client may wait.
-      if (names.size === 0) queueMicrotask(() => setImmediate(report));
-      names.add(name);
+      if (last === undefined) queueMicrotask(() => setImmediate(report));
+      if (last === undefined || last.size >= BATCH_NAMES) batches.push(new Set([name]));
+      else last.add(name);
     });
   }
 
@@ -250,11 +263,13 @@ export class Records {
 
   /**
    * Calls `visit` with each blob to which a record refers, and whether a backing store has it. Clients are served in
-   * between. A blob that passes to another record meanwhile is not missed, because that record is read later. Cost:
-   * some microseconds per record.
+   * between. A blob that passes to another record meanwhile is not missed, because that record is read later, or is
+   * reported to the watcher before this method resolves. Cost: some microseconds per record.
    */
   async eachBlob(visit: (blob: Blob, isBacked: boolean) => void): Promise<void> {
     for (const kind of KINDS_WITH_BLOBS) await this.#eachBlobOf(kind, (blob) => visit(blob, kind === 'backed'));
+    const last = this.#unreported.at(-1);
+    while (this.#unreported.some((batch) => batch === last)) await nextTurn();
   }
 
   async #eachBlobOf(kind: RecordKind, visit: (blob: Blob) => void): Promise<void> {
@@ -274,9 +289,16 @@ export class Records {
   /** The sorted names in a folder such as `bucket/`. Neither they, nor `prefix` and `after`, include the folder. */
   async #names(folder: string, { prefix = '', after = '', limit = Number.POSITIVE_INFINITY } = {}): Promise<string[]> {
     const start = `${ROOT}/${folder}`;
-    const from = after === '' ? '' : start + after;
-    const names = await new Turn().run(this.#store.reservedNamesInSteps(start + prefix, from, limit));
-    return names.map((name) => name.slice(start.length));
+    const turn = new Turn();
+    const names: string[] = [];
+    for (let from = after === '' ? '' : start + after; ;) {
+      const wanted = Math.min(PAGE, limit - names.length);
+      const page = await turn.run(this.#store.reservedNamesInSteps(start + prefix, from, wanted));
+      for (const name of page) names.push(name.slice(start.length));
+      if (page.length < wanted || names.length === limit) return names;
+      from = page.at(-1) as string;
+      if (turn.isOver) await turn.next();
+    }
   }
 }
 
