@@ -13,7 +13,8 @@ import { optionsAt } from './second-options.js';
 export type HandleClass = new (calls: Calls) => Handle;
 
 export class Handle {
-  protected readonly calls: Calls;
+  // Only declared, because V8 takes a slow path to define a public field for objects of many subclasses.
+  declare protected readonly calls: Calls;
 
   constructor(calls: Calls) {
     this.calls = calls;

@@ -19,9 +19,10 @@ import { requestedExpiry, writeExpiring } from '../expiry/key-expiry.js';
 const NOT_LOOKED_UP = -1;
 
 export class Handle {
-  readonly key: string;
-  protected readonly access: Access;
-  protected readonly tag: number;
+  // Only declared, because V8 takes a slow path to define a public field for objects of many subclasses.
+  declare readonly key: string;
+  declare protected readonly access: Access;
+  declare protected readonly tag: number;
   #cell = NO_CELL;
   /** Value of `cells.lookupVersion` at the last lookup. */
   #lookupVersion = NOT_LOOKED_UP;
