@@ -93,7 +93,7 @@ export class KeyIndex {
   /** Depends on all entries that `prefetch` reads, so that the compiler does not remove the reads. */
   prefetched = 0;
   /** The directory: the table of each place. */
-  readonly #tables: Int32Array[];
+  readonly #tables: Int32Array[] = [];
   /** By place, the number of adjacent places that share its table: a power of two. */
   readonly #spans = new Uint16Array(PLACES).fill(FIRST_SPAN);
   /** Number of entries in each table, by its first place. */
@@ -106,8 +106,11 @@ export class KeyIndex {
 
   constructor(keys: Keys) {
     this.#keys = keys;
-    const first = Array.from({ length: FIRST_TABLES }, () => new Int32Array(FIRST_SIZE));
-    this.#tables = Array.from({ length: PLACES }, (_, place) => first[Math.floor(place / FIRST_SPAN)] as Int32Array);
+    // Each index of a collection creates a directory, and `Array.from` would take most of its time.
+    for (let i = 0; i < FIRST_TABLES; i++) {
+      const table = new Int32Array(FIRST_SIZE);
+      for (let place = 0; place < FIRST_SPAN; place++) this.#tables.push(table);
+    }
   }
 
   /**
