@@ -19,6 +19,8 @@ const SHARED = [
   'crdt/settings',
   'store/collections/key-parts',
   'store/collections/schema',
+  'store/export/json-text',
+  'store/export/json-value',
   'sync/scrub/name-list',
 ];
 

@@ -18,6 +18,8 @@ it.each([
   ['index.cjs', true],
   ['client.cjs', false],
   ['cli.cjs', false],
+  // The commands that read and write keys, such as `merganser get`.
+  ['chunks/data.cjs', false],
 ])('only a node needs the engine: %s loads it: %s', async (file, loadsEngine) => {
   const program = `process.on('exit', () => console.log(Object.keys(require.cache).join()));
     require(${JSON.stringify(join(BUNDLE, file))});`;

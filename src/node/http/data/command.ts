@@ -15,7 +15,6 @@
 import { isPlainObject, wrongArgument } from '../../../base/argument.js';
 import { isBytes } from '../../../base/byte-array.js';
 import { unitsOf } from '../../../base/decimal.js';
-import { AN_ELEMENT } from '../../../base/element.js';
 import { openValue } from '../../../base/encoded-items.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { decodeLimited } from '../../../base/limited-decoding.js';
@@ -25,11 +24,12 @@ import { checkKnown, NO_OPTIONS } from '../../../base/known-options.js';
 import { type HandleOptions, isBuiltIn } from '../../../protocol/key-target.js';
 import { checkMayExpire, isWrite, type Method, Op } from '../../../protocol/methods.js';
 import { operationOf } from '../../../protocol/operation-codec.js';
-import { type Operation, type ShapeName, SHAPES } from '../../../protocol/operands.js';
+import type { Operation } from '../../../protocol/operands.js';
 import type { Engine } from '../../../store/engine.js';
 import { bytesIn, fromJson } from '../../../store/export/json-value.js';
 import { Target } from '../../clients/target.js';
 import { type Address, refuseParameters } from './address.js';
+import { concernsElement, type Kind, KINDS, namesOf } from './operand-kinds.js';
 import type { PageOptions } from './pages.js';
 import { MethodRefused, type TypeResource, typeAt, type Verb, type Verbs, verbsAt } from './resources.js';
 
@@ -52,34 +52,6 @@ export interface Command {
 /** The parameters of every write, and those of every read, besides the settings of the type. */
 export const WRITE_PARAMETERS: readonly string[] = ['ttl', 'expireAt', 'durable'];
 export const READ_PARAMETERS: readonly string[] = ['watch'];
-
-/** The kinds of operands, which decide how the text of a parameter is read. */
-export type Kind = 'text' | 'number' | 'numbers' | 'bytes' | 'value' | 'object';
-
-/** The kinds of the operands of a method, by the shape that the method `takes` (protocol/operands.ts). */
-export const KINDS: Readonly<Record<ShapeName, readonly Kind[]>> = {
-  none: [],
-  integer: ['number'],
-  count: ['number'],
-  number: ['number'],
-  value: ['value'],
-  fields: ['object'],
-  numbers: ['numbers'],
-  text: ['text'],
-  page: ['text', 'text', 'number'],
-  element: ['text'],
-  bytes: ['bytes'],
-  update: ['bytes'],
-  entry: ['value', 'number'],
-  names: ['text', 'number'],
-  'integer at': ['number', 'number'],
-  range: ['number', 'number'],
-  series: ['number', 'number', 'number'],
-  'named value': ['text', 'value'],
-  'named element': ['text', 'text'],
-  'named integer': ['text', 'number'],
-  'named number': ['text', 'number'],
-};
 
 /** The values of omitted operands, by the type and the method. */
 const DEFAULT_OPERANDS: Readonly<Record<string, readonly unknown[]>> = {
@@ -250,16 +222,6 @@ export function expiryIn(parameters: Address['parameters']): ExpiryOptions | und
   // Called only for its errors.
   checkExpiry(options);
   return options;
-}
-
-/** Whether the first operand of a method is an element, field or member, which can be in the path. */
-export function concernsElement(method: Method): boolean {
-  return method.takes === 'element' || namesOf(method)[0] === AN_ELEMENT;
-}
-
-/** The names of a method's operands. */
-export function namesOf({ takes = 'none', operandNames }: Method): readonly string[] {
-  return takes === 'entry' ? ['value', 'at'] : (operandNames ?? SHAPES[takes].map(({ label }) => label));
 }
 
 function writesOf({ methods }: TypeResource): string {

@@ -5,7 +5,7 @@
 import type { BuiltIn } from '../../../crdt/crdt.js';
 import { TYPE_NAMES } from '../../../crdt/schema.js';
 import { type Method, methodsOf } from '../../../protocol/methods.js';
-import { concernsElement, type Kind, KINDS, namesOf } from './command.js';
+import { concernsElement, type Kind, KINDS, namesOf } from './operand-kinds.js';
 import { RESOURCES, type Verbs } from './resources.js';
 
 type Json = Readonly<Record<string, unknown>>;

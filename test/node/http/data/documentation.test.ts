@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { SCHEMA, TYPE_NAMES } from '../../../../src/crdt/schema.js';
-import { concernsElement } from '../../../../src/node/http/data/command.js';
+import { concernsElement } from '../../../../src/node/http/data/operand-kinds.js';
 import { RESOURCES, type Verbs } from '../../../../src/node/http/data/resources.js';
 import type { Method } from '../../../../src/protocol/methods.js';
 import { blocksOf } from '../../../example-code.js';
