@@ -4,8 +4,11 @@
  * region has read from its disk, and then each write that a disk has confirmed.
  */
 import path from 'node:path';
-import { createNode } from '../../node/create-node.js';
+import type { createNode as CreateNode } from '../../node/create-node.js';
 import type { MerganserNode } from '../../node/node.js';
+
+/** The bundle of the package. Loading the separate modules would take longer than most of these processes write. */
+const BUNDLE = '../../bundle/index.js';
 
 /** The names of the regions. */
 export const REGIONS = ['us', 'eu', 'ap'] as const;
@@ -51,6 +54,7 @@ async function write(node: MerganserNode, run: string, report: Report): Promise<
  * @param isLast waits until all regions are equal, instead of writing
  */
 async function runCluster(cluster: string, run: string, isLast: boolean): Promise<void> {
+  const { createNode } = (await import(BUNDLE)) as { readonly createNode: typeof CreateNode };
   const report: Report = (event) => process.send?.({ cluster, event } satisfies OutageReport);
   report({ kind: 'starting' });
   const nodes: MerganserNode[] = [];
