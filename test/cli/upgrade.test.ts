@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { connect, type Database } from '../../src/client/index.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { Cluster } from '../../src/testing/real/cluster.js';
+import { Pace } from '../../src/testing/real/pace.js';
 import { waitUntilLinked } from '../../src/testing/real/status.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { run } from './run.js';
@@ -25,6 +26,7 @@ it('upgrades three regions one by one under load, without an error at any client
   const clients = await Promise.all(REGIONS.map(() => connect(urls)));
   for (const db of clients) atTheEnd(() => db.close());
   const over = new AbortController();
+  const pace = new Pace();
   const writes = REGIONS.map(() => 0);
   const write = async (db: Database, at: number): Promise<void> => {
     while (!over.signal.aborted) {
@@ -32,6 +34,7 @@ it('upgrades three regions one by one under load, without an error at any client
       await db.set(`orders of ${at}`).add(`order ${writes[at]}`);
       expect(await db.counter('orders').value()).toBeGreaterThan(0);
       writes[at]! += 1;
+      await pace.pause();
     }
   };
   const load = Promise.all(clients.map(write));
@@ -46,9 +49,11 @@ it('upgrades three regions one by one under load, without an error at any client
       async () => expect(await run(['upgrade-check', '--at', node.url])).toMatchObject({ code: 0 }),
       PATIENCE,
     );
-    expect(await run(['drain', '--at', node.url])).toMatchObject({ code: 0, err: '' });
-    await Promise.race([progress(), load]);
-    await node.stop();
+    await pace.atFullSpeed(async () => {
+      expect(await run(['drain', '--at', node.url])).toMatchObject({ code: 0, err: '' });
+      await Promise.race([progress(), load]);
+      await node.stop();
+    });
     await node.start();
     await waitUntilLinked(cluster);
   }

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
 import { Cluster } from '../../src/testing/real/cluster.js';
+import { Pace } from '../../src/testing/real/pace.js';
 import { buildOf, commandOf, PREVIOUS as RELEASE } from '../../scripts/previous.js';
 import { PROGRAM } from '../../src/node/server-process.js';
 import { waitUntilLinked, waitUntilEqual } from '../../src/testing/real/status.js';
@@ -75,6 +76,7 @@ describe('nodes of the previous release and of the present build', () => {
     const patient = { timeout: Number.POSITIVE_INFINITY };
     const clients = await Promise.all(REGIONS.map((region) => aClient(cluster.region(region).clientUrl, patient)));
     const over = new AbortController();
+    const pace = new Pace();
     const writes = REGIONS.map(() => 0);
     const write = async (db: Database, at: number): Promise<void> => {
       while (!over.signal.aborted) {
@@ -84,6 +86,7 @@ describe('nodes of the previous release and of the present build', () => {
           db.set('s').add(`${at} ${writes[at]}`),
         ]);
         writes[at] = (writes[at] as number) + 1;
+        await pace.pause();
       }
     };
     const writers = clients.map(write);
@@ -93,9 +96,11 @@ describe('nodes of the previous release and of the present build', () => {
       await vi.waitFor(() => expect(least()).toBeGreaterThan(10));
     };
     for (const region of REGIONS) {
-      await more();
       const node = cluster.region(region);
-      await node.stop();
+      await pace.atFullSpeed(async () => {
+        await more();
+        await node.stop();
+      });
       node.program = PROGRAM;
       await node.start();
       await waitUntilLinked(cluster);
