@@ -7,7 +7,7 @@ function sim(...options: string[]): { status: number | null; stdout: string; std
 
 describe('npm run sim', () => {
   it('summarises the run in one line', () => {
-    const { status, stdout } = sim('--seeds', '5', '--first', '7');
+    const { status, stdout } = sim('--seeds', '5', '--first', '7', '--workers', '1');
     expect([status, stdout]).toEqual([
       0,
       expect.stringMatching(

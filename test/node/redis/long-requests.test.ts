@@ -435,13 +435,13 @@ describe('very many elements', () => {
   const COUNT = 20_000;
   const elements = items((i) => `e${i}`, COUNT);
 
-  beforeEach(() => {
-    for (const [i, element] of elements.entries()) {
-      node.store.set('set').add(element);
-      node.store.sorted('sorted').set(element, i);
-      node.store.list('list').append(element);
-    }
-  });
+  /** Fills those of the keys `set`, `sorted` and `list` that are among the words. */
+  function fill(...words: readonly string[]): void {
+    const [set, sorted, list] = [node.store.set('set'), node.store.sorted('sorted'), node.store.list('list')];
+    if (words.includes('set')) for (const element of elements) set.add(element);
+    if (words.includes('sorted')) for (const [i, element] of elements.entries()) sorted.set(element, i);
+    if (words.includes('list')) for (const element of elements) list.append(element);
+  }
 
   it.each([
     ['set', 'SPOP set'],
@@ -450,6 +450,7 @@ describe('very many elements', () => {
     ['sorted', 'ZPOPMIN sorted'],
     ['sorted', 'ZMPOP 1 sorted MAX COUNT'],
   ] as const)('are popped from a %s by %s while others are served, and each reaches one client', async (type, pop) => {
+    fill(type);
     const other = await RawClient.open(urlOf(node));
     const sizes = new Set<number>();
     let ended = false;
@@ -473,6 +474,7 @@ describe('very many elements', () => {
     ['SUNIONSTORE list set', 'SCARD list', COUNT],
     ['RENAME set sorted', 'SCARD sorted', COUNT],
   ])('are replaced by %s, although its connection ends in the middle', async (command, read, expected) => {
+    fill(...command.split(' '));
     const leaving = await RawClient.open(urlOf(node));
     const id = (await leaving.call('CLIENT', 'ID')) as number;
     const shares = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(true);
@@ -487,6 +489,7 @@ describe('very many elements', () => {
   });
 
   it('are replaced by SET, although the node closes the connection for lack of memory', async () => {
+    fill('set');
     const consumers = vi.spyOn(ConnectionMemory.prototype, 'add');
     const shares = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(true);
     onTestFinished(() => void vi.restoreAllMocks());
@@ -503,6 +506,7 @@ describe('very many elements', () => {
   });
 
   it('are not copied for a few random ones, or for a page', async () => {
+    fill('set', 'sorted');
     const copies = vi.spyOn(Containers.prototype, 'children');
     onTestFinished(() => copies.mockRestore());
     for (const command of ['SRANDMEMBER set 20', 'SRANDMEMBER set -20', 'ZRANDMEMBER sorted 20', 'SPOP set 20'])
@@ -513,6 +517,7 @@ describe('very many elements', () => {
   });
 
   it('are drawn without repetitions, also if nearly all are removed', async () => {
+    fill('set');
     vi.spyOn(engineOf(node.store), 'runBackgroundWork').mockReturnValue();
     onTestFinished(() => void vi.restoreAllMocks());
     const kept = elements.filter((_, i) => i % 300 === 0);
@@ -522,11 +527,13 @@ describe('very many elements', () => {
   });
 
   it('stay if SET is refused', async () => {
+    fill('set');
     expect(await client.call('SET', 'set', 'x'.repeat(2 << 20))).toBeInstanceOf(Error);
     expect(node.store.set('set').size()).toBe(COUNT);
   });
 
   it('are in the reply in their order, although it is written in parts', async () => {
+    fill('set', 'sorted', 'list');
     expect(await client.call('LRANGE', 'list', '0', '-1')).toEqual(elements);
     expect(await client.call('ZRANGE', 'sorted', '0', '-1')).toEqual(elements);
     expect(await client.call('ZUNION', '2', 'sorted', 'set')).toEqual(elements);
