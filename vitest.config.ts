@@ -56,6 +56,11 @@ const importsFromBuild: Plugin = {
 /** Lets Node.js load the files of the build, without a transformation by Vitest. */
 const LOADS_BUILD_ITSELF = { deps: { external: [/\/dist\//] } };
 
+/** Saves CPU time. Not for the files that measure their process, because optimised code needs other time and memory. */
+const OPTIMISES_LATE = {
+  NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} --require ${JSON.stringify(join(ROOT, 'scripts/late-optimisation.cjs'))}`,
+};
+
 /** Code that replaces or reloads modules. Vitest can do that only with modules that it transforms. */
 const REPLACES_MODULES = /vi\.(mock|resetModules)\(/;
 /**
@@ -88,10 +93,11 @@ function mainProjects(isBuilt: boolean): TestProjectInlineConfiguration[] {
       include: FILES,
       exclude: [...exclude, ...isolated],
       isolate: false,
+      env: OPTIMISES_LATE,
       setupFiles: ['test/shared-process.ts'],
     }),
     againstBuild({ name: 'isolated', include: isolated, exclude }),
-    { extends: true, test: { name: 'sources', include: ofSources } },
+    { extends: true, test: { name: 'sources', include: ofSources, env: OPTIMISES_LATE } },
   ];
 }
 
@@ -115,6 +121,7 @@ export default defineConfig(({ mode }) => ({
         plugins: mode === 'built' ? [importsFromBuild] : [],
         test: {
           name: 'browser',
+          env: OPTIMISES_LATE,
           server: LOADS_BUILD_ITSELF,
           include: ['test/browser/**/*.test.ts'],
           // A busy machine may take long to draw a page.
