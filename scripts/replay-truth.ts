@@ -9,10 +9,12 @@
  */
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 
 type View = Record<string, unknown>;
 
+const REPLAY = fileURLToPath(new URL('../examples/call-centre/replay.ts', import.meta.url));
 const REGIONS = ['us', 'eu', 'ap'] as const;
 const LIMIT_SECONDS = 300; // for one replay, which takes about a minute
 
@@ -25,7 +27,7 @@ if (file === undefined || truthFile === undefined) {
 /** Returns the standard output of the replay; its progress goes to this process's standard error. */
 function replay(): Promise<string> {
   // The replay leads a process group, so that the watchdog also ends the regions that it started.
-  const child = spawn('npm', ['run', '--silent', 'replay', '--', file as string, '--cut', '--kill', '--json'], {
+  const child = spawn(process.execPath, ['--import', 'tsx', REPLAY, file as string, '--cut', '--kill', '--json'], {
     stdio: ['ignore', 'pipe', 'inherit'],
     detached: true,
   });
