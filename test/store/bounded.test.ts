@@ -1,5 +1,9 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { EncodedFrame, replicate } from '../../property-tests/store/exchange.js';
 import { MAX_KEY_BYTES } from '../../src/base/limits.js';
+import { finish } from '../../src/base/steps.js';
+import { Engine } from '../../src/store/engine.js';
+import { Random } from '../../src/testing/random.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
 
@@ -142,4 +146,24 @@ describe('a bounded counter on a single node', () => {
     stock.decrement(8);
     expect([stock.value(), stock.available()]).toEqual([0, 0]);
   });
+});
+
+it('a restarted node searches for its counters in steps, after it has merged its data', () => {
+  const before = store();
+  before.bounded('first', { min: 0 }).increment();
+  const db = new Engine({ node: 'a', incarnation: 2, clock: Date.now });
+  db.replica.apply([finish(new EncodedFrame(before, undefined, false).decodeInSteps(db, Random.seeded(1)))]);
+  db.runBackgroundWork(0);
+  expect(db.replica.overlay).toBeDefined();
+  db.replica.finishMerging();
+  for (let n = 0; n < 100_000; n++) db.counter(`${n}`).increment();
+  const other = store('b');
+  other.bounded('last', { min: 0 }).increment();
+  replicate(other, db);
+  const queued = vi.spyOn(db.rights, 'rebalanceSoon');
+  const counts = [1, 2, 3].map((now) => {
+    db.runBackgroundWork(now);
+    return queued.mock.calls.length;
+  });
+  expect(counts).toEqual([1, 2, 2]);
 });

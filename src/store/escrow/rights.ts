@@ -44,6 +44,9 @@ import { MAX_CHECK_MS } from './rights-policy.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
+/** Maximum number of cells in which a step searches for counters. */
+const CELLS_PER_STEP = 100_000;
+const FIRST_CELL = 1;
 /** A counter that is not settled is checked again after this time, and then after twice the previous interval. */
 const MIN_CHECK_MS = 50;
 
@@ -76,6 +79,8 @@ export class Rights {
   #searchedAt = Number.NEGATIVE_INFINITY;
   /** The actor of this node at the last call of `run`. */
   #self: number;
+  /** The cell with which the search for all counters continues; undefined if there is no search. */
+  #nextToSearch: number | undefined;
 
   constructor(replica: Replica, writer: CellWriter) {
     this.#replica = replica;
@@ -142,21 +147,27 @@ export class Rights {
     if (continuesAsEarlierActor) {
       this.#self = this.#replica.self;
       this.#active.clear();
-      this.#queueAllCounters();
     }
     const mayTakeOverOldRights = this.#previousActors.update(this.#now);
-    if (mayTakeOverOldRights) this.#queueAllCounters();
+    if (continuesAsEarlierActor || mayTakeOverOldRights) this.#nextToSearch = FIRST_CELL;
+    this.#continueSearch();
     // The rights with which a counter begins are divided into 30 *parts*, each with an owner (initial-rights.ts).
     const hasGainedParts = this.#initialRights.update(this.#now);
     if (hasGainedParts) for (const cell of this.#active.keys()) this.rebalanceSoon(cell);
   }
 
-  #queueAllCounters(): void {
-    const { cells } = this.#replica;
-    this.#replica.finishMerging();
-    cells.forEach((cell) => {
+  /** Queues the counters among the next cells. Waits for the merge of a large frame, which follows most restarts. */
+  #continueSearch(): void {
+    const { cells, changes, overlay } = this.#replica;
+    const from = this.#nextToSearch;
+    if (from === undefined || overlay !== undefined) return;
+    const to = from + CELLS_PER_STEP;
+    const queueCounter = (cell: number): void => {
       if (cells.tag(cell) === bounded.tag) this.rebalanceSoon(cell);
-    });
+    };
+    cells.forEach(queueCounter, from, to);
+    this.#nextToSearch = to < cells.end ? to : undefined;
+    if (to < cells.end) changes.requestStep();
   }
 
   #queueDueCounters(): void {
