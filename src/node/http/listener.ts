@@ -72,6 +72,11 @@ export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
 
 /** How long an answer of a public endpoint may take, so that strangers cannot keep connections. */
 const STRANGER_LIMIT_MS = 60_000;
+/**
+ * The connections that may wait until the node accepts them; Linux allows this many by default. With the 511 of
+ * Node.js, the system resets some if many clients connect to a busy node at once.
+ */
+const BACKLOG = 4096;
 
 export class Listener {
   readonly address: ListenAddress;
@@ -359,7 +364,7 @@ async function listen(server: TcpServer, { host, port }: ListenAddress, option: 
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
       // Without `exclusive`, the workers of a Node.js cluster would share the address, each with a store of its own.
-      server.listen({ port, host, exclusive: true }, () => resolve());
+      server.listen({ port, host, exclusive: true, backlog: BACKLOG }, () => resolve());
     });
   } catch (error) {
     throw listenError(error as NodeJS.ErrnoException, { host, port }, option);

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
+import { connect, Server, type Socket } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import { Listener } from '../../../src/node/http/listener.js';
 import type { MerganserNode } from '../../../src/node/index.js';
@@ -15,6 +15,13 @@ async function answered(node: MerganserNode, ...lines: string[]): Promise<Socket
   await once(socket, 'data');
   return socket;
 }
+
+it('lets thousands of connections wait until it accepts them', async () => {
+  const listening = vi.spyOn(Server.prototype, 'listen');
+  atTheEnd(() => listening.mockRestore());
+  await aNode();
+  expect(listening.mock.calls).toMatchObject([[{ backlog: 4096 }, expect.anything()]]);
+});
 
 it('ignores an offer to continue with HTTP/2', async () => {
   const http = httpTo(urlOf(await aNode()));
