@@ -5,14 +5,14 @@
  * A held answer is complete, and waits in its corked socket. It therefore precedes everything that is written to this
  * socket later, and ending the socket sends it.
  *
- * Other work can run before the end of the round, such as that of an application that embeds the node. While this work
- * would delay the answers noticeably, none is held.
+ * Other work can run before the end of the round, such as that of an application that embeds the node. An answer waits
+ * for at most one long piece of such work. While rounds end with long work, no answer is held.
  */
 import type { ServerResponse } from 'node:http';
 
 /** Larger groups save no more time, and would keep the clients idle. */
 const MAX_HELD = 16;
-/** If a round continues this long after its last answer, the answers of the next round are not held. */
+/** Work of this length counts as long, between two answers of a round or after the last one. */
 const MAX_DELAY_MS = 2;
 /** All nodes of a process share the state below, so the fake timers of one test must not swallow the callback. */
 const atEndOfRound = setImmediate;
@@ -25,9 +25,11 @@ let wasRoundShort = true;
 /** Uncorks and ends a response, now or at the end of this round. Its whole body must be written. */
 export function endSoon(response: ServerResponse): void {
   if (answeredAt === undefined) atEndOfRound(endRound);
-  answeredAt = performance.now();
+  const now = performance.now();
+  const followsLongWork = now - (answeredAt ?? now) >= MAX_DELAY_MS;
+  answeredAt = now;
   held.push(response);
-  if (held.length === MAX_HELD || !wasRoundShort) sendHeldAnswers();
+  if (held.length === MAX_HELD || followsLongWork || !wasRoundShort) sendHeldAnswers();
 }
 
 export function sendHeldAnswers(): void {

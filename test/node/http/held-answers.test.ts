@@ -81,6 +81,17 @@ it('holds no answer while other work makes the rounds long', async () => {
   expect(wasHeld).toEqual([true, false, false, true]);
 });
 
+it('sends the held answers when long work has run between two answers of a round', async () => {
+  const loop = await aFastLoop();
+  const responses = await unanswered(4);
+  const heldCounts = responses.map((response, i) => {
+    loop.now += 20;
+    answer(response);
+    return responses.slice(0, i + 1).filter(({ writableEnded }) => !writableEnded).length;
+  });
+  expect(heldCounts).toEqual([1, 0, 0, 0]);
+});
+
 it('answers pipelined reads in one round', async () => {
   const loop = await aFastLoop();
   const rounds: number[] = [];
