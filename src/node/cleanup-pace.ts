@@ -12,6 +12,7 @@
  *
  * Source: the assists of Go's garbage collector, which charge the work of collecting to the code that allocates.
  */
+import { foregroundNow, runAsBackground } from './work-clock.js';
 
 /** A backlog that ends within this time gets no further portions. */
 const PATIENCE_MS = 1000;
@@ -37,10 +38,10 @@ export class CleanupPace {
   /** Since when there has been a backlog without a break. */
   #behindSince: number | undefined;
   #nextTurn: NodeJS.Immediate | undefined;
-  /** When this turn began, and how much of it the driver's steps have taken. */
+  /** When this turn began by `foregroundNow`, and how much of it the driver's steps have taken. */
   #turnBegan = 0;
   #stepsMs: number | undefined;
-  /** The average time of a turn, without steps and the cleanup. */
+  /** The average time of a turn, without steps and background work. */
   #otherMs = 0;
   #isStopped = false;
 
@@ -55,7 +56,7 @@ export class CleanupPace {
     this.#behindSince ??= now;
     if (this.#nextTurn === undefined && now - this.#behindSince >= PATIENCE_MS) {
       this.#otherMs = 0;
-      this.#awaitTurn(began);
+      this.#awaitTurn(foregroundNow() - (now - began));
     }
     this.#stepsMs = (this.#stepsMs ?? 0) + now - began;
   }
@@ -75,13 +76,13 @@ export class CleanupPace {
   #useShare(): void {
     this.#nextTurn = undefined;
     const now = performance.now();
-    const otherMs = Math.min(now - this.#turnBegan - (this.#stepsMs ?? 0), MAX_TURN_MS);
+    const otherMs = Math.min(foregroundNow() - this.#turnBegan - (this.#stepsMs ?? 0), MAX_TURN_MS);
     this.#otherMs += WEIGHT * (otherMs - this.#otherMs);
     const shareMs = SHARE_FACTOR * this.#otherMs;
     let hasTime = this.#stepsMs === undefined || shareMs >= MIN_SHARE_MS;
     for (; hasTime && this.#cleanup.hasBacklog(); hasTime = performance.now() < now + shareMs)
-      this.#cleanup.runPortion();
-    if (this.#cleanup.hasBacklog()) this.#awaitTurn(performance.now());
+      runAsBackground(() => this.#cleanup.runPortion());
+    if (this.#cleanup.hasBacklog()) this.#awaitTurn(foregroundNow());
     else this.#behindSince = undefined;
   }
 }

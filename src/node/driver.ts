@@ -34,6 +34,7 @@ import { CleanupPace } from './cleanup-pace.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from './storage/journal.js';
 import type { MemberFile } from './storage/member-file.js';
+import { foregroundNow, runAsBackground } from './work-clock.js';
 
 export type ReplicatorEvent = Extract<Output, { readonly kind: 'event' }>;
 
@@ -63,11 +64,11 @@ const PAUSE_FACTOR = 20;
 const MIN_PAUSE_MS = 1;
 /** Interval of steps without other cause. Heartbeats, silence and lag are measured in seconds. */
 const IDLE_MS = 100;
-/** A large frame is merged in *slices*, one per turn of the event loop. Their size adapts to this time limit. */
+/** A large frame is merged in *slices*, at least one per turn. Their size adapts to this time limit. */
 const SLICE_MS = 6;
 const FIRST_SLICE_CELLS = 1000;
 /**
- * Large frames get as much time in a turn as all other work took, up to MAX_SHARE_MS. A transfer that competes with
+ * Large frames get as much time in a turn as clients and peers took, up to MAX_SHARE_MS. A transfer that competes with
  * writers gets URGENT_FACTOR times as much, because sending a cell can take longer than writing it.
  */
 const MAX_SHARE_MS = 25;
@@ -329,16 +330,16 @@ export class Driver implements TransportEvents {
 
   /**
    * Continues work that is too large for one step, in each turn until it is done: merging, indexing or sending.
-   * @param scheduledAt the time since then belongs to other work
+   * @param scheduledAt by `foregroundNow`. The time since then belongs to other work
    */
   #continueLargeWork(scheduledAt: number): void {
     const { store } = this.#options;
-    const shareMs = Math.min(performance.now() - scheduledAt, MAX_SHARE_MS);
+    const shareMs = Math.min(foregroundNow() - scheduledAt, MAX_SHARE_MS);
     try {
       if (store.hasIndexWork && !store.replica.hasDeferredWork) this.#runReportingErrors(() => store.updateIndexes());
       this.#continueLargeFrames(shareMs);
     } finally {
-      // Not earlier, or this work would count as other work of the next turn.
+      // Not earlier, or each slice would schedule the next turn, although a later slice may complete the work.
       this.#nextLargeWork = undefined;
     }
     this.#carryOutOutputs();
@@ -377,7 +378,7 @@ export class Driver implements TransportEvents {
     const { members, replicator, store } = this.#options;
     const hasLargeWork = store.replica.hasDeferredWork || store.hasIndexWork || replicator.canAdvance;
     if (hasLargeWork && !this.#isStopped)
-      this.#nextLargeWork ??= setImmediate((at) => this.#continueLargeWork(at), performance.now());
+      this.#nextLargeWork ??= setImmediate((at) => runAsBackground(() => this.#continueLargeWork(at)), foregroundNow());
     // If the member table has changed, all outputs stay in the replicator until the table is on disk. `ensureSaved`
     // then calls this method again (storage/member-file.ts).
     const maySend = members?.ensureSaved(replicator.membership, this.now(), () => this.#carryOutOutputs()) ?? true;

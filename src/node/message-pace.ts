@@ -7,6 +7,7 @@
  *
  * So each socket gets one message per turn, and further ones until its share of the time is used up. Usually that is
  * USUAL_MS. If sockets have used up their shares, they divide as much time in the next turn as all other work took.
+ * Background work does not count (work-clock.ts).
  *
  * Example: an application keeps its embedded node busy for 20 ms per turn, and a peer sends 5 ms of work meanwhile. The
  * node processes 2 ms of it, and the rest in the next turn, in which it may take 20 ms.
@@ -16,6 +17,7 @@
  * option while the socket has time left.
  */
 import type { RawData, WebSocket } from 'ws';
+import { foregroundNow } from './work-clock.js';
 
 /** Milliseconds per turn: the usual share of a socket, and the most for all sockets together. */
 const USUAL_MS = 2;
@@ -34,7 +36,7 @@ export class MessagePace {
   #totalMs = 0;
   /** The time that each socket may use in this turn. */
   #shareMs = USUAL_MS;
-  /** When the first message of this turn began. */
+  /** When the first message of this turn began, by `foregroundNow`. */
   #beganAt = 0;
 
   /** Calls `receive` with each message of the socket. If it pauses the socket, the next one waits for a later turn. */
@@ -43,7 +45,7 @@ export class MessagePace {
     socket.on('message', (data) => {
       const start = performance.now();
       if (this.#usedMs.size === 0) {
-        this.#beganAt = start;
+        this.#beganAt = foregroundNow();
         setImmediate(() => this.#endTurn());
       }
       const usedBefore = this.#usedMs.get(receiver) ?? 0;
@@ -67,7 +69,7 @@ export class MessagePace {
       receiver._allowSynchronousEvents = false;
       if (ms >= this.#shareMs) backlogs++;
     }
-    const otherWorkMs = performance.now() - this.#beganAt - this.#totalMs;
+    const otherWorkMs = foregroundNow() - this.#beganAt - this.#totalMs;
     this.#shareMs = backlogs === 0 ? USUAL_MS : Math.min(Math.max(otherWorkMs, USUAL_MS), MAX_MS) / backlogs;
     this.#usedMs.clear();
     this.#totalMs = 0;

@@ -88,10 +88,28 @@ describe('a driver', () => {
     expect(turns.filter((turn) => turn === turns[10]).length).toBe(slices);
   });
 
+  it('keeps its turns short if it has only large frames and a backlog of the cleanup', async () => {
+    const loop = new TimedLoop();
+    const db = store('b');
+    const work = (): boolean => (loop.now += 6) > 0;
+    vi.spyOn(db.replica, 'hasDeferredWork', 'get').mockReturnValue(true);
+    vi.spyOn(db.replica, 'runDeferredWork').mockImplementation(work);
+    vi.spyOn(db, 'hasExpiryBacklog', 'get').mockReturnValue(true);
+    vi.spyOn(db, 'removeExpiredKeys').mockImplementation(() => void work());
+    const driver = driverOf(db);
+    driver.step();
+    loop.now += 1000;
+    driver.step();
+    const times: number[] = [];
+    loop.afterTurn = () => times.push(loop.now);
+    while (times.length < 40) await new Promise(setImmediate);
+    expect((times[39] as number) - (times[29] as number)).toBeLessThan(10 * 20);
+  });
+
   it('completes bulk transfers although each turn adds more keys than a slice sends', async () => {
     const [eu] = (await aCluster('eu', 'us')) as [MerganserNode];
     const loop = new TimedLoop(20);
-    const { encodeChunk } = BulkSend.prototype as { encodeChunk: BulkSend['encodeChunk'] };
+    const encodeChunk = Reflect.get(BulkSend.prototype, 'encodeChunk');
     const chunks = vi.spyOn(BulkSend.prototype, 'encodeChunk').mockImplementation(function (this: BulkSend, ...all) {
       loop.now += 8;
       return encodeChunk.apply(this, all);

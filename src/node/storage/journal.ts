@@ -41,6 +41,7 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DiskPort } from '../../sync/options.js';
 import type { Timers } from '../timers.js';
+import { runAsBackground } from '../work-clock.js';
 import type { FsyncPolicy } from './fsync-policy.js';
 import { numberOf } from './journal-file.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
@@ -349,7 +350,7 @@ export class Journal implements DiskPort {
   async #append(file: OpenJournal, budgetMs: number): Promise<number> {
     const { now } = this.#options;
     const began = now();
-    const appended = file.append(file.encode(budgetMs, now));
+    const appended = file.append(runAsBackground(() => file.encode(budgetMs, now)));
     this.#pace.noteEncoded(began);
     const tookMs = now() - began;
     await appended;

@@ -1,0 +1,32 @@
+/**
+ * Some background work gets a *share* of each turn of the event loop, which grows with the time of the other work. If
+ * two kinds of background work counted each other as other work, both shares would grow to their limits, even on an
+ * idle node. So they measure the other work with a clock that stands still during background work.
+ *
+ * Example: a million keys expire. Their removal takes 5 ms in a turn, and sending the removals takes 6 ms. Neither
+ * gets more time in the next turn.
+ *
+ * All nodes of a process use the same clock, as they use the same event loop.
+ */
+
+let backgroundMs = 0;
+/** The time at which the clock stands while background work runs. */
+let stoppedAt: number | undefined;
+
+/** Milliseconds since any point in time, without the time of background work. */
+export function foregroundNow(): number {
+  return stoppedAt ?? performance.now() - backgroundMs;
+}
+
+/** Runs synchronous work that must not enlarge the share of other background work. */
+export function runAsBackground<T>(work: () => T): T {
+  if (stoppedAt !== undefined) return work();
+  const began = performance.now();
+  stoppedAt = began - backgroundMs;
+  try {
+    return work();
+  } finally {
+    backgroundMs += performance.now() - began;
+    stoppedAt = undefined;
+  }
+}
