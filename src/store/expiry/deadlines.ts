@@ -7,7 +7,7 @@
  * minute early. The caller schedules it again, and its next bucket is narrower.
  *
  * Invariant: a cell is scheduled in one bucket, which `#units` names. Its older entries are *stale*, and are ignored.
- * A bucket with mostly stale entries is compacted, because it may be due only in a year.
+ * A bucket with mostly stale entries is dissolved bit by bit, because it may be due only in a year.
  * Cost: 8 bytes per cell. Half of that is allocated in segments of 16 kB, for 4,096 consecutive cell numbers each.
  */
 import { NO_CELL } from '../cells.js';
@@ -21,8 +21,10 @@ const MASK = (1 << SEGMENT_BITS) - 1;
 /** A `CellStack` grows in chunks, each twice as long as the one before, within these limits. */
 const FIRST_CHUNK_LENGTH = 8;
 const MAX_CHUNK_LENGTH = 1024;
-/** A bucket is compacted when its stale entries exceed the others by this number. */
+/** A bucket is dissolved once its stale entries exceed the others by this number. */
 const TOLERATED_STALE = 1024;
+/** It then loses this many entries for each entry of the wheel that becomes stale. */
+const DISSOLVED_AT_ONCE = 8;
 /** Units are numbered from 1. */
 const NO_UNIT = 0;
 const FIRST_UNIT = 1;
@@ -75,6 +77,8 @@ export class Deadlines {
   readonly #buckets = new Map<number, Bucket>();
   /** Cell → the unit for which it is scheduled, or NO_UNIT. */
   readonly #units: (Uint32Array | undefined)[] = [];
+  /** The units of the buckets that are being dissolved. */
+  readonly #dissolving = new Set<number>();
   /** The unit whose bucket is being emptied, or NO_UNIT. */
   #openUnit = NO_UNIT;
   /** No bucket is due before this unit. */
@@ -99,10 +103,7 @@ export class Deadlines {
     const scheduledUnit = segment[cell & MASK] as number;
     if (scheduledUnit !== NO_UNIT && scheduledUnit <= unit) return;
     this.#unschedule(cell);
-    let bucket = this.#buckets.get(unit);
-    if (bucket === undefined) this.#buckets.set(unit, (bucket = new Bucket()));
-    this.#add(bucket, unit, cell);
-    this.#earliestUnit = Math.min(this.#earliestUnit, unit);
+    this.#add(unit, cell);
   }
 
   /** Schedules a cell, also if it is scheduled for an earlier time. */
@@ -128,9 +129,14 @@ export class Deadlines {
    */
   restart(now: number): void {
     // All cells move into one bucket for FIRST_UNIT, and the units are shifted so that this bucket is due.
-    const due = this.#merged(this.#buckets, FIRST_UNIT);
+    // All cells are taken first. Otherwise a stale entry for FIRST_UNIT would look valid once its cell has moved.
+    const cells = new CellStack();
+    for (const [unit, bucket] of this.#buckets)
+      for (let cell = this.#takeFrom(bucket, unit); cell !== NO_CELL; cell = this.#takeFrom(bucket, unit))
+        cells.push(cell);
     this.#buckets.clear();
-    this.#buckets.set(FIRST_UNIT, due);
+    this.#dissolving.clear();
+    for (let cell = cells.pop(); cell !== undefined; cell = cells.pop()) this.#add(FIRST_UNIT, cell);
     this.#start = now - UNIT_MS;
     this.#earliestUnit = FIRST_UNIT;
     this.#openUnit = NO_UNIT;
@@ -152,7 +158,10 @@ export class Deadlines {
     return bytes;
   }
 
-  #add(bucket: Bucket, unit: number, cell: number): void {
+  #add(unit: number, cell: number): void {
+    let bucket = this.#buckets.get(unit);
+    if (bucket === undefined) this.#buckets.set(unit, (bucket = new Bucket()));
+    this.#earliestUnit = Math.min(this.#earliestUnit, unit);
     this.#segmentOf(cell)[cell & MASK] = unit;
     bucket.push(cell);
     bucket.scheduled++;
@@ -178,20 +187,24 @@ export class Deadlines {
     segment[cell & MASK] = NO_UNIT;
     const bucket = this.#buckets.get(unit) as Bucket;
     bucket.scheduled--;
-    if (bucket.length > 2 * bucket.scheduled + TOLERATED_STALE)
-      this.#buckets.set(unit, this.#merged([[unit, bucket]], unit));
+    if (bucket.length > 2 * bucket.scheduled + TOLERATED_STALE) this.#dissolving.add(unit);
+    if (this.#dissolving.size > 0) this.#dissolve(this.#dissolving.values().next().value as number);
   }
 
-  /** Moves the cells of buckets into a new one for `to`. */
-  #merged(buckets: Iterable<readonly [unit: number, bucket: Bucket]>, to: number): Bucket {
-    // All cells are taken first. Otherwise a stale entry for `to` would look valid once its cell has moved.
-    const cells = new CellStack();
-    for (const [unit, bucket] of buckets)
-      for (let cell = this.#takeFrom(bucket, unit); cell !== NO_CELL; cell = this.#takeFrom(bucket, unit))
-        cells.push(cell);
-    const merged = new Bucket();
-    for (let cell = cells.pop(); cell !== undefined; cell = cells.pop()) this.#add(merged, to, cell);
-    return merged;
+  /** Removes a few entries of a bucket. Those that are not stale move to the unit before, and so are due earlier. */
+  #dissolve(unit: number): void {
+    const bucket = this.#buckets.get(unit);
+    // The open bucket must neither grow nor disappear. It and the next one are emptied soon anyway.
+    if (bucket === undefined || unit - 1 <= this.#openUnit) return void this.#dissolving.delete(unit);
+    for (let left = DISSOLVED_AT_ONCE; left > 0 && bucket.scheduled > 0; left--) {
+      const cell = bucket.pop() as number;
+      if (this.#segmentOf(cell)[cell & MASK] !== unit) continue;
+      bucket.scheduled--;
+      this.#add(unit - 1, cell);
+    }
+    if (bucket.scheduled > 0) return;
+    this.#buckets.delete(unit);
+    this.#dissolving.delete(unit);
   }
 
   /** Opens the first bucket if it is due. */
