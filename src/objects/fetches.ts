@@ -4,7 +4,8 @@
  *
  * A request pauses after each slice until a reader wants the next one. So a slow reader does not make the node fill its
  * memory, and nothing is read that no reader wants. The pause lasts as long as a reader is busy with one of the last
- * slices: a thousand readers can need many seconds for each. Without such a reader, the request ends within IDLE_MS.
+ * slices: a thousand readers can need many seconds for each. The request ends after MAX_PAUSE_MS, or within IDLE_MS
+ * without such a reader.
  *
  * An interrupted request is repeated from the byte at which it ended.
  */
@@ -17,6 +18,8 @@ import { type Blob, sliceCount, sliceLength, sliceName, SLICE_BYTES } from './sl
 
 /** How long a request waits for a new reader of the next slice, such as that of the next range. */
 const IDLE_MS = 5_000;
+/** The longest pause for a slow reader. A connection to S3 fails after 30 s of silence anyway. */
+const MAX_PAUSE_MS = 25_000;
 /** A reader joins a running request if it wants a slice at most this far ahead. Otherwise it begins another request. */
 const MAX_SLICES_AHEAD = 4;
 /** A request waits for readers that are at most this far behind. So a reader that stalls keeps few requests open. */
@@ -137,6 +140,7 @@ class Fetch {
   end(reason: MerganserError): void {
     for (const slice of this.#slices.values()) slice.fail(reason);
     this.#ended.abort(reason);
+    this.#resume();
   }
 
   /** Runs until the blob is complete or no reader wants more. Never rejects: errors go to the readers of the slices. */
@@ -214,10 +218,13 @@ class Fetch {
 
   /** Waits until a reader wants the next slice. Returns false if none does. */
   async #waitUntilWanted(): Promise<boolean> {
+    if (this.#ended.signal.aborted) return false;
     if (this.#wanted >= this.#index) return true;
     await new Promise<void>((resolve) => {
+      let pausedMs = 0;
       const timer = setTimeout(() => {
-        if (this.#hasReaderBehind()) return void timer.refresh();
+        pausedMs += IDLE_MS;
+        if (pausedMs < MAX_PAUSE_MS && this.#hasReaderBehind()) return void timer.refresh();
         this.#isOver = true;
         resolve();
       }, IDLE_MS);
@@ -228,7 +235,7 @@ class Fetch {
       };
     });
     this.#resume = () => undefined;
-    return !this.#isOver;
+    return !this.#isOver && !this.#ended.signal.aborted;
   }
 
   #hasReaderBehind(): boolean {

@@ -8,6 +8,8 @@ import type { BackingStore } from '../../src/objects/backing/backing-store.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import { ALONE, type Cluster } from '../../src/objects/copies.js';
 import { objectKeyOf } from '../../src/objects/document-objects.js';
+import { Fetches } from '../../src/objects/fetches.js';
+import { SliceReaders } from '../../src/objects/held-memory.js';
 import type { ObjectReader } from '../../src/objects/object-store.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { type ObjectRecord, Records } from '../../src/objects/records.js';
@@ -215,11 +217,11 @@ describe('a request for the bytes of an object', () => {
     return [(await objects.open('box', 'k', 'describe'))!, requests];
   }
 
-  /** Begins to read from the first byte, and lets a minute pass. */
-  async function stalled(reader: ObjectReader): Promise<AsyncIterable<Uint8Array>> {
+  /** Begins to read from the first byte, and lets some time pass. */
+  async function stalled(reader: ObjectReader, ms = 20_000): Promise<AsyncIterable<Uint8Array>> {
     const chunks = reader.read(0, BYTES.length, never);
     await chunks[Symbol.asyncIterator]().next();
-    await vi.advanceTimersByTimeAsync(60_000);
+    await vi.advanceTimersByTimeAsync(ms);
     return chunks;
   }
 
@@ -239,11 +241,30 @@ describe('a request for the bytes of an object', () => {
   it('ends after its last reader has left', async () => {
     const [reader, requests] = await opened();
     withFakeTimers();
-    const chunks = await stalled(reader);
+    const chunks = await stalled(reader, 10_000);
     expect(requests).toMatchObject([{ aborted: false }]);
     await chunks[Symbol.asyncIterator]().return!();
-    await vi.advanceTimersByTimeAsync(60_000);
+    await vi.advanceTimersByTimeAsync(5000);
     expect(requests).toMatchObject([{ aborted: true }]);
+  });
+
+  it('ends while its reader stalls, and is repeated when the reader continues', async () => {
+    const [reader, requests] = await opened();
+    withFakeTimers();
+    const chunks = await stalled(reader, 30_000);
+    expect(requests).toMatchObject([{ aborted: true }]);
+    await readAll(chunks);
+    expect(requests).toHaveLength(2);
+  });
+
+  it('leaves no timer behind if the node stops during its pause', async () => {
+    withFakeTimers();
+    const fetches = new Fetches(() => Promise.resolve(), new SliceReaders(() => false));
+    fetches.begin({ id: 'a', size: BYTES.length }, async () => inChunks(BYTES, SLICE_BYTES));
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(vi.getTimerCount()).toBe(1);
+    fetches.close();
+    expect(vi.getTimerCount()).toBe(0);
   });
 
   it('is not repeated for a slice that has arrived while its reader waited for another node', async () => {
