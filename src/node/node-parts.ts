@@ -344,9 +344,7 @@ export class NodeParts {
     if (isBackground || nearest === undefined) this.driver.wake();
     else this.driver.hurry(nearest);
     this.driver.requestSync();
-    // The node sends and saves nothing until it has merged a large frame, so that time is no sign of a failure.
-    if (replica.overlay !== undefined) await this.waits.waitUntil(() => isOver() || replica.overlay === undefined);
-    await this.waits.waitUntil(isOver, SAVE_MS);
+    await this.waits.waitUntilSent(isOver, SAVE_MS);
     if (isOver()) return isSaved();
     const mayBeDone = true;
     throw new MerganserError('TIMEOUT', `after ${SAVE_MS} ms no other node and no disk has the object`, mayBeDone);

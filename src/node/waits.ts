@@ -186,6 +186,22 @@ export class Waits {
     await this.#wait(attempt, resolveAnyway, { timeoutMs });
   }
 
+  /**
+   * Like `waitUntil`, for a condition that needs this node to send or save its writes. The node does neither while it
+   * merges a large frame, so that time does not count for the timeout.
+   */
+  async waitUntilSent(attempt: () => boolean, timeoutMs: number): Promise<void> {
+    const isMerging = (): boolean => this.#store.replica.overlay !== undefined;
+    for (let leftMs = timeoutMs; ;) {
+      const began = performance.now();
+      let wasMerging = false;
+      await this.waitUntil(() => attempt() || (wasMerging = isMerging()), leftMs);
+      if (!wasMerging) return;
+      leftMs = Math.max(1, Math.ceil(leftMs - (performance.now() - began)));
+      await this.waitUntil(() => attempt() || !isMerging());
+    }
+  }
+
   /** Resolves once this node has all writes of the reachable members. Errors: BAD_ARGUMENT, SHUTTING_DOWN. */
   async fresh(options: WaitOptions): Promise<Fresh> {
     const { vv } = this.#store.replica;

@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { finish } from '../../src/base/steps.js';
 import type { MerganserNode } from '../../src/node/index.js';
+import { type Replication, Waits } from '../../src/node/waits.js';
 import { Records } from '../../src/objects/records.js';
 import { type Engine, engineOf } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
@@ -57,6 +58,25 @@ describe('a node that merges a large frame', () => {
     vi.useRealTimers();
     merging.mockRestore();
     expect(await outcome).toMatchObject({ key: 'k' });
+  });
+
+  it('does not count the time of a merge that begins while a write waits', async () => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const engine = store('a');
+    const waits = new Waits(engine, {} as Replication);
+    const ended = vi.fn<() => void>();
+    void waits.waitUntilSent(() => false, 10_000).then(ended);
+    await vi.advanceTimersByTimeAsync(4000);
+    applyLargeFrame(engine, 10);
+    waits.check();
+    await vi.advanceTimersByTimeAsync(60_000);
+    engine.replica.finishMerging();
+    waits.check();
+    await vi.advanceTimersByTimeAsync(5000);
+    expect(ended).not.toHaveBeenCalled();
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(ended).toHaveBeenCalled();
   });
 });
 
