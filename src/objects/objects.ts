@@ -223,7 +223,7 @@ export class Objects implements ObjectStore {
    */
   async resume(areAllMembersUp: boolean): Promise<void> {
     await this.#takeOver();
-    if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlob(note));
+    if (areAllMembersUp) await this.#garbage.releaseInherited((note) => this.#records.eachBlobAndReport(note));
   }
 
   async #takeOver(): Promise<void> {
@@ -376,7 +376,7 @@ export class Objects implements ObjectStore {
    */
   async maintain(now: number): Promise<void> {
     const search = (note: (blob: Blob) => void): Promise<void> =>
-      this.#records.eachBlob((blob, isBacked) => {
+      this.#records.eachBlobAndReport((blob, isBacked) => {
         note(blob);
         // A slice can arrive from another node, and be kept, after the backed record has released its blob.
         if (isBacked) this.#release([blob]);

@@ -16,6 +16,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { checkBucket } from '../base/bucket-name.js';
 import { MerganserError } from '../base/error.js';
+import { hashText } from '../base/hash.js';
 import { HybridClock } from '../base/hlc.js';
 import { MAX_KEY_BYTES } from '../base/limits.js';
 import { fitsInBytes, isWellFormed } from '../base/text.js';
@@ -24,6 +25,7 @@ import type { Synchronous } from '../store/store.js';
 import type { Register } from '../store/handles/register.js';
 import type { ObjectInfo, Part, StoredHeaders, Upload } from './object-store.js';
 import type { Blob } from './slices/slice.js';
+import { SplitMap } from './slices/split-map.js';
 import { Turn } from './turn.js';
 
 /** The beginning of the names of all records. */
@@ -156,6 +158,8 @@ export class Records {
    */
   watchObjects(changed: (kind: RecordKind, bucket: string, key: string) => void, signal: AbortSignal): void {
     const batches = this.#unreported;
+    // The names of all batches. Each name waits only once, however often its record changes.
+    const waiting = new SplitMap<true>((name) => hashText(name) & 0xff);
     const report = (): void => {
       const turn = new Turn();
       for (let names = batches[0]; names !== undefined; names = batches[0]) {
@@ -165,11 +169,14 @@ export class Records {
           const [, kind = '', bucket = '', ...keyParts] = name.split('/');
           if (kind !== 'bucket') changed(kind as RecordKind, bucket, keyParts.join('/'));
           names.delete(name);
+          waiting.delete(name);
         }
         batches.shift();
       }
     };
     this.#store.watchReservedNames(ROOT, (name) => {
+      if (signal.aborted || waiting.has(name)) return;
+      waiting.set(name, true);
       const last = batches.at(-1);
       // The store must not be used before its change is complete. The microtask places the report after the step that
       // sends or acknowledges the change, for which a client may wait.
@@ -263,11 +270,19 @@ export class Records {
 
   /**
    * Calls `visit` with each blob to which a record refers, and whether a backing store has it. Clients are served in
-   * between. A blob that passes to another record meanwhile is not missed, because that record is read later, or is
-   * reported to the watcher before this method resolves. Cost: some microseconds per record.
+   * between. A blob that passes to another record meanwhile is not missed, because that record is read later. Cost:
+   * some microseconds per record.
    */
   async eachBlob(visit: (blob: Blob, isBacked: boolean) => void): Promise<void> {
     for (const kind of KINDS_WITH_BLOBS) await this.#eachBlobOf(kind, (blob) => visit(blob, kind === 'backed'));
+  }
+
+  /**
+   * Like `eachBlob`, but resolves only after the watcher has received all changes until the end of the search. So no
+   * blob with a record is missed, also if its record was written at a place that the search had passed.
+   */
+  async eachBlobAndReport(visit: (blob: Blob, isBacked: boolean) => void): Promise<void> {
+    await this.eachBlob(visit);
     const last = this.#unreported.at(-1);
     while (this.#unreported.some((batch) => batch === last)) await nextTurn();
   }

@@ -8,6 +8,7 @@ import { Records } from '../../src/objects/records.js';
 import { type Engine, engineOf } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
 import { aCluster } from '../node/nodes.js';
+import { TimedLoop } from '../node/timed-loop.js';
 import { store } from '../store/a-store.js';
 import { inChunks, never, plain } from './an-object-store.js';
 
@@ -40,7 +41,7 @@ describe('a node that merges a large frame', () => {
     expect(keys).toEqual([]);
     engine.replica.finishMerging();
     // The search for garbage relies on the reports of the records that it has missed.
-    await records.eachBlob(() => undefined);
+    await records.eachBlobAndReport(() => undefined);
     expect(new Set(keys).size).toBe(10);
   });
 
@@ -92,9 +93,31 @@ it('the changed records wait in small sets, and each is reported', async () => {
   onTestFinished(() => adding.mockRestore());
   for (let n = 0; n < 5000; n++) records.tombstone('box', `${n}`).set(1);
   adding.mockRestore();
-  await records.eachBlob(() => undefined);
+  await records.eachBlobAndReport(() => undefined);
   expect(largest).toBeLessThanOrEqual(4096);
   expect(new Set(keys).size).toBe(5000);
+});
+
+it('a record that changes many times waits for one report', async () => {
+  const engine = store('a');
+  const [records, keys] = watched(engine);
+  for (let round = 0; round < 2; round++) {
+    for (let n = 0; n < 10_000; n++) records.tombstone('box', `${n % 5000}`).set(n);
+    await records.eachBlobAndReport(() => undefined);
+    expect(keys.splice(0)).toHaveLength(5000);
+  }
+});
+
+it('a node that stops reads its blobs without waiting for a backlog of reports', async () => {
+  const loop = new TimedLoop();
+  const records = new Records(store('a'));
+  const report = vi.fn<() => void>(() => void (loop.now += 5));
+  records.watchObjects(report, never);
+  for (let n = 0; n < 100; n++) records.tombstone('box', `${n}`).set(1);
+  await records.eachBlob(() => undefined);
+  expect(report.mock.calls.length).toBeLessThan(100);
+  await records.eachBlobAndReport(() => undefined);
+  expect(report).toHaveBeenCalledTimes(100);
 });
 
 it.each([499, 500, 1000, Number.POSITIVE_INFINITY])('up to %d keys are read in short pages', async (limit) => {

@@ -5,27 +5,33 @@
  */
 export class SplitMap<Value> {
   readonly #parts = new Map<number, Map<string, Value>>();
+  readonly #partOf: (name: string) => number;
+
+  /** @param partOf divides names that do not begin with random digits */
+  constructor(partOf: (name: string) => number = partOfRandomName) {
+    this.#partOf = partOf;
+  }
 
   get isEmpty(): boolean {
     return [...this.#parts.values()].every(({ size }) => size === 0);
   }
 
   get(name: string): Value | undefined {
-    return this.#parts.get(partOf(name))?.get(name);
+    return this.#parts.get(this.#partOf(name))?.get(name);
   }
 
   has(name: string): boolean {
-    return this.#parts.get(partOf(name))?.has(name) === true;
+    return this.#parts.get(this.#partOf(name))?.has(name) === true;
   }
 
   set(name: string, value: Value): void {
-    const part = this.#parts.get(partOf(name));
-    if (part === undefined) this.#parts.set(partOf(name), new Map([[name, value]]));
+    const part = this.#parts.get(this.#partOf(name));
+    if (part === undefined) this.#parts.set(this.#partOf(name), new Map([[name, value]]));
     else part.set(name, value);
   }
 
   delete(name: string): void {
-    this.#parts.get(partOf(name))?.delete(name);
+    this.#parts.get(this.#partOf(name))?.delete(name);
   }
 
   clear(): void {
@@ -39,6 +45,6 @@ export class SplitMap<Value> {
 }
 
 /** The hexadecimal digits differ in their last five bits. */
-function partOf(name: string): number {
+function partOfRandomName(name: string): number {
   return ((name.charCodeAt(0) & 31) << 5) | (name.charCodeAt(1) & 31);
 }
