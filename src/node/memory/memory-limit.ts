@@ -128,6 +128,11 @@ export class MemoryLimit {
   #lastRoomPauseEnd = Number.NEGATIVE_INFINITY;
   /** When the memory of a refused command is collected, so that writes are not refused for that garbage. */
   #cleanupAt = Number.POSITIVE_INFINITY;
+  /**
+   * The state of a large command that began while writes were accepted. If the node has become full, the memory of that
+   * command may be the reason.
+   */
+  #largeCommand: 'running' | 'ended' | undefined;
   /** The limit of the heap or of the process at the start, whichever is lower. */
   readonly #lowerLimitBytes: number;
 
@@ -190,6 +195,7 @@ export class MemoryLimit {
    */
   checkRoomForCommand(heldBytes: number, neededBytes = 0, isLastRoom = false): void {
     if (heldBytes < HARMLESS_GROWTH_SHARE * this.#lowerLimitBytes) return;
+    if (!this.#isFull || this.#largeCommand === 'ended') this.#largeCommand = 'running';
     const source = this.#source;
     if (Math.abs(source.inUse() - this.#inUseWithCommand) < COMMAND_STEP_BYTES) return;
     const reaching = (use: MemoryUse, share: number): MemoryUse | undefined =>
@@ -214,6 +220,18 @@ export class MemoryLimit {
     if (!isPaused && isLastRoom) this.#lastRoomPauseEnd = this.#commandPauseEnd;
     const remedy = `request less at once, or ${REMEDIES[use.kind]}`;
     throw new MerganserError('OUT_OF_MEMORY', `with this command, the node needs ${describeUse(use)}: ${remedy}`);
+  }
+
+  /** Must be called when a large command has released its memory, so that writes are not refused for that memory. */
+  noteLargeCommandEnd(): void {
+    this.#largeCommand = this.#isFull && this.#largeCommand !== undefined ? 'ended' : undefined;
+  }
+
+  /** Collects at once, instead of after the long pause of a full node. That happens once each time it becomes full. */
+  #measureAfterLargeCommand(): void {
+    if (this.#largeCommand !== 'ended') return;
+    this.#largeCommand = undefined;
+    if (this.#isFull) this.#acceptMeasurement(this.#measureWithoutGarbage());
   }
 
   /** How many bytes the process lacks if it needs so many more for a while; 0 if they fit. May collect garbage. */
@@ -241,6 +259,7 @@ export class MemoryLimit {
 
   /** Updates the decision. Called regularly, and when a peer reports its memory. */
   check(): void {
+    this.#measureAfterLargeCommand();
     if (this.#now() >= this.#cleanupAt) {
       this.#cleanupAt = Number.POSITIVE_INFINITY;
       this.#acceptMeasurement(this.#measureWithoutGarbage());
@@ -259,6 +278,7 @@ export class MemoryLimit {
    * Errors: OUT_OF_MEMORY.
    */
   admit(): number {
+    this.#measureAfterLargeCommand();
     this.#measureAfterGrowth();
     const refusal = this.#refusal();
     if (refusal !== undefined) throw refusal;

@@ -64,7 +64,10 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
       steps.return();
     } finally {
       client.commandBytes = client.unbudgetedBytes = 0;
-      if (server.largeReader === client) server.largeReader = undefined;
+      if (server.largeReader === client) {
+        server.largeReader = undefined;
+        replica.noteLargeCommandEnd();
+      }
     }
   }
 }

@@ -56,6 +56,29 @@ describe('the memory limit', () => {
     expect(code(() => heap.limit.admit())).toBe('OUT_OF_MEMORY');
   });
 
+  it('accepts writes right after the large read that has filled it, and collects only once if it stays full', () => {
+    const heap = Object.assign(new Heap(), { collectionMs: 500 });
+    const read = (): void => {
+      heap.live += 300 * MB;
+      code(() => heap.limit.checkRoomForCommand(300 * MB));
+      heap.pass(1000);
+      expect(heap.limit.isFull).toBe(true);
+      heap.live -= 300 * MB;
+      heap.garbage += 300 * MB;
+      heap.limit.noteLargeCommandEnd();
+    };
+    heap.live = 460 * MB;
+    read();
+    read();
+    expect(heap.limit.admit()).toBeGreaterThan(0);
+    read();
+    heap.live = 760 * MB;
+    expect(code(() => heap.limit.admit())).toBe('OUT_OF_MEMORY');
+    const { collections } = heap;
+    heap.limit.noteLargeCommandEnd();
+    expect([code(() => heap.limit.admit()), heap.collections]).toEqual(['OUT_OF_MEMORY', collections]);
+  });
+
   it('lends the memory up to 95 % for a while, also if writes are refused or garbage takes it', () => {
     const heap = Object.assign(new Heap(), { outsideHeap: 3000 * MB, garbage: 800 * MB });
     expect(heap.limit.missingBytes(700 * MB)).toBe(0);
