@@ -124,9 +124,7 @@ export class KeyEvents {
 
   /** Number of consumers in all groups of a stream. */
   #countConsumers(key: string): number {
-    if (this.#store.type(key) !== 'stream') return 0;
-    const stream = this.#store.stream(key);
-    return stream.groups().reduce((sum, name) => sum + stream.group(name).consumers().length, 0);
+    return this.#store.type(key) === 'stream' ? this.#store.stream(key).countConsumers() : 0;
   }
 
   /** Sends the events of a command for one key, preceded by `new` or followed by `del` if the key came or went. */

@@ -161,12 +161,12 @@ export function blockOnKeys(
 export function afterExpiryOf(
   source: string,
   target: string,
-  { store, client }: Context,
+  { store, client, reply }: Context,
   blocked: Blocked,
 ): Blocked | Steps<void> {
   const beginRemoval = (): Steps<void> | undefined =>
     store.type(source) === 'list' ? store.removeBeforeCreation([target]) : undefined;
-  if (client.mustFinishCommand || client.isInScript) return attemptOnce(beginRemoval(), blocked);
+  if (client.mustFinishCommand || client.isInScript) return attemptOnce(beginRemoval(), blocked, reply);
   let removal: Steps<void> | undefined;
   let retry: (() => void) | undefined;
   return {
@@ -187,11 +187,11 @@ export function afterExpiryOf(
   };
 }
 
-/** For transactions and scripts, which do not wait for elements. */
-function* attemptOnce(removal: Steps<void> | undefined, blocked: Blocked): Steps<void> {
+/** For transactions and scripts, which do not wait for elements. The reply is that of LMOVE. */
+function* attemptOnce(removal: Steps<void> | undefined, blocked: Blocked, reply: ReplyWriter): Steps<void> {
   yield* removal ?? [];
   const outcome = blocked.attempt();
-  if (outcome === false) blocked.replyTimeout();
+  if (outcome === false) reply.null();
   else if (outcome !== true) yield* outcome;
 }
 

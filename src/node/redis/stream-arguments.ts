@@ -22,7 +22,7 @@ import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
 import { type Text, textInSteps, textOf, storedValueOf } from './strings.js';
 
-export const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';
+const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';
 const LAST_SEQUENCE = LAST_ID.split('-')[1] as string;
 const LEADING_ZEROS = /\b0+(?=\d)/g;
 
@@ -36,13 +36,17 @@ const MAX_REPEATED_KEYS = 10;
 
 type Field = readonly [name: string, value: unknown];
 
+/** Like `parseId`, but `-` and `+` stand for the smallest and the largest ID. */
+export function parseIdOrEnd(text: string, defaultSequence?: string): string {
+  if (text === '-') return FIRST_ID;
+  return text === '+' ? LAST_ID : parseId(text, defaultSequence);
+}
+
 /**
- * Parses an ID. `-` and `+` are the smallest and the largest ID. Errors: ERR.
+ * Parses an ID. Errors: ERR.
  * @param defaultSequence completes an ID that has only a time
  */
 export function parseId(text: string, defaultSequence = '0'): string {
-  if (text === '-') return FIRST_ID;
-  if (text === '+') return LAST_ID;
   const plain = text.replaceAll(LEADING_ZEROS, '');
   const id = plain.includes('-') ? plain : `${plain}-${defaultSequence}`;
   if (!isId(id)) throw new RedisError(INVALID_ID);
@@ -76,9 +80,7 @@ export function upperBound(text: string): Bound {
 
 function parseBound(text: string, defaultSequence: string): Bound {
   const isExcluded = text.startsWith('(');
-  const rest = isExcluded ? text.slice(1) : text;
-  if (isExcluded && (rest === '-' || rest === '+')) throw new RedisError(INVALID_ID);
-  return { id: parseId(rest, defaultSequence), isExcluded };
+  return { id: isExcluded ? parseId(text.slice(1), defaultSequence) : parseIdOrEnd(text, defaultSequence), isExcluded };
 }
 
 /** Number of entries with a smaller ID. */

@@ -165,8 +165,12 @@ function* streamElements(stream: Stream): Batches<unknown> {
     const progress = group.progress() as Progress;
     const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, true);
     yield [{ group: name, after, ...(read !== undefined && { read }) }];
-    for (const { name: consumer, seenAt, activeAt } of group.consumers())
-      yield [{ group: name, consumer, seenAt, ...(activeAt !== undefined && { activeAt }) }];
+    yield* converted(group.consumersInSteps(), ({ name: consumer, seenAt, activeAt }) => ({
+      group: name,
+      consumer,
+      seenAt,
+      ...(activeAt !== undefined && { activeAt }),
+    }));
     yield* converted(group.pendingInSteps(), (pending) => ({ group: name, ...pending }));
   }
 }

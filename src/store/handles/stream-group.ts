@@ -75,6 +75,8 @@ const CONSUMER = 'the name of a consumer';
 
 /** The prefix of the names of the cells with the progress of groups. */
 export const GROUPS = '~g';
+/** The same for the cells with the consumers of all groups. */
+export const CONSUMERS = '~c';
 
 export class StreamGroup<T = unknown> extends StreamCells {
   readonly name: string;
@@ -200,11 +202,21 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** The consumers, by name. */
   consumers(options?: NoOptions): Consumer[] {
     refuseOptions(options);
+    return listAll(this.consumersInSteps());
+  }
+
+  consumersInSteps(): Batches<Consumer> {
     const { cells } = this.access.replica;
-    return Array.from(this.cellsIn(...this.rangeOf(this.#consumerPrefix)), (cell) => {
+    return this.listInSteps(this.cellsIn(...this.rangeOf(this.#consumerPrefix)), (cell) => {
+      // The consumer may have been deleted during a pause.
+      if (!this.isLive(cell)) return undefined;
       const [seenAt, activeAt] = copyForCaller(this.valueIn(cell)) as StoredConsumer;
       return { name: cells.name(cell).slice(this.#consumerPrefix.length), seenAt, activeAt: activeAt ?? undefined };
     });
+  }
+
+  hasConsumer(name: string): boolean {
+    return this.valuesOf(this.#consumerCellName(name)).length > 0;
   }
 
   /** Notes that a consumer asks for entries. Returns false if the group knows it already. */
@@ -280,7 +292,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
   }
 
   get #consumerPrefix(): string {
-    return `~c${this.name.length}:${this.name}`;
+    return `${CONSUMERS}${this.name.length}:${this.name}`;
   }
 
   #pendingCellName(id: string): string {

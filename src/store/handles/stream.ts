@@ -12,7 +12,7 @@ import { finish, listAll, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable } from '../../base/value.js';
 import { idOfSortKey, isAfter, newId, sortKeyOf } from '../../crdt/stream-id.js';
 import { NO_CELL } from '../cells.js';
-import { GROUPS, StreamGroup } from './stream-group.js';
+import { CONSUMERS, GROUPS, StreamGroup } from './stream-group.js';
 import { StreamReader } from './stream-reader.js';
 import { checkId, laterOf, StreamCells, type StreamEntry, type Trace } from './stream-cells.js';
 
@@ -140,6 +140,12 @@ export class Stream<T = unknown> extends StreamCells {
     refuseOptions(options);
     const { cells } = this.access.replica;
     return Array.from(this.cellsIn(...this.rangeOf(GROUPS)), (cell) => cells.name(cell).slice(GROUPS.length));
+  }
+
+  /** Number of consumers in all groups. */
+  countConsumers(): number {
+    const [from, to] = this.rangeOf(CONSUMERS);
+    return to - from;
   }
 
   /** Number of entries before an identifier. */

@@ -357,3 +357,11 @@ it('a command with a value that is too large writes none of its values', async (
       expect([String(reply), await client.call('EXISTS', 'k')]).toEqual([expect.stringMatching(/VALUE_TOO_LARGE/), 0]);
     }
 });
+
+it('BLMOVE in a transaction replies like LMOVE if the source is empty', async () => {
+  const client = await RawClient.open(urlOf(await aNode()));
+  let received = '';
+  client.socket.on('data', (bytes: Buffer) => (received += bytes.toString()));
+  for (const command of ['MULTI', 'BLMOVE a b LEFT LEFT 0', 'EXEC']) await client.call(...command.split(' '));
+  expect(received).toBe('+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n');
+});

@@ -456,3 +456,10 @@ it('a short command is not interrupted, although its client has used up its time
   await call('RENAME queue taken');
   expect(seenInPauses).toEqual([undefined]);
 });
+
+it('XREADGROUP does not deliver an entry again that was acknowledged meanwhile', async () => {
+  await call('XADD s 1-0 n 1', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g ann STREAMS s >');
+  const group = store.stream('s').group('g');
+  const reply = await interrupted('XREADGROUP GROUP g ann COUNT 5 STREAMS s 0', () => group.acknowledge('1-0'));
+  expect([reply, group.size()]).toEqual([[['s', []]], 0]);
+});

@@ -1,5 +1,6 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { StreamGroup } from '../../../src/store/handles/stream-group.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 import { twoRegions } from './regions.js';
@@ -195,4 +196,66 @@ it('XREAD of more than 1,000 streams returns late entries', async () => {
   link.heal();
   await synchronised();
   expect(idsIn(await read('2-1'))).toEqual(['1-1']);
+});
+
+/** A node with a stream `s`, of which Ann has received both entries in the group `g`. */
+async function twoPendingEntries() {
+  const { store, client } = await aNodeWithClient();
+  const call = (command: string): Promise<Reply> => client.call(...command.split(' '));
+  for (const command of ['XADD s 1-0 n 1', 'XADD s 2-0 n 2', 'XGROUP CREATE s g 0']) await call(command);
+  await call('XREADGROUP GROUP g ann STREAMS s >');
+  return { group: store.stream('s').group('g'), call };
+}
+
+it('reading pending entries again counts as a delivery, unless they were removed', async () => {
+  const { group, call } = await twoPendingEntries();
+  for (const id of ['1-0', '2-0']) group.assign(id, 'ann', 5);
+  await call('XDEL s 2-0');
+  expect(idsIn(await call('XREADGROUP GROUP g ann STREAMS s 0'))).toEqual(['1-0', '2-0']);
+  expect(group.pending().map(({ deliveries }) => deliveries)).toEqual([2, 1]);
+  expect(await call('XCLAIM s g bob 3600000 1-0 JUSTID')).toEqual([]);
+});
+
+it('an entry with the largest number of deliveries can be read and claimed', async () => {
+  const { group, call } = await twoPendingEntries();
+  group.assign('1-0', 'ann', 5, Number.MAX_SAFE_INTEGER);
+  expect(idsIn(await call('XREADGROUP GROUP g ann STREAMS s 0'))).toEqual(['1-0', '2-0']);
+  expect(await call('XCLAIM s g bob 0 1-0')).toEqual([['1-0', ['n', '1']]]);
+});
+
+it('only ranges and XGROUP SETID accept - and + as IDs', async () => {
+  const { call } = await twoPendingEntries();
+  const refused = [
+    'XSETID s +',
+    'XGROUP CREATE s h +',
+    'XDEL s -',
+    'XACK s g +',
+    'XREAD STREAMS s -',
+    'XTRIM s MINID +',
+  ];
+  for (const command of refused) expect.soft(String(await call(command)), command).toContain('Invalid stream ID');
+  expect(await call('XGROUP SETID s g -')).toBe('OK');
+  expect(await call('XADD s 3-0 n 3')).toBe('3-0');
+});
+
+it('XREADGROUP creates no consumer if one of its streams lacks the group', async () => {
+  const { group, call } = await twoPendingEntries();
+  expect(String(await call('XREADGROUP GROUP g bob STREAMS s other > >'))).toContain('NOGROUP');
+  expect(group.consumers().map(({ name }) => name)).toEqual(['ann']);
+});
+
+it('XGROUP CREATE accepts its options in any order', async () => {
+  const { call } = await twoPendingEntries();
+  expect(await call('XGROUP CREATE a g $ MKSTREAM ENTRIESREAD 0')).toBe('OK');
+  expect(await call('XGROUP CREATE b g $ ENTRIESREAD 0 MKSTREAM')).toBe('OK');
+});
+
+it('creating a consumer and reading for it does not list the others, also with keyspace notifications', async () => {
+  const { call } = await twoPendingEntries();
+  await call('CONFIG SET notify-keyspace-events KA');
+  const lists = (['consumers', 'consumersInSteps'] as const).map((name) => vi.spyOn(StreamGroup.prototype, name));
+  onTestFinished(() => lists.forEach((list) => list.mockRestore()));
+  expect([await call('XGROUP CREATECONSUMER s g bob'), await call('XGROUP CREATECONSUMER s g bob')]).toEqual([1, 0]);
+  await call('XREADGROUP GROUP g eve STREAMS s >');
+  for (const list of lists) expect(list).not.toHaveBeenCalled();
 });

@@ -35,6 +35,7 @@ import {
   idsIn,
   lowerBound,
   parseId,
+  parseIdOrEnd,
   type ReadOptions,
   readOptions,
   replyEntry,
@@ -117,18 +118,20 @@ function existingGroup({ store }: Context, key: string, name: string): StreamGro
 const XGROUP: Commands = {
   // XGROUP CREATE KEY GROUP ID [MKSTREAM] [ENTRIESREAD n]
   create: ofStream(atLeast(5), (context, stream, request) => {
-    const createsStream = request.word(5) === 'mkstream';
-    const read = entriesRead(request, createsStream ? 6 : 5);
+    const isFirst = request.word(5) === 'mkstream';
+    const isLast = !isFirst && request.word(7) === 'mkstream' && request.count === 8;
+    const createsStream = isFirst || isLast;
+    const read = entriesRead(request, isFirst ? 6 : 5, isLast ? 7 : request.count);
     if (createsStream) checkType(stream);
     else checkExists(context, stream);
     const group = stream.group(request.name(3));
     if (group.exists()) throw new RedisError('BUSYGROUP Consumer Group name already exists');
-    group.startAfter(startIn(stream, request.text(4)), read);
+    group.startAfter(startIn(stream, request.text(4), parseId), read);
     context.reply.ok();
   }),
   setid: ofStream(atLeast(5), (context, stream, request) => {
-    const read = entriesRead(request, 5);
-    groupOf(context, stream, request).startAfter(startIn(stream, request.text(4)), read);
+    const read = entriesRead(request, 5, request.count);
+    groupOf(context, stream, request).startAfter(startIn(stream, request.text(4), parseIdOrEnd), read);
     context.reply.ok();
   }),
   destroy: ofStream(4, function* (context, stream, request): Steps<void> {
@@ -144,7 +147,7 @@ const XGROUP: Commands = {
   createconsumer: ofStream(5, (context, stream, request) => {
     const group = groupOf(context, stream, request);
     const name = request.name(4);
-    const isNew = !group.consumers().some((consumer) => consumer.name === name);
+    const isNew = !group.hasConsumer(name);
     if (isNew) group.noteConsumer(name);
     context.reply.oneOrZero(isNew);
   }),
@@ -186,14 +189,14 @@ export function groupOf(context: Context, stream: Stream, request: Request): Str
 }
 
 /** The ID after which a group begins to deliver. `$` stands for the end of the stream. */
-function startIn(stream: Stream, text: string): string {
-  return text === '$' ? stream.history().last : parseId(text);
+function startIn(stream: Stream, text: string, parse: (text: string) => string): string {
+  return text === '$' ? stream.history().last : parse(text);
 }
 
-/** Reads [ENTRIESREAD n] at argument `i`. Undefined if the option is absent or -1, which means unknown. Errors: ERR. */
-function entriesRead(request: Request, i: number): number | undefined {
-  if (i === request.count) return undefined;
-  if (request.word(i) !== 'entriesread' || request.count !== i + 2) throw syntaxError();
+/** Reads [ENTRIESREAD n] in [i, end). Undefined if the option is absent or -1, which means unknown. Errors: ERR. */
+function entriesRead(request: Request, i: number, end: number): number | undefined {
+  if (i === end) return undefined;
+  if (request.word(i) !== 'entriesread' || end !== i + 2) throw syntaxError();
   const read = request.integer(i + 1);
   if (read < -1) throw new RedisError('ERR value for ENTRIESREAD must be positive or -1');
   return read === -1 ? undefined : read;
@@ -222,7 +225,7 @@ function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
   }
   const ids = options.ids.map((id) => (id === UNDELIVERED ? id : parseId(id)));
   const read = (): Steps<Found[]> => readGroups(context, group, consumer, { ...options, ids });
-  for (const key of keys) groupForRead(context, key, group).noteConsumer(consumer);
+  for (const each of keys.map((key) => groupForRead(context, key, group))) each.noteConsumer(consumer);
   // A request for pending entries has a reply at once, even an empty one.
   const canBlock = timeoutMs !== undefined && ids.every((id) => id === UNDELIVERED);
   if (!canBlock) return replyFound(context, read());
@@ -263,7 +266,10 @@ function* readGroups(context: Context, name: string, consumer: string, options: 
   return found;
 }
 
-/** The pending entries of a consumer after an ID. */
+/**
+ * Delivers the pending entries of a consumer after an ID again. That counts as a delivery, so that programs can find an
+ * entry that crashes its consumer each time, and so that others do not claim the entries as idle.
+ */
 function* historyOf(
   stream: Stream,
   group: StreamGroup,
@@ -274,8 +280,20 @@ function* historyOf(
   const isWanted = ({ id, consumer: owner }: PendingEntry): boolean => owner === consumer && id !== after;
   const pending = yield* firstPending(group.pendingInSteps(after), isWanted, limit);
   const entries: StreamEntry[] = [];
-  yield* forEachInSteps(pending, ({ id }) => entries.push({ id, value: stream.getInSteps(id) }));
+  yield* forEachInSteps(pending, ({ id }) => {
+    // Read again, because another client may have acknowledged or claimed the entry during a pause.
+    const entry = group.pendingEntry(id);
+    if (entry?.consumer !== consumer) return;
+    const value = stream.getInSteps(id);
+    if (value !== undefined) group.assign(id, consumer, undefined, oneMoreDelivery(entry));
+    entries.push({ id, value });
+  });
   return entries;
+}
+
+/** A client can set the number of deliveries to the largest one. */
+function oneMoreDelivery({ deliveries }: PendingEntry): number {
+  return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER);
 }
 
 /** The first `limit` of these pending entries for which `isWanted` is true. */
@@ -367,7 +385,7 @@ function idleTime({ deliveredAt }: PendingEntry, now: number): number {
  */
 function claim(group: StreamGroup, entry: PendingEntry, now: number, { consumer, minIdle, ...terms }: Claim): boolean {
   if (idleTime(entry, now) < minIdle) return false;
-  const deliveries = terms.deliveries ?? entry.deliveries + (terms.isJustId ? 0 : 1);
+  const deliveries = terms.deliveries ?? (terms.isJustId ? entry.deliveries : oneMoreDelivery(entry));
   group.assign(entry.id, consumer, terms.deliveredAt, deliveries);
   return true;
 }

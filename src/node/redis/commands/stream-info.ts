@@ -4,7 +4,7 @@ import { FIRST_ID } from '../../../crdt/stream-id.js';
 import type { Consumer, PendingEntry, Progress, StreamGroup } from '../../../store/handles/stream-group.js';
 import type { Stream } from '../../../store/handles/stream.js';
 import { atLeast, type Command, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../command.js';
-import { writeInParts, writeItems } from '../long-replies.js';
+import { replyInParts, writeInParts, writeItems } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
@@ -41,8 +41,8 @@ const XINFO: Commands = {
     const { reply, store } = context;
     const { consumers, pendingOf } = yield* describeGroup(stream, groupOf(context, stream, request));
     const now = store.replica.clock.wall;
-    reply.array(consumers.length);
-    for (const { name, seenAt, activeAt } of consumers) {
+    const begin = (): void => reply.array(consumers.length);
+    yield* replyInParts(reply, consumers, begin, ({ name, seenAt, activeAt }) => {
       reply.map(4);
       reply.bulk('name');
       reply.bulk(bytesOfName(name));
@@ -51,7 +51,7 @@ const XINFO: Commands = {
         idle: Math.max(0, Math.round(now - seenAt)),
         inactive: activeAt === undefined ? -1 : Math.max(0, Math.round(now - activeAt)),
       });
-    }
+    });
   }),
 };
 
@@ -83,6 +83,7 @@ function* describeGroups(stream: Stream): Steps<GroupDescription[]> {
 function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescription> {
   const progressAtStart = group.progress() as Progress;
   const late = yield* group.lateInSteps();
+  const consumers = yield* listInSteps(group.consumersInSteps());
   const pending = yield* listInSteps(group.pendingInSteps());
   const pendingOf = new Map<string, PendingEntry[]>();
   yield* forEachInSteps(pending, (entry) => {
@@ -100,7 +101,7 @@ function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescript
     last,
     read: hasDelivered ? entriesAdded - lag : read,
     lag,
-    consumers: group.consumers(),
+    consumers,
     pending,
     pendingOf,
   };
@@ -135,7 +136,7 @@ function* streamInfo(stream: Stream, request: Request, { reply }: Context): Step
   const hasValidOptions = isFull && (request.count === 4 || hasCount);
   if (request.count > 3 && !hasValidOptions) throw syntaxError();
   const count = hasCount ? request.clamped(5) : DEFAULT_FULL_COUNT;
-  const limit = count === 0 ? Number.MAX_SAFE_INTEGER : count;
+  const limit = count < 0 ? DEFAULT_FULL_COUNT : count || Number.MAX_SAFE_INTEGER;
   const entries = isFull ? yield* listInSteps(stream.rangeInSteps(0, limit)) : [];
   const groups = isFull ? yield* describeGroups(stream) : [];
   const { last, deleted, removed } = stream.history();

@@ -27,7 +27,6 @@ import {
   type Found,
   fieldsIn,
   idsIn,
-  INVALID_ID,
   lowerBound,
   parseId,
   readOptions,
@@ -203,7 +202,6 @@ function addEntry(
 
 /** The ID that a client has given for a new entry. `5-*` stands for the next free ID with the time 5. Errors: ERR. */
 function chosenId(stream: Stream, text: string): string {
-  if (text === '-' || text === '+') throw new RedisError(INVALID_ID);
   const { last } = stream.history();
   const [ms = '', sequence] = text.split('-');
   const hasTime = (id: string): boolean => id.startsWith(`${ms}-`);

@@ -4,7 +4,7 @@
  */
 import { toBase64url } from '../../../base/base64url.js';
 import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';
-import { collectInSteps, listInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
+import { collectInSteps, forEachInSteps, listInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
 import { decodeRegisters, encodeRegisters } from '../../../crdt/unique.js';
 import { bytesIn, toJson } from '../../../store/export/json-value.js';
@@ -81,7 +81,8 @@ function* readGroup(group: StreamGroup): Steps<GroupContent> {
   // It is read first: an entry that is delivered during a pause must not count as delivered without being pending.
   const after = yield* group.settledInSteps();
   const byName = new Map<string, { readonly seenAt: number; readonly pending: PendingEntry[] }>();
-  for (const { name, seenAt } of group.consumers()) byName.set(name, { seenAt, pending: [] });
+  const known = yield* listInSteps(group.consumersInSteps());
+  yield* forEachInSteps(known, ({ name, seenAt }) => byName.set(name, { seenAt, pending: [] }));
   for (const entry of yield* listInSteps(group.pendingInSteps())) {
     // An entry can name a consumer that the group does not list.
     const consumer = byName.get(entry.consumer) ?? { seenAt: entry.deliveredAt, pending: [] };
