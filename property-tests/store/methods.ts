@@ -490,6 +490,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       pendingEntry: [ENTRY],
       assign: [ENTRY, ELEMENT, optional(FINITE), optional(COUNT)],
       consumers: [],
+      countConsumers: [],
       hasConsumer: [ELEMENT],
       noteConsumer: [ofGroup('ann')],
       setConsumer: [ELEMENT, FINITE, optional(FINITE)],

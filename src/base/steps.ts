@@ -57,6 +57,11 @@ export function* mapInSteps<T, Result>(batches: Batches<T>, convert: (item: T) =
   return results;
 }
 
+/** Converts each item of a long list when its batch is reached. */
+export function* convertBatches<T, Result>(batches: Batches<T>, convert: (item: T) => Result): Batches<Result> {
+  for (const batch of batches) yield typeof batch === 'object' ? batch.map((item) => convert(item)) : batch;
+}
+
 export function* forEachInSteps<T>(items: Iterable<T>, work: (item: T) => void): Steps<void> {
   let left = ITEMS_PER_STEP;
   for (const item of items) {

@@ -31,6 +31,8 @@ interface Watcher {
 }
 
 export class KeyWatches {
+  /** Counts the operations within `ignore`. */
+  ignoredWrites = 0;
   readonly #access: Access;
   /** By the hash of the key, so that a write of another key creates no string. */
   readonly #watchers = new Map<number, Set<Watcher>>();
@@ -63,11 +65,14 @@ export class KeyWatches {
 
   /** Runs a write that changes nothing for readers, and hides it from the watches. */
   ignore(write: () => void): void {
+    const { vv, self } = this.#access.replica;
+    const before = vv.get(self);
     this.#isIgnoring = true;
     try {
       write();
     } finally {
       this.#isIgnoring = false;
+      this.ignoredWrites += vv.get(self) - before;
     }
   }
 

@@ -136,9 +136,11 @@ export interface Command {
   readonly effects?: readonly Effect[];
   /**
    * Whether the command waits while any key is held (held-keys.ts). Required if it may write keys that `keys` omits, or
-   * if it holds keys itself. A command that changes data and has no `keys` always waits.
+   * if it holds keys itself without `holdsTarget`. A command that changes data and has no `keys` always waits.
    */
   readonly mayWriteAnyKey?: true;
+  /** Whether the command uses `withHeldTarget`. It then waits while any key is held, but writes only its `keys`. */
+  readonly holdsTarget?: true;
   /**
    * Whether the command writes, and its reply hands stored data to the client, as those of LPOP and GETDEL do. If it
    * lacks memory in a transaction, its key must not get an expiry (commands/transactions.ts).

@@ -24,6 +24,8 @@ const EARTH_RADIUS_M = 6_372_797.560856;
 /** The digits of a geohash, which has the base 32. */
 const ALPHABET = '0123456789bcdefghjkmnpqrstuvwxyz';
 const HASH_CHARACTERS = 11;
+/** A search covers its area with at most so many squares in each direction. */
+const MAX_SQUARES = 5;
 
 /** Metres per unit. */
 export const UNITS: ReadonlyMap<string, number> = new Map([
@@ -42,7 +44,10 @@ function isIn(n: number, [from, to]: Range): boolean {
 }
 
 export function scoreOf({ longitude, latitude }: Position, latitudes: Range = LATITUDES): number {
-  const [x, y] = [intervalOf(longitude, LONGITUDES), intervalOf(latitude, latitudes)];
+  return interleave(intervalOf(longitude, LONGITUDES), intervalOf(latitude, latitudes));
+}
+
+function interleave(x: number, y: number): number {
   let score = 0;
   // Append one bit of each, the highest first. A score has 52 bits, too many for the shift operators.
   for (let bit = BITS - 1; bit >= 0; bit--) score = score * 4 + ((x >>> bit) & 1) * 2 + ((y >>> bit) & 1);
@@ -52,6 +57,31 @@ export function scoreOf({ longitude, latitude }: Position, latitudes: Range = LA
 /** The number of the interval that contains `n`, if the range is divided into 2^BITS of them. */
 function intervalOf(n: number, [from, to]: Range): number {
   return Math.min(2 ** BITS - 1, Math.floor(((n - from) / (to - from)) * 2 ** BITS));
+}
+
+/**
+ * Ranges of scores, in ascending order and both ends included, that cover a box around a position, or the circle in that
+ * box. Each range is a *square* of the map: all scores that begin with the same pairs of bits.
+ * @param width in metres, like `height`
+ */
+export function scoresAround({ longitude, latitude }: Position, width: number, height: number): Range[] {
+  const northSouth = degrees(height / 2 / EARTH_RADIUS_M);
+  const [south, north] = [Math.max(LATITUDES[0], latitude - northSouth), Math.min(LATITUDES[1], latitude + northSouth)];
+  // The haversine formula for the latitude that is nearest to a pole, where a degree of longitude is shortest.
+  const sine = Math.sin(Math.min(width / 4 / EARTH_RADIUS_M, Math.PI / 2)) / Math.cos(radians(Math.max(-south, north)));
+  const eastWest = degrees(2 * Math.asin(Math.min(sine, 1)));
+  // One more interval at each side allows for rounding. Columns beyond the date line continue at the other edge.
+  const [x, columns] = [intervalOf(longitude, LONGITUDES), Math.ceil((eastWest / 360) * 2 ** BITS) + 1];
+  const [bottom, top] = [
+    Math.max(0, intervalOf(south, LATITUDES) - 1),
+    Math.min(2 ** BITS - 1, intervalOf(north, LATITUDES) + 1),
+  ];
+  let side = 1;
+  while (Math.max(2 * columns, top - bottom) > (MAX_SQUARES - 1) * side) side *= 2;
+  const corners = new Set<number>();
+  for (let left = (x - columns) & -side; left <= x + columns; left += side)
+    for (let y = bottom & -side; y <= top; y += side) corners.add(interleave(left & (2 ** BITS - 1), y));
+  return [...corners].sort((a, b) => a - b).map((corner) => [corner, corner + side * side - 1]);
 }
 
 /** The centre of all positions with this score. */
@@ -83,8 +113,12 @@ export function distance(a: Position, b: Position): number {
   return 2 * EARTH_RADIUS_M * Math.asin(Math.sqrt(u * u + Math.cos(fromLatitude) * Math.cos(toLatitude) * v * v));
 }
 
-function radians(degrees: number): number {
-  return degrees * (Math.PI / 180);
+function radians(angle: number): number {
+  return angle * (Math.PI / 180);
+}
+
+function degrees(angle: number): number {
+  return angle * (180 / Math.PI);
 }
 
 /** The text that names the position on geohash.org. */

@@ -2,14 +2,17 @@
  * The keys that a command such as RENAME is copying. Copying a large key takes many steps, and other clients are served
  * in between. Their writes to the source would miss the copy, and the copy would overwrite those to the target. So a
  * command of another Redis client that may write a held key neither begins nor continues until the hold ends
- * (`mayWriteHeldKey`). Reads do not wait. FLUSHALL and FLUSHDB hold the keys of their databases in the same way.
+ * (`mayWriteHeldKey`). Reads do not wait. FLUSHALL and FLUSHDB hold the keys of their databases in the same way, and
+ * commands such as SUNIONSTORE their target.
  *
- * Invariants: at most one client holds keys, because each command that does has `mayWriteAnyKey`, or no `keys` like
- * SWAPDB, and so waits for every hold. The holder never waits for a client that waits for it, so there is no deadlock.
+ * Invariants: at most one client holds keys, because each command that does has `mayWriteAnyKey`, `holdsTarget`, or
+ * no `keys` like SWAPDB, and so waits for every hold. The holder never waits for a client that waits for it, so there
+ * is no deadlock.
  */
 import { assert } from '../../base/assert.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import type { Client } from './client.js';
+import type { Context } from './command.js';
 
 type KeyTest = (key: string) => boolean;
 
@@ -40,4 +43,12 @@ export class HeldKeys {
     if (hadWaiters) yield LATER;
     return result;
   }
+}
+
+/**
+ * Runs steps that compute the new content of a key and store it, and replies with their result, the size of that content.
+ * The key is held from the first read on, because it can be one of the sources: `SUNIONSTORE seen seen today`.
+ */
+export function* withHeldTarget({ server, client, reply }: Context, key: string, steps: Steps<number>): Steps<void> {
+  reply.integer(yield* server.heldKeys.hold(client, (held) => held === key, steps));
 }

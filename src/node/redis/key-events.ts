@@ -105,8 +105,9 @@ export class KeyEvents {
    */
   observe(command: string, request: Request, keyPositions: readonly number[]): () => void {
     const store = this.#store;
-    // The number of this node's last write.
-    const dotBefore = store.dot;
+    // A write that changes nothing for readers, such as SADD of an existing element, has no event.
+    const countWrites = (): number => store.dot - store.keyWatches.ignoredWrites;
+    const writesBefore = countWrites();
     const expected = Array.from(eventsOf(store, command, request, keyPositions), ([key, events]) => ({
       key,
       events,
@@ -114,8 +115,7 @@ export class KeyEvents {
       consumersBefore: events.includes(NEW_CONSUMER) ? this.#countConsumers(key) : undefined,
     }));
     return () => {
-      const hasWritten = store.dot !== dotBefore;
-      if (!hasWritten) return;
+      if (countWrites() === writesBefore) return;
       for (const { key, events, typeBefore, consumersBefore } of expected)
         if (consumersBefore === undefined || this.#countConsumers(key) > consumersBefore)
           this.#noteWrite(events, key, typeBefore);

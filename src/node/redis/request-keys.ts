@@ -38,7 +38,9 @@ export function checkKeys(request: Request, step = 1): void {
 /** Whether a request must neither begin nor continue, because another client holds keys (held-keys.ts). */
 export function mayWriteHeldKey(context: Context, request: Request): boolean {
   const hold = context.server.heldKeys.current;
-  return hold !== undefined && hold.client !== context.client && mayWrite(context, request, hold.includes);
+  if (hold === undefined || hold.client === context.client) return false;
+  const needsHold = context.client.queue === undefined && commandFor(context, request)?.holdsTarget === true;
+  return needsHold || mayWrite(context, request, hold.includes);
 }
 
 /** Whether a request may change one of some keys, if it is executed now. */

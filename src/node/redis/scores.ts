@@ -4,6 +4,7 @@
  * scores.
  */
 import { MAX_SCORE } from '../../crdt/sorted.js';
+import type { Engine } from '../../store/engine.js';
 import type { Scored, Sorted } from '../../store/handles/sorted.js';
 import { RedisError } from './redis-error.js';
 
@@ -22,6 +23,21 @@ export function checkScore(score: number): number {
 /** Errors: BAD_ARGUMENT for a finite score beyond ±2^53. */
 export function setScore(sorted: Sorted, member: string, score: number): void {
   sorted.set(member, storedScore(score));
+}
+
+/**
+ * Like `setScore`. A score that the member has already is written too, so that it wins over an earlier change or removal
+ * that has not arrived from another region. As in Redis, that is no change for WATCH.
+ */
+export function setScoreAgainIfSame(
+  store: Engine,
+  sorted: Sorted,
+  member: string,
+  score: number,
+  before: number | undefined,
+): void {
+  if (score === before) store.keyWatches.ignore(() => setScore(sorted, member, score));
+  else setScore(sorted, member, score);
 }
 
 /** Adds to the score of a member, and returns the sum. Errors: ERR for the sum of opposite infinite scores. */

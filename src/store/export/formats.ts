@@ -17,7 +17,7 @@ import { toBase64url } from '../../base/base64url.js';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
 import { DEFAULT_TOP_ITEMS, MAX_TOP_ITEMS, MAX_TRANSACTION_WRITES } from '../../base/limits.js';
-import { type Batches, ITEMS_PER_STEP, sortInSteps } from '../../base/steps.js';
+import { type Batches, ITEMS_PER_STEP, sortInSteps, convertBatches } from '../../base/steps.js';
 import { toStorable, type Value } from '../../base/value.js';
 import { counter as counterType } from '../../crdt/counter.js';
 import * as docs from '../../crdt/doc.js';
@@ -81,14 +81,9 @@ function headOf(access: Access, tag: number, key: string): number {
   return access.replica.cells.head(access.readableCell(tag, key));
 }
 
-/** Converts each item of a long list when its batch is reached. */
-function* converted<T, Result>(batches: Batches<T>, convert: (item: T) => Result): Batches<Result> {
-  for (const batch of batches) yield typeof batch === 'object' ? batch.map((item) => convert(item)) : batch;
-}
-
 /** The elements of a set, or of a field that is a set, in order. */
 function sortedElements({ replica }: Access, set: number): Batches<string> {
-  return converted(sortedNames(replica, set), (name) => {
+  return convertBatches(sortedNames(replica, set), (name) => {
     replica.listedBytes += listedBytesOf(name);
     return name;
   });
@@ -125,7 +120,7 @@ export const setFormat: KeyFormat<SetHandle> = {
 
 export const listFormat: KeyFormat<List> = {
   elements: LIST,
-  read: (list) => ({ value: converted(list.valuesInSteps(), toLazyJson) }),
+  read: (list) => ({ value: convertBatches(list.valuesInSteps(), toLazyJson) }),
   write(list, { value }) {
     for (const element of listOf(value)) list.append(fromJson(element));
   },
@@ -154,7 +149,7 @@ export const streamFormat: KeyFormat<Stream> = {
 };
 
 function* streamElements(stream: Stream): Batches<unknown> {
-  yield* converted(stream.rangeInSteps(0, stream.size()), ({ id, value }) => [id, toLazyJson(value)]);
+  yield* convertBatches(stream.rangeInSteps(0, stream.size()), ({ id, value }) => [id, toLazyJson(value)]);
   const { last, deleted, removed } = stream.history();
   const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
   // Without any element, an import would not create the stream.
@@ -165,13 +160,13 @@ function* streamElements(stream: Stream): Batches<unknown> {
     const progress = group.progress() as Progress;
     const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, true);
     yield [{ group: name, after, ...(read !== undefined && { read }) }];
-    yield* converted(group.consumersInSteps(), ({ name: consumer, seenAt, activeAt }) => ({
+    yield* convertBatches(group.consumersInSteps(), ({ name: consumer, seenAt, activeAt }) => ({
       group: name,
       consumer,
       seenAt,
       ...(activeAt !== undefined && { activeAt }),
     }));
-    yield* converted(group.pendingInSteps(), (pending) => ({ group: name, ...pending }));
+    yield* convertBatches(group.pendingInSteps(), (pending) => ({ group: name, ...pending }));
   }
 }
 
@@ -229,7 +224,7 @@ export const logFormat: KeyFormat<Log> = {
   },
   read(log, access) {
     const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;
-    return { cap, value: converted(log.lastInSteps(log.size()), ({ at, value }) => [at, toLazyJson(value)]) };
+    return { cap, value: convertBatches(log.lastInSteps(log.size()), ({ at, value }) => [at, toLazyJson(value)]) };
   },
   write(log, { value }) {
     for (const [at, entry] of pairsIn<number, unknown>(value)) log.append(fromJson(entry), { at });
@@ -285,7 +280,7 @@ function* inBatches<T>(items: readonly T[]): Batches<T> {
 export const sortedFormat: KeyFormat<Sorted> = {
   elements: LIST,
   read: (sorted) => ({
-    value: converted(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [member, score]),
+    value: convertBatches(sorted.rangeInSteps(0, sorted.size()), ({ member, score }) => [member, score]),
   }),
   write(sorted, { value }, access) {
     const pairs = pairsIn<string, number>(value);

@@ -107,6 +107,20 @@ export class Sorted extends ContainerHandle {
     return this.#ranked(first, Math.min(end, first + checkWhole('limit', limit, 0)));
   }
 
+  /** Like `rangeByScoreInSteps` for each range, but with the members of one moment. */
+  rangesByScoreInSteps(ranges: readonly (readonly [from: number, to: number])[]): Batches<Scored> {
+    const parts = ranges.flatMap(([from, to]) => this.sortedIndex()?.copy(...this.#rankRange(from, to)) ?? []);
+    const count = parts.reduce((sum, { cells }) => sum + cells.length, 0);
+    const all = { cells: new Int32Array(count), scores: new Float64Array(count) };
+    let at = 0;
+    for (const { cells, scores } of parts) {
+      all.cells.set(cells, at);
+      all.scores.set(scores, at);
+      at += cells.length;
+    }
+    return this.#listed(all);
+  }
+
   /** Number of members with scores in [from, to]. */
   count(from: number, to: number, options?: NoOptions): number {
     refuseOptions(options);
@@ -136,6 +150,10 @@ export class Sorted extends ContainerHandle {
   #ranked(from: number, to: number, isReversed = false): Batches<Scored> {
     const members = this.sortedIndex()?.copy(from, to);
     if (isReversed) for (const list of [members?.cells, members?.scores]) list?.reverse();
+    return this.#listed(members);
+  }
+
+  #listed(members: { readonly cells: Int32Array; readonly scores: Float64Array } | undefined): Batches<Scored> {
     const { cells } = this.access.replica;
     return this.listInSteps(members?.cells ?? [], (cell, i) => ({
       member: cells.name(cell),

@@ -215,6 +215,11 @@ export class StreamGroup<T = unknown> extends StreamCells {
     });
   }
 
+  countConsumers(): number {
+    const [from, to] = this.rangeOf(this.#consumerPrefix);
+    return to - from;
+  }
+
   hasConsumer(name: string): boolean {
     return this.valuesOf(this.#consumerCellName(name)).length > 0;
   }

@@ -5,6 +5,7 @@ import { Cells } from '../../../src/store/cells.js';
 import { KeyOrder } from '../../../src/store/indexes/key-order.js';
 import { aCluster, aNode, urlOf } from '../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
+import { twoRegions } from './regions.js';
 
 async function aNodeWithClient() {
   const node = await aNode();
@@ -365,3 +366,19 @@ it('BLMOVE in a transaction replies like LMOVE if the source is empty', async ()
   for (const command of ['MULTI', 'BLMOVE a b LEFT LEFT 0', 'EXEC']) await client.call(...command.split(' '));
   expect(received).toBe('+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n');
 });
+
+it.each(['ZADD k 5 a', 'GEOADD k 13 38 a'])(
+  '%s wins over a concurrent removal, although the score stays',
+  async (add) => {
+    const { us, eu, link, synchronised } = await twoRegions();
+    const client = await RawClient.open(urlOf(us));
+    await client.call(...add.split(' '));
+    await synchronised();
+    link.cut();
+    eu.store.sorted('k').delete('a');
+    expect(await client.call(...add.split(' '))).toBe(0);
+    link.heal();
+    await synchronised();
+    expect([us.store.sorted('k').size(), eu.store.sorted('k').size()]).toEqual([1, 1]);
+  },
+);

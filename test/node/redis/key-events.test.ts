@@ -125,3 +125,14 @@ it('an element passes through all clients that wait for it before the next comma
   expect(replies).toEqual([1, 0, 0, 1]);
   expect([await first.reply(), await second.reply()]).toEqual(['x', 'x']);
 });
+
+it('adding an existing element or score again is no event, and no change for WATCH', async () => {
+  const url = urlOf(await aNode());
+  const [writer, subscriber] = [await RawClient.open(url), await RawClient.open(url)];
+  const adds = ['SADD s a', 'ZADD z 1 a', 'GEOADD g 13 38 a'];
+  await subscriber.call('PSUBSCRIBE', '__key*');
+  for (const command of [...adds, 'CONFIG SET notify-keyspace-events EA', 'WATCH s z g', ...adds, 'MULTI', 'SET k 1'])
+    await writer.call(...command.split(' '));
+  expect(await writer.call('EXEC')).toEqual(['OK']);
+  expect(await subscriber.reply()).toEqual(['pmessage', '__key*', '__keyevent@0__:set', 'k']);
+});

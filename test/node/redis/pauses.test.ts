@@ -463,3 +463,33 @@ it('XREADGROUP does not deliver an entry again that was acknowledged meanwhile',
   const reply = await interrupted('XREADGROUP GROUP g ann COUNT 5 STREAMS s 0', () => group.acknowledge('1-0'));
   expect([reply, group.size()]).toEqual([[['s', []]], 0]);
 });
+
+it.each([
+  { fill: 'SADD k a', store: 'SUNIONSTORE k k', write: 'SADD k b', read: 'SCARD k' },
+  { fill: 'ZADD k 1 a', store: 'ZUNIONSTORE k 1 k WEIGHTS 0.5', write: 'ZADD k 1 b', read: 'ZCARD k' },
+  { fill: 'ZADD k 1 a', store: 'ZRANGESTORE k k 0 9', write: 'ZADD k 1 b', read: 'ZCARD k' },
+  { fill: 'RPUSH k 1', store: 'SORT k STORE k', write: 'RPUSH k 2', read: 'LLEN k' },
+  { fill: 'SETBIT k 0 1', store: 'BITOP OR k k', write: 'SETBIT k 1 1', read: 'BITCOUNT k' },
+])('$store loses no write that arrives meanwhile', async (commands) => {
+  await call(commands.fill);
+  const other = await RawClient.open(url);
+  const finishStore = await pausedWhen(client, commands.store, () => true);
+  other.send(Buffer.concat([requestOf(['PING']), requestOf(commands.write.split(' '))]));
+  await other.reply();
+  await finishStore();
+  await other.reply();
+  expect(await call(commands.read)).toBe(2);
+});
+
+it.each(['SUNIONSTORE to b', 'ZUNIONSTORE to 9 b'])(
+  '%s waits for another command that holds a key',
+  async (command) => {
+    await call('SADD a 1', 'SADD b 2');
+    const other = await RawClient.open(url);
+    const finishStore = await pausedWhen(client, 'SUNIONSTORE k a', () => true);
+    other.send(Buffer.concat([requestOf(['PING']), requestOf(command.split(' '))]));
+    await other.reply();
+    expect(await finishStore()).toBe(1);
+    expect(String(await other.reply())).toMatch(/^1$|syntax error/);
+  },
+);

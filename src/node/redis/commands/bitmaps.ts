@@ -2,6 +2,7 @@
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
+import { withHeldTarget } from '../held-keys.js';
 import { replyInParts } from '../long-replies.js';
 import { checkArgumentCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
@@ -54,8 +55,9 @@ export const BITMAPS: Commands = {
     arity: atLeast(4),
     keys: { first: 2, last: -1 },
     effects: ['read', 'write'],
+    holdsTarget: true,
     mergeNote: LAST_WINS,
-    run: bitop,
+    run: (context, request) => withHeldTarget(context, request.key(2), bitop(context, request)),
   },
   bitfield: bitfield({ isReadOnly: false }),
   bitfield_ro: bitfield({ isReadOnly: true }),
@@ -71,8 +73,8 @@ const OPERATIONS: ReadonlyMap<string, Combine> = new Map<string, Combine>([
   ['not', (_, byte) => ~byte & 0xff],
 ]);
 
-/** BITOP AND|OR|XOR|NOT TARGET KEY … An empty result deletes the target. */
-function* bitop({ strings, reply, client: { permissions } }: Context, request: Request): Steps<void> {
+/** BITOP AND|OR|XOR|NOT TARGET KEY … Returns the length of the result. An empty one deletes the target. */
+function* bitop({ strings, client: { permissions } }: Context, request: Request): Steps<number> {
   const combine = OPERATIONS.get(request.word(1));
   if (combine === undefined) throw syntaxError();
   if (request.word(1) === 'not' && request.count !== 4)
@@ -99,9 +101,9 @@ function* bitop({ strings, reply, client: { permissions } }: Context, request: R
   const steps = strings.replace([target], isEmpty ? [] : [result], () => {
     if (isEmpty) strings.delete(target);
     else strings.set(target, result);
-    reply.integer(result.length);
   });
   if (steps !== undefined) yield* steps;
+  return result.length;
 }
 
 function offsetIn(request: Request, i: number): number {

@@ -1,19 +1,19 @@
 /**
  * Commands for positions on earth, which are the scores of a sorted set (geography.ts).
  *
- * Cost of a search: proportional to the number of members.
+ * Cost of a search: proportional to the members in and near its area.
  */
-import { ITEMS_PER_STEP, sortInSteps, type Steps } from '../../../base/steps.js';
+import { LATER, sortInSteps, type Steps } from '../../../base/steps.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
-import { distance, hashOf, isOnMap, type Position, positionOf, scoreOf, UNITS } from '../geography.js';
+import { distance, hashOf, isOnMap, type Position, positionOf, scoreOf, scoresAround, UNITS } from '../geography.js';
 import { replyInParts } from '../long-replies.js';
 import { checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import type { Request } from '../request.js';
-import { membersIn } from '../sorted-ranges.js';
+import { setScoreAgainIfSame } from '../scores.js';
 import { replaceMembers } from './sorted-sets.js';
 
 const ADD_OPTIONS = ['nx', 'xx', 'ch'];
@@ -65,10 +65,11 @@ export const GEO: Commands = {
     arity: atLeast(8),
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
+    holdsTarget: true,
     mergeNote: STORES,
-    *run(context, request) {
+    run(context, request) {
       const search = searchIn(context, request, { keyAt: 2, isStore: true });
-      yield* storeFound(context, { ...search, storeIn: request.key(1) });
+      return storeFound(context, { ...search, storeIn: request.key(1) });
     },
   },
   georadius: radiusSearch({ isFromMember: false, isReadOnly: false }),
@@ -90,6 +91,8 @@ interface Search {
   order?: 'asc' | 'desc';
   /** The most members in the result; infinite for all. */
   count: number;
+  /** The option ANY: the search ends as soon as it has found `count` members. */
+  takesAny?: boolean;
   /** The `WITH_OPTIONS` of the request. Each adds an item to every member in the reply. */
   readonly withOptions: Set<string>;
   /** The key that receives the result instead of the client. */
@@ -119,10 +122,10 @@ function add({ store, reply }: Context, request: Request): void {
     const before = sorted.score(member);
     // XX only changes existing members, and NX only adds new ones.
     const isRefused = before === undefined ? words.has('xx') : words.has('nx');
-    if (isRefused || before === score) continue;
-    sorted.set(member, score);
+    if (isRefused) continue;
+    setScoreAgainIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
-    else changed++;
+    else if (before !== score) changed++;
   }
   reply.integer(words.has('ch') ? added + changed : added);
 }
@@ -233,7 +236,8 @@ function readOrderOrCount(search: Search, request: Request, i: number): number {
   if (word !== 'count' || i + 1 >= request.count) throw syntaxError();
   search.count = request.clamped(i + 1);
   if (search.count <= 0) throw new RedisError('ERR COUNT must be > 0');
-  if (request.word(i + 2) === 'any') return i + 2;
+  search.takesAny = request.word(i + 2) === 'any';
+  if (search.takesAny) return i + 2;
   // Without ANY, COUNT selects the nearest members.
   search.order ??= 'asc';
   return i + 1;
@@ -275,17 +279,21 @@ function radiusSearch({ isFromMember, isReadOnly }: { isFromMember: boolean; isR
   };
 }
 
-function* find({ sorted, centre, radius, box, order, count }: Search): Steps<Found[]> {
+function* find({ sorted, centre, radius = 0, box, order, count, takesAny }: Search): Steps<Found[]> {
   const found: Found[] = [];
   const from = centre as Position;
-  const members = yield* membersIn(sorted, [0, sorted.size()]);
-  for (const [i, { member, score }] of members.entries()) {
-    const position = positionOf(score);
-    const metres = distance(from, position);
-    const isInArea = box === undefined ? metres <= (radius as number) : isInBox(from, position, box);
-    if (isInArea) found.push({ member, score, position, distance: metres });
-    if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
+  const [width, height] = box ?? [2 * radius, 2 * radius];
+  for (const batch of sorted.rangesByScoreInSteps(scoresAround(from, width, height))) {
+    for (const { member, score } of typeof batch === 'object' ? batch : []) {
+      const position = positionOf(score);
+      const metres = distance(from, position);
+      const isInArea = box === undefined ? metres <= radius : isInBox(from, position, box);
+      if (isInArea) found.push({ member, score, position, distance: metres });
+    }
+    if (takesAny === true && found.length >= count) break;
+    yield batch === LATER ? LATER : undefined;
   }
+  if (takesAny === true) found.splice(count);
   if (order !== undefined)
     yield* sortInSteps(found, (a, b) => (order === 'asc' ? a.distance - b.distance : b.distance - a.distance));
   return found.slice(0, count);
@@ -314,13 +322,14 @@ function* replyFound({ reply }: Context, search: Search): Steps<void> {
   });
 }
 
-function* storeFound(context: Context, search: Search): Steps<void> {
-  const found = yield* find(search);
+function storeFound(context: Context, search: Search): Steps<void> {
   const { storesDistance = false, unit, storeIn } = search;
-  const members = found.map(({ member, score, distance: metres }) => ({
-    member,
-    score: storesDistance ? metres / unit : score,
-  }));
-  yield* replaceMembers(context, storeIn as string, members);
-  context.reply.integer(members.length);
+  function* compute(): Steps<Scored[]> {
+    const found = yield* find(search);
+    return found.map(({ member, score, distance: metres }) => ({
+      member,
+      score: storesDistance ? metres / unit : score,
+    }));
+  }
+  return replaceMembers(context, storeIn as string, compute());
 }

@@ -46,11 +46,18 @@ export const LISTS: Commands = {
   rpush: push('right', { mustExist: false }),
   lpushx: push('left', { mustExist: true }),
   rpushx: push('right', { mustExist: true }),
-  linsert: searchAndWrite(5, INSERTIONS, function* (list, request, { reply }) {
+  linsert: searchAndWrite(5, INSERTIONS, function* (list, request, context) {
+    const { reply } = context;
     const where = request.word(2);
     if (where !== 'before' && where !== 'after') throw syntaxError();
-    const matches = (yield* itemsIn(list, 0, list.size())).filter(hasBytes(request.bytesAt(3)));
-    const pivot = matches.find((item) => isUnchanged(list, item));
+    const matches = hasBytes(request.bytesAt(3));
+    const pivot = yield* findItem(
+      context,
+      list,
+      'left',
+      list.size(),
+      (item) => matches(item) && isUnchanged(list, item),
+    );
     // Redis replies 0 for an absent key, and -1 for a list without the pivot.
     if (pivot === undefined) return reply.integer(list.size() === 0 ? 0 : -1);
     const value = storedValueOf(request.bytesAt(4));
@@ -181,14 +188,27 @@ function* removeMatches(list: List, request: Request, context: Context): Steps<v
   const limit = count === 0 ? Infinity : Math.abs(count);
   const matches = hasBytes(request.bytesAt(3));
   let removed = 0;
-  for (const batch of uncounted(context, elementsAtEnd(list, list.size(), count < 0 ? 'right' : 'left'))) {
-    for (const item of yield* withTexts([batch])) {
-      if (!matches(item) || !isUnchanged(list, item)) continue;
-      list.delete(item.id);
-      if (++removed === limit) return context.reply.integer(removed);
-    }
+  yield* findItem(context, list, count < 0 ? 'right' : 'left', list.size(), (item) => {
+    if (!matches(item) || !isUnchanged(list, item)) return false;
+    list.delete(item.id);
+    return ++removed === limit;
+  });
+  context.reply.integer(removed);
+}
+
+/** Visits up to `length` elements from one end on, and returns the first for which `isLast` is true. */
+function* findItem(
+  context: Context,
+  list: List,
+  end: End,
+  length: number,
+  isLast: (item: Item) => boolean,
+): Steps<Item | undefined> {
+  for (const batch of uncounted(context, elementsAtEnd(list, length, end))) {
+    const found = (yield* withTexts([batch])).find(isLast);
+    if (found !== undefined) return found;
   }
-  return context.reply.integer(removed);
+  return undefined;
 }
 
 interface PositionOptions {
@@ -221,23 +241,22 @@ function positionOptions(request: Request): PositionOptions {
 }
 
 /** LPOS KEY ELEMENT [RANK n] [COUNT n] [MAXLEN n] */
-function* positions(list: List, request: Request, { reply }: Context): Steps<void> {
+function* positions(list: List, request: Request, context: Context): Steps<void> {
+  const { reply } = context;
   const { rank, count, maxlen } = positionOptions(request);
   const equals = hasBytes(request.bytesAt(2));
   const size = list.size();
-  const compared = maxlen === 0 ? size : Math.min(maxlen, size);
-  const from = rank > 0 ? 0 : size - compared;
-  const items = yield* itemsIn(list, from, from + compared);
-  const matches = items.flatMap((item, i) => (equals(item) ? [from + i] : []));
-  if (rank < 0) matches.reverse();
-  const found = matches.slice(Math.abs(rank) - 1);
-  if (count === undefined) {
-    if (found[0] === undefined) return reply.null();
-    return reply.integer(found[0]);
-  }
-  const shown = count === 0 ? found : found.slice(0, count);
-  reply.array(shown.length);
-  for (const i of shown) reply.integer(i);
+  const limit = count === 0 ? Infinity : (count ?? 1);
+  const found: number[] = [];
+  let [visited, matches] = [0, 0];
+  yield* findItem(context, list, rank > 0 ? 'left' : 'right', maxlen === 0 ? size : Math.min(maxlen, size), (item) => {
+    if (equals(item) && ++matches >= Math.abs(rank)) found.push(rank > 0 ? visited : size - 1 - visited);
+    visited++;
+    return found.length === limit;
+  });
+  if (count === undefined) return found[0] === undefined ? reply.null() : reply.integer(found[0]);
+  const begin = (): void => reply.array(found.length);
+  return yield* replyInParts(reply, found, begin, (i) => reply.integer(i));
 }
 
 /**

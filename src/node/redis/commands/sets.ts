@@ -14,6 +14,7 @@ import {
   ONE_KEY,
   TWO_KEYS,
 } from '../command.js';
+import { withHeldTarget } from '../held-keys.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { BY_NAMES, checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';
@@ -22,6 +23,7 @@ import { randomItems } from '../random-items.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { replyPage, scanElements, scanOptions } from '../scan.js';
+import { difference, type Input, inputOfSet, intersection } from '../set-algebra.js';
 import { checkType } from '../types.js';
 
 const ADD_WINS = 'an addition wins over a removal';
@@ -123,14 +125,12 @@ export const SETS: Commands = {
     },
   },
   sunion: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(union) },
-  sinter: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(intersection) },
-  sdiff: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(difference) },
+  sinter: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(common) },
+  sdiff: { arity: atLeast(2), keys: ALL_KEYS, effects: ['read'], run: replyCombined(onlyInFirst) },
   sunionstore: storeCombined(union),
-  sinterstore: storeCombined(intersection),
-  sdiffstore: storeCombined(difference),
-  sintercard: countCommon(function* (context, keys) {
-    return (yield* intersection(yield* setsOf(context, keys))).size;
-  }),
+  sinterstore: storeCombined(common),
+  sdiffstore: storeCombined(onlyInFirst),
+  sintercard: countCommon((context, keys) => inputsOf(context, new Set(keys))),
 };
 
 /**
@@ -167,45 +167,33 @@ function* popRandom({ store, reply }: Context, request: Request): Steps<void> {
   if (!hasCount && chosen.length === 0) reply.null();
 }
 
-/** A key that the request repeats is the same object in `sets`, so `new Set(sets)` removes the repetitions. */
-type Combine = (sets: readonly ReadonlySet<string>[]) => Steps<ReadonlySet<string>>;
+/** The result is a set, or a map whose keys are the elements. */
+type Combine = (context: Context, keys: readonly string[]) => Steps<Pick<ReadonlySet<string>, 'size' | 'keys'>>;
 
-function* union(sets: readonly ReadonlySet<string>[]): Steps<ReadonlySet<string>> {
-  if (sets.length === 1) return sets[0] as ReadonlySet<string>;
+function* union({ store }: Context, keys: readonly string[]): ReturnType<Combine> {
   const all = new Set<string>();
-  for (const set of new Set(sets)) yield* forEachInSteps(set, (element) => all.add(element));
+  for (const key of new Set(keys))
+    yield* mapInSteps(store.set(key).valuesInSteps(), (element) => void all.add(element));
   return all;
 }
 
-function intersection(sets: readonly ReadonlySet<string>[]): Steps<ReadonlySet<string>> {
-  const [first = new Set<string>(), ...others] = new Set(sets);
-  return selected(first, (element) => others.every((set) => set.has(element)));
+function* common(context: Context, keys: readonly string[]): ReturnType<Combine> {
+  return yield* intersection(yield* inputsOf(context, new Set(keys)), Math.min);
 }
 
-function difference([first = new Set(), ...rest]: readonly ReadonlySet<string>[]): Steps<ReadonlySet<string>> {
-  const others = [...new Set(rest)];
-  return selected(first, (element) => !others.some((set) => set.has(element)));
+function* onlyInFirst(context: Context, keys: readonly string[]): ReturnType<Combine> {
+  return yield* difference(yield* inputsOf(context, [...keys.slice(0, 1), ...new Set(keys.slice(1))]));
 }
 
-function* selected(set: ReadonlySet<string>, isSelected: (element: string) => boolean): Steps<ReadonlySet<string>> {
-  const found = new Set<string>();
-  yield* forEachInSteps(set, (element) => (isSelected(element) ? found.add(element) : undefined));
-  return found;
-}
-
-/** The elements of each key. A repeated key is read once, and gives the same object again. Errors: WRONGTYPE. */
-function* setsOf({ store }: Context, keys: readonly string[]): Steps<ReadonlySet<string>[]> {
-  const sets = new Map<string, ReadonlySet<string>>();
-  for (const key of new Set(keys)) {
-    const elements = new Set<string>();
-    yield* mapInSteps(store.set(key).valuesInSteps(), (element) => void elements.add(element));
-    sets.set(key, elements);
-  }
-  return keys.map((key) => sets.get(key) as ReadonlySet<string>);
+/** Errors: WRONGTYPE. */
+function* inputsOf({ store }: Context, keys: Iterable<string>): Steps<Input[]> {
+  const inputs: Input[] = [];
+  yield* forEachInSteps(keys, (key) => inputs.push(inputOfSet(store.set(key))));
+  return inputs;
 }
 
 /** SINTERCARD and ZINTERCARD: NUMKEYS KEY … [LIMIT n] */
-export function countCommon(count: (context: Context, keys: readonly string[]) => Steps<number>): Command {
+export function countCommon(open: (context: Context, keys: readonly string[]) => Steps<Input[]>): Command {
   return {
     arity: atLeast(3),
     keys: countedKeys(1),
@@ -216,8 +204,10 @@ export function countCommon(count: (context: Context, keys: readonly string[]) =
       if (!hasLimit && request.count !== end) throw syntaxError();
       const limit = hasLimit ? request.clamped(end + 1, "ERR LIMIT can't be negative") : 0;
       if (limit < 0) throw new RedisError("ERR LIMIT can't be negative");
-      const size = yield* count(context, request.keys(2, end));
-      context.reply.integer(limit === 0 ? size : Math.min(limit, size));
+      const inputs = yield* open(context, request.keys(2, end));
+      // Only the number of members matters, so any aggregate will do.
+      const { size } = yield* intersection(inputs, Math.min, limit === 0 ? Infinity : limit);
+      context.reply.integer(size);
     },
   };
 }
@@ -226,27 +216,28 @@ export function countCommon(count: (context: Context, keys: readonly string[]) =
 function replyCombined(combine: Combine): Command['run'] {
   return function* (context, request): Steps<void> {
     const { reply } = context;
-    const found = yield* combine(yield* setsOf(context, request.keys(1)));
+    const found = yield* combine(context, request.keys(1));
     const begin = (): void => reply.set(found.size);
-    yield* replyInParts(reply, found, begin, (element) => reply.bulk(bytesOfName(element)));
+    yield* replyInParts(reply, found.keys(), begin, (element) => reply.bulk(bytesOfName(element)));
   };
 }
 
 /** A command TARGET KEY … that combines the sets of the keys, and replaces the target with the result. */
 function storeCombined(combine: Combine): Command {
+  function* replace(context: Context, key: string, sources: readonly string[]): Steps<number> {
+    const found = yield* combine(context, sources);
+    yield* context.strings.clearTargetInSteps(key, found.size);
+    const set = context.store.set(key);
+    yield* forEachInSteps(found.keys(), (element) => set.add(element));
+    return found.size;
+  }
   return {
     arity: atLeast(3),
     keys: ALL_KEYS,
     effects: ['read', 'write', 'delete'],
+    holdsTarget: true,
     mergeNote: STORES,
-    *run(context: Context, request: Request): Steps<void> {
-      const { store, strings, reply } = context;
-      const found = yield* combine(yield* setsOf(context, request.keys(2)));
-      const key = request.key(1);
-      yield* strings.clearTargetInSteps(key, found.size);
-      const set = store.set(key);
-      yield* forEachInSteps(found, (element) => set.add(element));
-      reply.integer(found.size);
-    },
+    run: (context, request) =>
+      withHeldTarget(context, request.key(1), replace(context, request.key(1), request.keys(2))),
   };
 }

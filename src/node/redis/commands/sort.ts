@@ -9,14 +9,15 @@
  */
 import { compareBytes } from '../../../base/byte-array.js';
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
-import { ITEMS_PER_STEP, listInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
+import { ITEMS_PER_STEP, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
+import { withHeldTarget } from '../held-keys.js';
 import { countMemory } from '../large-reads.js';
 import { replyTexts } from '../long-replies.js';
 import { bytesOfName, nameOf } from '../names.js';
 import { RedisError, syntaxError, wrongType } from '../redis-error.js';
 import { floatIn, type Request } from '../request.js';
-import { type Limit, NO_LIMIT } from '../sorted-ranges.js';
+import { type Limit, NO_LIMIT, type Ranks } from '../sorted-ranges.js';
 import { bytesOf, isString, type Text, textInSteps, textsInSteps, storedValueOf } from '../strings.js';
 
 /** In a pattern, `*` stands for the element, and `->` precedes the name of a field. */
@@ -66,25 +67,36 @@ function sort({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
       ? {}
       : { mayWriteAnyKey: true, mergeNote: 'with STORE, the result of each region is added: elements of both remain' }),
     *run(context, request) {
-      const { store, strings, reply } = context;
       const options = optionsIn(context, request, isReadOnly);
-      const read = limitedReader(context);
-      const order = orderFor(context, request.key(1), options);
-      const elements = yield* sorted(read, yield* elementsOf(context, request.key(1), order), order);
-      const [offset, count] = options.limit;
-      const chosen = elements.slice(Math.max(0, offset), count < 0 ? undefined : Math.max(0, offset) + count);
-      const { getPatterns, target } = options;
-      const texts = getPatterns.length === 0 ? chosen : yield* valuesFor(read, chosen, getPatterns);
-      if (target === undefined) return yield* replyTexts(reply, texts, (text) => text);
-      yield* strings.clearTargetInSteps(target, texts.length);
-      const list = store.list(target);
-      for (const [i, text] of texts.entries()) {
-        list.append(storedValueOf(text ?? Buffer.alloc(0)));
-        if (endsStep(i + 1, text)) yield;
-      }
-      return reply.integer(texts.length);
+      const { target } = options;
+      const result = resultOf(context, request.key(1), options);
+      if (target !== undefined) return yield* withHeldTarget(context, target, replaceList(context, target, result));
+      return yield* replyTexts(context.reply, yield* result, (text) => text);
     },
   };
+}
+
+function* resultOf(context: Context, key: string, options: Options): Steps<(Buffer | undefined)[]> {
+  const read = limitedReader(context);
+  const order = orderFor(context, key, options);
+  const [offset, count] = options.limit;
+  const from = Math.max(0, offset);
+  const page = [from, count < 0 ? Infinity : from + count] as const;
+  const chosen = keepsOrder(order.by)
+    ? yield* elementsOf(context, key, page, order.isReversed)
+    : (yield* sorted(read, yield* elementsOf(context, key, [0, Infinity], false), order)).slice(...page);
+  return options.getPatterns.length === 0 ? chosen : yield* valuesFor(read, chosen, options.getPatterns);
+}
+
+function* replaceList({ store, strings }: Context, key: string, result: Steps<(Buffer | undefined)[]>): Steps<number> {
+  const texts = yield* result;
+  yield* strings.clearTargetInSteps(key, texts.length);
+  const list = store.list(key);
+  for (const [i, text] of texts.entries()) {
+    list.append(storedValueOf(text ?? Buffer.alloc(0)));
+    if (endsStep(i + 1, text)) yield;
+  }
+  return texts.length;
 }
 
 /** Whether a pause follows after `count` values, the last of which is `text`. */
@@ -139,23 +151,25 @@ function orderFor({ store, client }: Context, key: string, options: Options): Op
   return { ...options, by: undefined, isAlphabetic: true };
 }
 
-/** Errors: WRONGTYPE. */
-function* elementsOf({ store }: Context, key: string, { by, isReversed }: Options): Steps<Buffer[]> {
+/** The elements with the positions [from, to) in the order of their key, or in the reverse one. Errors: WRONGTYPE. */
+function* elementsOf({ store }: Context, key: string, [from, to]: Ranks, isReversed: boolean): Steps<Buffer[]> {
   const type = store.type(key);
   if (type === undefined) return [];
+  if (type === 'set')
+    return (yield* mapInSteps(store.set(key).valuesInSteps(), (name) => bytesOf(bytesOfName(name)))).slice(from, to);
+  const ranksAmong = (size: number): Ranks =>
+    isReversed ? [Math.max(0, size - to), Math.max(0, size - from)] : [Math.min(from, size), Math.min(to, size)];
+  let elements: Buffer[] = [];
   if (type === 'list') {
     const list = store.list(key);
-    const elements: Buffer[] = [];
-    const texts = yield* textsInSteps(yield* listInSteps(list.valuesInSteps()));
-    for (const text of texts) if (endsStep(elements.push(bytesOf(text)), text)) yield;
-    return isReversed && keepsOrder(by) ? elements.reverse() : elements;
-  }
-  if (type === 'set') return yield* mapInSteps(store.set(key).valuesInSteps(), (name) => bytesOf(bytesOfName(name)));
-  if (type !== 'sorted') throw wrongType();
-  const sortedSet = store.sorted(key);
-  const members = sortedSet.rangeInSteps(0, sortedSet.size());
-  const elements = yield* mapInSteps(members, ({ member }) => bytesOf(bytesOfName(member)));
-  return isReversed && keepsOrder(by) ? elements.reverse() : elements;
+    const values = yield* mapInSteps(list.rangeInSteps(...ranksAmong(list.size())), ({ value }) => value);
+    for (const text of yield* textsInSteps(values)) if (endsStep(elements.push(bytesOf(text)), text)) yield;
+  } else if (type === 'sorted') {
+    const sortedSet = store.sorted(key);
+    const members = sortedSet.rangeInSteps(...ranksAmong(sortedSet.size()));
+    elements = yield* mapInSteps(members, ({ member }) => bytesOf(bytesOfName(member)));
+  } else throw wrongType();
+  return isReversed ? elements.reverse() : elements;
 }
 
 /** A pattern without `*`, as in `BY nosort`, turns sorting off. DESC still reverses a list or a sorted set. */
@@ -164,7 +178,6 @@ function keepsOrder(by: Buffer | undefined): boolean {
 }
 
 function* sorted(read: Reader, elements: Buffer[], { by, isAlphabetic, isReversed }: Options): Steps<Buffer[]> {
-  if (keepsOrder(by)) return elements;
   const items: Item[] = [];
   for (const element of elements) {
     const text = by === undefined ? element : yield* read(by, element);

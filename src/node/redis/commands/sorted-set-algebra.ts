@@ -1,20 +1,27 @@
 /** Commands that combine several sorted sets: ZUNION, ZINTER and ZDIFF. Sets take part with the score 1. */
-import { forEachInSteps, ITEMS_PER_STEP, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
+import { forEachInSteps, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import type { Scored } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, countedKeys, endOfCountedKeys } from '../command.js';
 import { checkOpenedKeys } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { compareAsBytes } from '../names.js';
-import { membersIn } from '../sorted-ranges.js';
+import {
+  type Aggregate,
+  difference,
+  type Input,
+  inputOfSet,
+  inputOfSorted,
+  intersection,
+  type Scores,
+  zeroIfNaN,
+} from '../set-algebra.js';
 import { countCommon } from './sets.js';
 import { replaceMembers, replyMembers } from './sorted-sets.js';
 
-type Scores = ReadonlyMap<string, number>;
-type Aggregate = (a: number, b: number) => number;
-type Combine = (inputs: readonly Scores[], aggregate: Aggregate) => Steps<Scores>;
+type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Steps<Scores>;
 
-/** The limit for the members of all inputs, which are in memory together. A request can name a large key many times. */
+/** The most members that one command lists or looks up. A request can name a large key many times. */
 const MAX_MEMBERS = 4_000_000;
 
 /** How the scores of a member in several inputs become one. */
@@ -28,11 +35,13 @@ interface Operation {
   readonly combine: Combine;
   /** Whether the command has the options WEIGHTS and AGGREGATE. */
   readonly hasWeights: boolean;
+  /** The most members of each input that the command lists or looks up. */
+  readonly usedOfEach: (sizes: readonly number[]) => number;
 }
 
-const UNION: Operation = { combine: union, hasWeights: true };
-const INTERSECTION: Operation = { combine: intersection, hasWeights: true };
-const DIFFERENCE: Operation = { combine: difference, hasWeights: false };
+const UNION: Operation = { combine: union, hasWeights: true, usedOfEach: () => Infinity };
+const INTERSECTION: Operation = { combine: intersection, hasWeights: true, usedOfEach: (sizes) => Math.min(...sizes) };
+const DIFFERENCE: Operation = { combine: difference, hasWeights: false, usedOfEach: ([first = 0]) => first };
 
 export const SORTED_SET_ALGEBRA: Commands = {
   zunion: replyResult(UNION),
@@ -41,66 +50,37 @@ export const SORTED_SET_ALGEBRA: Commands = {
   zunionstore: storeResult(UNION),
   zinterstore: storeResult(INTERSECTION),
   zdiffstore: storeResult(DIFFERENCE),
-  zintercard: countCommon(function* (context, keys) {
-    // Only the number of members matters, so any weights and any aggregate will do.
-    const inputs = yield* inputsOf(context, keys, []);
-    return (yield* intersection(inputs, Math.min)).size;
-  }),
+  zintercard: countCommon((context, keys) => inputsOf(context, keys, [], INTERSECTION)),
 };
 
-function* union(inputs: readonly Scores[], aggregate: Aggregate): Steps<Scores> {
+function* union(inputs: readonly Input[], aggregate: Aggregate): Steps<Scores> {
   const all = new Map<string, number>();
   for (const input of inputs)
-    yield* forEachInSteps(input, ([member, score]) => {
+    yield* mapInSteps(input.members(), ({ member, score }) => {
       const before = all.get(member);
       all.set(member, before === undefined ? score : aggregate(before, score));
     });
   return all;
 }
 
-function* intersection(inputs: readonly Scores[], aggregate: Aggregate): Steps<Scores> {
-  const [first = new Map<string, number>(), ...others] = inputs;
-  const common = new Map<string, number>();
-  yield* forEachInSteps(first, ([member, score]) => {
-    if (!others.every((input) => input.has(member))) return;
-    let total = score;
-    for (const input of others) total = aggregate(total, input.get(member) as number);
-    common.set(member, total);
-  });
-  return common;
-}
-
-function* difference([first = new Map(), ...others]: readonly Scores[]): Steps<Scores> {
-  const rest = new Map<string, number>();
-  yield* forEachInSteps(first, ([member, score]) => {
-    if (!others.some((input) => input.has(member))) rest.set(member, score);
-  });
-  return rest;
-}
-
-/** The members of sorted sets and sets, with their scores times the weight of their key. Errors: WRONGTYPE, ERR. */
-function* inputsOf({ store }: Context, keys: readonly string[], weights: readonly number[]): Steps<Scores[]> {
+/** Errors: WRONGTYPE, ERR. */
+function* inputsOf(
+  { store }: Context,
+  keys: readonly string[],
+  weights: readonly number[],
+  { usedOfEach }: Operation,
+): Steps<Input[]> {
   checkOpenedKeys(keys);
-  let count = 0;
-  yield* forEachInSteps(keys, (key) => {
-    count += (store.type(key) === 'set' ? store.set(key) : store.sorted(key)).size();
-  });
-  if (count > MAX_MEMBERS)
+  const inputs: Input[] = [];
+  yield* forEachInSteps(keys.entries(), ([i, key]) =>
+    inputs.push(
+      store.type(key) === 'set' ? inputOfSet(store.set(key), weights[i]) : inputOfSorted(store.sorted(key), weights[i]),
+    ),
+  );
+  const sizes = inputs.map(({ size }) => size);
+  const most = usedOfEach(sizes);
+  if (sizes.reduce((sum, size) => sum + Math.min(size, most), 0) > MAX_MEMBERS)
     throw new RedisError(`ERR the sorted sets have more than ${MAX_MEMBERS} members together; combine fewer at once`);
-  const inputs: Scores[] = [];
-  for (const [i, key] of keys.entries()) {
-    const weight = weights[i] ?? 1;
-    const scores = new Map<string, number>();
-    if (store.type(key) === 'set')
-      yield* mapInSteps(store.set(key).valuesInSteps(), (element) => void scores.set(element, weight));
-    else {
-      const sorted = store.sorted(key);
-      const members = yield* membersIn(sorted, [0, sorted.size()]);
-      yield* forEachInSteps(members, ({ member, score }) => scores.set(member, zeroIfNaN(score * weight)));
-    }
-    inputs.push(scores);
-    if (inputs.length % ITEMS_PER_STEP === 0) yield;
-  }
   return inputs;
 }
 
@@ -108,9 +88,10 @@ function* inputsOf({ store }: Context, keys: readonly string[], weights: readonl
 function* combined(
   context: Context,
   request: Request,
-  { combine, hasWeights }: Operation,
+  operation: Operation,
   { hasTarget }: { readonly hasTarget: boolean },
 ): Steps<{ readonly members: Scored[]; readonly hasScores: boolean }> {
+  const { combine, hasWeights } = operation;
   const countAt = hasTarget ? 2 : 1;
   const end = endOfCountedKeys(request, countAt);
   const keys = request.keys(countAt + 1, end);
@@ -127,15 +108,10 @@ function* combined(
     else throw syntaxError();
   }
   if (aggregate === undefined) throw syntaxError();
-  const scores = yield* combine(yield* inputsOf(context, keys, weights), aggregate);
+  const scores = yield* combine(yield* inputsOf(context, keys, weights, operation), aggregate);
   const members: Scored[] = [];
   yield* forEachInSteps(scores, ([member, score]) => members.push({ member, score }));
   return { members: yield* sortInSteps(members, byScoreThenName), hasScores };
-}
-
-/** Infinite scores can give NaN, as in ∞ - ∞ or ∞ · 0. Redis then continues with 0. */
-function zeroIfNaN(n: number): number {
-  return Number.isNaN(n) ? 0 : n;
 }
 
 function byScoreThenName(a: Scored, b: Scored): number {
@@ -159,11 +135,13 @@ function storeResult(operation: Operation): Command {
     arity: atLeast(4),
     keys: { first: 1, last: 1, countAt: 2 },
     effects: ['read', 'write', 'delete'],
+    holdsTarget: true,
     mergeNote: 'the result of each region is added: members of both remain',
-    *run(context, request): Steps<void> {
-      const { members } = yield* combined(context, request, operation, { hasTarget: true });
-      yield* replaceMembers(context, request.key(1), members);
-      context.reply.integer(members.length);
+    run(context, request) {
+      function* compute(): Steps<Scored[]> {
+        return (yield* combined(context, request, operation, { hasTarget: true })).members;
+      }
+      return replaceMembers(context, request.key(1), compute());
     },
   };
 }

@@ -3,6 +3,7 @@ import { finish, forEachInSteps, LATER, type Steps } from '../../../base/steps.j
 import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
+import { withHeldTarget } from '../held-keys.js';
 import { uncounted } from '../large-reads.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { BY_NAMES, checkNames } from '../long-requests.js';
@@ -12,7 +13,7 @@ import { randomItems } from '../random-items.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import { type ReplyWriter, textOfFloat } from '../reply-writer.js';
 import type { Request } from '../request.js';
-import { addToScore, checkScore, scoreOf, setScore } from '../scores.js';
+import { addToScore, checkScore, scoreOf, setScore, setScoreAgainIfSame } from '../scores.js';
 import { replyPage, scanElements, scanOptions } from '../scan.js';
 import { membersIn, type RangeOptions, rangeOptions, ranksIn, type Selection } from '../sorted-ranges.js';
 import { checkType } from '../types.js';
@@ -102,13 +103,12 @@ export const SORTED_SETS: Commands = {
     arity: atLeast(5),
     keys: TWO_KEYS,
     effects: ['read', 'write', 'delete'],
+    holdsTarget: true,
     mergeNote: 'the result of each region is added: members of both remain',
-    *run(context, request) {
-      const { store, reply } = context;
+    run(context, request) {
       const options = rangeOptions(request, 5, ['byscore', 'bylex', 'rev', 'limit']);
-      const members = yield* selected(store.sorted(request.key(2)), request, 3, options);
-      yield* replaceMembers(context, request.key(1), members);
-      reply.integer(members.length);
+      const members = selected(context.store.sorted(request.key(2)), request, 3, options);
+      return replaceMembers(context, request.key(1), members);
     },
   },
   zrandmember: read(atLeast(2), (sorted, request, { reply }) =>
@@ -172,7 +172,7 @@ function zadd({ store, reply, client }: Context, request: Request): void {
     const score = isIncrement ? (before ?? 0) + n : n;
     if (!isWanted(words, before, score)) continue;
     if (isIncrement) addToScore(sorted, member, n);
-    else if (score !== before) setScore(sorted, member, score);
+    else setScoreAgainIfSame(store, sorted, member, score, before);
     if (before === undefined) added++;
     else if (score !== before) changed++;
     result = scoreOf(sorted, member);
@@ -217,12 +217,17 @@ function replyMember(reply: ReplyWriter, { member, score }: Scored, layout: Layo
   if (layout !== 'names') reply.double(score);
 }
 
-/** Replaces a sorted set. Without members, it does not exist afterwards. */
-export function* replaceMembers({ store, strings }: Context, key: string, members: readonly Scored[]): Steps<void> {
-  yield* forEachInSteps(members, ({ score }) => checkScore(score));
-  yield* strings.clearTargetInSteps(key, members.length);
-  const sorted = store.sorted(key);
-  yield* forEachInSteps(members, ({ member, score }) => setScore(sorted, member, score));
+/** Replaces a sorted set by the result of `compute`, and replies with its size. Without members, it no longer exists. */
+export function replaceMembers(context: Context, key: string, compute: Steps<readonly Scored[]>): Steps<void> {
+  function* replace(): Steps<number> {
+    const members = yield* compute;
+    yield* forEachInSteps(members, ({ score }) => checkScore(score));
+    yield* context.strings.clearTargetInSteps(key, members.length);
+    const sorted = context.store.sorted(key);
+    yield* forEachInSteps(members, ({ member, score }) => setScore(sorted, member, score));
+    return members.length;
+  }
+  return withHeldTarget(context, key, replace());
 }
 
 /** The members between two bounds, which are the arguments `from` and `from + 1`. */

@@ -27,13 +27,13 @@ const XINFO: Commands = {
     writeInParts(context.reply, streamInfo(stream, request, context)),
   ),
   groups: ofExisting(3, function* (stream, _, { reply }) {
-    const groups = yield* describeGroups(stream);
+    const groups = yield* ofEachGroup(stream, summarizeGroup);
     reply.array(groups.length);
-    for (const { name, last, read, lag, consumers, pending } of groups) {
+    for (const { name, last, read, lag, consumerCount, pendingCount } of groups) {
       reply.map(6);
       reply.bulk('name');
       reply.bulk(bytesOfName(name));
-      reply.fields({ consumers: consumers.length, pending: pending.length, 'last-delivered-id': last });
+      reply.fields({ consumers: consumerCount, pending: pendingCount, 'last-delivered-id': last });
       replyProgress(reply, read, lag);
     }
   }),
@@ -55,7 +55,7 @@ const XINFO: Commands = {
   }),
 };
 
-interface GroupDescription {
+interface GroupSummary {
   readonly name: string;
   /** The largest ID that was delivered. */
   readonly last: string;
@@ -63,26 +63,31 @@ interface GroupDescription {
   readonly read: number | undefined;
   /** Number of entries that were not delivered. */
   readonly lag: number;
+  readonly consumerCount: number;
+  readonly pendingCount: number;
+}
+
+interface GroupDescription extends GroupSummary {
   readonly consumers: readonly Consumer[];
   readonly pending: readonly PendingEntry[];
   /** The same entries, by the name of their consumer. */
   readonly pendingOf: ReadonlyMap<string, readonly PendingEntry[]>;
 }
 
-function* describeGroups(stream: Stream): Steps<GroupDescription[]> {
-  const groups: GroupDescription[] = [];
+function* ofEachGroup<T>(stream: Stream, describe: (stream: Stream, group: StreamGroup) => Steps<T>): Steps<T[]> {
+  const groups: T[] = [];
   for (const name of stream.groups()) {
     const group = stream.group(name);
     // Another client may have destroyed the group during a pause.
-    if (group.exists()) groups.push(yield* describeGroup(stream, group));
+    if (group.exists()) groups.push(yield* describe(stream, group));
+    yield;
   }
   return groups;
 }
 
 /** @param group must exist in the first step */
 function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescription> {
-  const progressAtStart = group.progress() as Progress;
-  const late = yield* group.lateInSteps();
+  const summary = yield* summarizeGroup(stream, group);
   const consumers = yield* listInSteps(group.consumersInSteps());
   const pending = yield* listInSteps(group.pendingInSteps());
   const pendingOf = new Map<string, PendingEntry[]>();
@@ -91,6 +96,13 @@ function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescript
     if (own === undefined) pendingOf.set(entry.consumer, [entry]);
     else own.push(entry);
   });
+  return { ...summary, consumers, pending, pendingOf };
+}
+
+/** Lists neither consumers nor pending entries, because monitoring tools request this often. The group must exist. */
+function* summarizeGroup(stream: Stream, group: StreamGroup): Steps<GroupSummary> {
+  const progressAtStart = group.progress() as Progress;
+  const late = yield* group.lateInSteps();
   const { start, last, read } = group.progress() ?? progressAtStart;
   // Undelivered are the entries after the last delivered one, and earlier ones that arrived late from other regions.
   const lag = stream.size() - countUpTo(stream, last) + late.length;
@@ -101,9 +113,8 @@ function* describeGroup(stream: Stream, group: StreamGroup): Steps<GroupDescript
     last,
     read: hasDelivered ? entriesAdded - lag : read,
     lag,
-    consumers,
-    pending,
-    pendingOf,
+    consumerCount: group.countConsumers(),
+    pendingCount: group.size(),
   };
 }
 
@@ -138,7 +149,7 @@ function* streamInfo(stream: Stream, request: Request, { reply }: Context): Step
   const count = hasCount ? request.clamped(5) : DEFAULT_FULL_COUNT;
   const limit = count < 0 ? DEFAULT_FULL_COUNT : count || Number.MAX_SAFE_INTEGER;
   const entries = isFull ? yield* listInSteps(stream.rangeInSteps(0, limit)) : [];
-  const groups = isFull ? yield* describeGroups(stream) : [];
+  const groups = isFull ? yield* ofEachGroup(stream, describeGroup) : [];
   const { last, deleted, removed } = stream.history();
   const size = stream.size();
   const [first] = stream.after(FIRST_ID, 1);
