@@ -126,8 +126,10 @@ export class ReplyWriter {
     this.#line(ERROR, text.replaceAll(/[\r\n]+/g, ' '));
   }
 
+  /** Drops a fraction, which clients could not parse. */
   integer(n: number | bigint): void {
-    if (typeof n === 'bigint' || !Number.isSafeInteger(n)) return this.#line(INTEGER, `${n}`);
+    if (typeof n === 'bigint') return this.#line(INTEGER, `${n}`);
+    if (!Number.isSafeInteger(n)) return this.#line(INTEGER, `${Math.trunc(n)}`);
     this.#number(INTEGER, n);
   }
 

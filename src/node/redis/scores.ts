@@ -40,11 +40,11 @@ export function setScoreAgainIfSame(
   else setScore(sorted, member, score);
 }
 
-/** Adds to the score of a member, and returns the sum. Errors: ERR for the sum of opposite infinite scores. */
+/** Adds to the score of a member, and returns the sum. Errors: ERR if that is not a valid score. */
 export function addToScore(sorted: Sorted, member: string, n: number): number {
   const sum = (scoreOf(sorted, member) ?? 0) + n;
   if (Number.isNaN(sum)) throw new RedisError('ERR resulting score is not a number (NaN)');
-  if (Number.isFinite(sum)) sorted.increment(member, n);
+  if (Number.isFinite(checkScore(sum))) sorted.increment(member, n);
   else setScore(sorted, member, sum);
   return scoreOf(sorted, member) as number;
 }

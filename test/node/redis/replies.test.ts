@@ -105,6 +105,14 @@ it.each<[string, readonly Exchange[]]>([
     ],
   ],
   [
+    'a score with a fraction is a whole number as a geohash, and a sum must be a valid score',
+    [
+      ['ZADD places 1.5 x', 1],
+      ['GEORADIUSBYMEMBER places x 1 km WITHHASH', [['x', 1]]],
+      ['ZINCRBY places 1e18 x', /^ERR a score must be within/],
+    ],
+  ],
+  [
     'each database has its own keys',
     [
       ['SET a 0', 'OK'],

@@ -10,6 +10,7 @@ import { listInSteps, type Steps } from '../../../base/steps.js';
 import { Bounded } from '../../../store/handles/bounded.js';
 import { RIGHTS_MS, RIGHTS_RETRY_MS } from '../../waits.js';
 import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
+import { replyInParts } from '../long-replies.js';
 import { bytesOfName } from '../names.js';
 import { syntaxError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
@@ -122,11 +123,11 @@ function* members({ store, reply }: Context, request: Request): Steps<void> {
     else throw syntaxError();
   }
   const page = yield* listInSteps(store.presence(request.key(1)).pageInSteps(after, count));
-  reply.map(page.length);
-  for (const { member, meta } of page) {
+  const begin = (): void => reply.map(page.length);
+  yield* replyInParts(reply, page, begin, ({ member, meta }) => {
     reply.bulk(bytesOfName(member));
     reply.bulk(textOf(meta));
-  }
+  });
 }
 
 /**
