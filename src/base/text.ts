@@ -21,6 +21,21 @@ export function utf8(text: string): Uint8Array {
   return ENCODER.encode(text);
 }
 
+/** V8 keeps a byte array up to this length in its heap, until its `buffer` is used. */
+const MAX_BYTES_IN_HEAP = 64;
+
+/** Like `utf8`, for bytes that are only compared or hashed. A short text in ASCII then needs no call of `malloc`. */
+export function temporaryUtf8(text: string): Uint8Array {
+  if (text.length > MAX_BYTES_IN_HEAP) return utf8(text);
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) {
+    const code = charCodeAt.call(text, i);
+    if (code >= 0x80) return utf8(text);
+    bytes[i] = code;
+  }
+  return bytes;
+}
+
 /** Decodes UTF-8. Throws if the bytes are not valid. */
 export function fromUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): string {
   return decodeShort(bytes, start, end) ?? strictText(bytes.subarray(start, end));

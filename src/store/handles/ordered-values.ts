@@ -2,12 +2,15 @@
  * Base class of the handles for values in order, such as lists and streams. Each value is a cell of its own with the
  * state of a register; the names of the cells determine the order.
  */
-import { utf8 } from '../../base/text.js';
+import { temporaryUtf8 } from '../../base/text.js';
 import type { LazyValue, Storable } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
 import { NO_CELL } from '../cells.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { ContainerHandle } from './container.js';
+
+/** For up to so many cells, a plain array is faster than the typed arrays of `OrderTree.copy`. */
+const FEW_CELLS = 128;
 
 export abstract class OrderedValues extends ContainerHandle {
   protected override removeElement(cell: number): void {
@@ -18,7 +21,11 @@ export abstract class OrderedValues extends ContainerHandle {
 
   /** The cells with indexes in [from, to). */
   protected cellsIn(from: number, to: number): ArrayLike<number> {
-    return this.sortedIndex()?.copy(Math.max(0, from), to).cells ?? [];
+    const index = this.sortedIndex();
+    if (index !== undefined && to - from > FEW_CELLS) return index.copy(Math.max(0, from), to).cells;
+    const cells: number[] = [];
+    index?.range(Math.max(0, from), to, (cell) => void cells.push(cell));
+    return cells;
   }
 
   /** The value of a cell; undefined for cell 0. */
@@ -38,9 +45,8 @@ export abstract class OrderedValues extends ContainerHandle {
   /** A number of 48 bits for a new value: the hash of its author and of the write, unique with high probability. */
   protected newUniqueNumber(): number {
     const { node, incarnation, self, vv } = this.access.replica;
-    const write = utf8(`${node}@${incarnation}:${vv.get(self)}`);
+    const write = temporaryUtf8(`${node}@${incarnation}:${vv.get(self)}`);
     // Two hashes of 24 bits each.
-    const [high, low] = [1, 2].map((seed) => hashBytes(write, 0, write.length, seed) >>> 8) as [number, number];
-    return high * 2 ** 24 + low;
+    return (hashBytes(write, 0, write.length, 1) >>> 8) * 2 ** 24 + (hashBytes(write, 0, write.length, 2) >>> 8);
   }
 }

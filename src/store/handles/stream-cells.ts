@@ -15,7 +15,7 @@
 import { wrongArgument } from '../../base/argument.js';
 import { checkElement } from '../../base/element.js';
 import { ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
-import { utf8 } from '../../base/text.js';
+import { temporaryUtf8, utf8 } from '../../base/text.js';
 import { type LazyValue, toStorable, type Value } from '../../base/value.js';
 import { REMOVED } from '../../crdt/observed-remove.js';
 import * as registers from '../../crdt/register.js';
@@ -87,14 +87,14 @@ export abstract class StreamCells extends OrderedValues {
 
   /** Number of cells whose names precede this one. */
   protected countBefore(name: string, orEqual = false): number {
-    return this.sortedIndex()?.countNamesBefore(utf8(name), orEqual) ?? 0;
+    return this.sortedIndex()?.countNamesBefore(temporaryUtf8(name), orEqual) ?? 0;
   }
 
   /** The ranks of the cells whose names begin with a prefix, as [from, to). */
   protected rangeOf(prefix: string): [from: number, to: number] {
     const index = this.sortedIndex();
     if (index === undefined) return [0, 0];
-    const bytes = utf8(prefix);
+    const bytes = temporaryUtf8(prefix);
     return [
       index.countNamesBefore(bytes, false),
       index.countNamesBefore(Uint8Array.of(...bytes, AFTER_ALL_BYTES), false),

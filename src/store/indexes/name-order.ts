@@ -9,6 +9,7 @@
 import { compareUnescaped, ESCAPE_LEAD } from '../../base/escaped-bytes.js';
 import { sorted } from '../../crdt/sorted.js';
 import type { Cells } from '../cells.js';
+import { PARENT_BYTES } from '../name-buffer.js';
 
 /** Negative if the name of `a` comes first. */
 export function compareNames(cells: Cells, a: number, b: number): number {
@@ -30,6 +31,19 @@ export function compareNames(cells: Cells, a: number, b: number): number {
     return mayBeEscape ? compareUnescaped(cells.keyBytes(a), cells.keyBytes(b)) : byteA - byteB;
   }
   return lengthA - lengthB;
+}
+
+/** Negative if the name of the cell comes before these bytes. Escapes count as their own bytes here. */
+export function compareNameWith(cells: Cells, cell: number, bytes: Uint8Array): number {
+  const skipped = cells.isChild(cell) ? PARENT_BYTES : 0;
+  const length = cells.keyLength(cell) - skipped;
+  const common = Math.min(length, bytes.length);
+  for (let i = 0, word = 0; i < common; i++, word >>>= 8) {
+    if ((i & 3) === 0) word = cells.keyWord(cell, (skipped + i) >>> 2);
+    const difference = (word & 0xff) - (bytes[i] as number);
+    if (difference !== 0) return difference;
+  }
+  return length - bytes.length;
 }
 
 /** The first byte of the character that includes this position of a cell's key. */

@@ -25,9 +25,8 @@
  * twenty cache lines.
  * Source: Comer, The Ubiquitous B-Tree (1979).
  */
-import { compareBytes } from '../../base/byte-array.js';
 import type { Cells } from '../cells.js';
-import { compareNames } from './name-order.js';
+import { compareNames, compareNameWith } from './name-order.js';
 import { INNER_CAPACITY, itemsAt, LEAF_CAPACITY, NO_NODE, OrderTreeNodes, scoresAt } from './order-tree-nodes.js';
 
 /** Scores per cache line. */
@@ -139,7 +138,7 @@ export class OrderTree {
   /** Number of names before this one, if all members have the same score. `orEqual` also counts the name itself. */
   countNamesBefore(name: Uint8Array, orEqual: boolean): number {
     return this.#countWhile((node, i) => {
-      const order = compareBytes((this.#cells as Cells).keyBytes(this.#firstCell(node, i)), name);
+      const order = compareNameWith(this.#cells as Cells, this.#firstCell(node, i), name);
       return order < 0 || (orEqual && order === 0);
     });
   }
