@@ -282,6 +282,12 @@ async function pausedWhen(sender: RawClient, command: string, isTime: () => bool
   return () => (resume(), reply);
 }
 
+/** For `pausedWhen`. The connection also checks the time before the first step, when the command has read nothing. */
+function afterFirstStep(): () => boolean {
+  let checks = 0;
+  return () => ++checks > 1;
+}
+
 /** Fills the list `from` with more elements than an import writes in one step. */
 function fillSource(): number {
   const length = 1200;
@@ -473,7 +479,7 @@ it.each([
 ])('$store loses no write that arrives meanwhile', async (commands) => {
   await call(commands.fill);
   const other = await RawClient.open(url);
-  const finishStore = await pausedWhen(client, commands.store, () => true);
+  const finishStore = await pausedWhen(client, commands.store, afterFirstStep());
   other.send(Buffer.concat([requestOf(['PING']), requestOf(commands.write.split(' '))]));
   await other.reply();
   await finishStore();
@@ -486,7 +492,7 @@ it.each(['SUNIONSTORE to b', 'ZUNIONSTORE to 9 b'])(
   async (command) => {
     await call('SADD a 1', 'SADD b 2');
     const other = await RawClient.open(url);
-    const finishStore = await pausedWhen(client, 'SUNIONSTORE k a', () => true);
+    const finishStore = await pausedWhen(client, 'SUNIONSTORE k a', afterFirstStep());
     other.send(Buffer.concat([requestOf(['PING']), requestOf(command.split(' '))]));
     await other.reply();
     expect(await finishStore()).toBe(1);
