@@ -49,6 +49,9 @@ export class HeldKeys {
  * Runs steps that compute the new content of a key and store it, and replies with their result, the size of that content.
  * The key is held from the first read on, because it can be one of the sources: `SUNIONSTORE seen seen today`.
  */
-export function* withHeldTarget({ server, client, reply }: Context, key: string, steps: Steps<number>): Steps<void> {
+export function* withHeldTarget(context: Context, key: string, steps: Steps<number>): Steps<void> {
+  const { store, server, client, reply } = context;
+  // A DEL that has paused would later remove elements of the result.
+  yield* store.completeDeletions([key]);
   reply.integer(yield* server.heldKeys.hold(client, (held) => held === key, steps));
 }

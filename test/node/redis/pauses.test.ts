@@ -499,3 +499,10 @@ it.each(['SUNIONSTORE to b', 'ZUNIONSTORE to 9 b'])(
     expect(String(await other.reply())).toMatch(/^1$|syntax error/);
   },
 );
+
+it('a DEL that has paused removes no part of the result of SUNIONSTORE', async () => {
+  const size = fillSet('from');
+  fillSet('to');
+  const finishDel = await pausedWhen(await RawClient.open(url), 'DEL to', () => store.set('to').size() < size);
+  expect([await call('SUNIONSTORE to from'), await finishDel(), store.set('to').size()]).toEqual([size, 1, size]);
+});
