@@ -118,6 +118,8 @@ export class Client {
   readonly watched: Map<string, KeyWatch> = new Map();
   /** Whether the client has published a message into a full outbox. Its next request waits until there is room. */
   hasFilledOutbox = false;
+  /** Whether other clients have waited for keys that the present command has held (held-keys.ts). */
+  hasWokenWaiters = false;
   readonly streamReaders: StreamReaders = new StreamReaders();
   /** Set by CLIENT REPLY: the client wants all replies, none, or all except the next one. */
   replyMode: 'on' | 'off' | 'skip' = 'on';

@@ -517,6 +517,9 @@ export class RedisConnection implements ClientConnection {
     this.#steps = undefined;
     this.#isChanging = false;
     this.#turnShare.endCommand();
+    // The waiters continue before this client's next command, which may hold keys again.
+    if (this.client.hasWokenWaiters) this.#pause();
+    this.client.hasWokenWaiters = false;
     this.#sendOwnMessages();
     this.#serveWaiting();
   }

@@ -10,7 +10,7 @@
  * is no deadlock.
  */
 import { assert } from '../../base/assert.js';
-import { LATER, type Steps } from '../../base/steps.js';
+import type { Steps } from '../../base/steps.js';
 import type { Client } from './client.js';
 import type { Context } from './command.js';
 
@@ -29,19 +29,14 @@ export class HeldKeys {
       return yield* steps;
     }
     this.current = { client, includes };
-    let result: T;
-    let hadWaiters: boolean;
     try {
-      result = yield* steps;
+      return yield* steps;
     } finally {
       this.current = undefined;
-      hadWaiters = this.waiters.size > 0;
+      client.hasWokenWaiters ||= this.waiters.size > 0;
       for (const wake of this.waiters.values()) wake();
       this.waiters.clear();
     }
-    // The waiters continue before the holder's next command, which may hold keys again.
-    if (hadWaiters) yield LATER;
-    return result;
   }
 }
 

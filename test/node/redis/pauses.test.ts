@@ -506,3 +506,19 @@ it('a DEL that has paused removes no part of the result of SUNIONSTORE', async (
   const finishDel = await pausedWhen(await RawClient.open(url), 'DEL to', () => store.set('to').size() < size);
   expect([await call('SUNIONSTORE to from'), await finishDel(), store.set('to').size()]).toEqual([size, 1, size]);
 });
+
+it('a command ends before the command that has waited for its hold, and the next one of its client follows', async () => {
+  await call('SADD a 1', 'SADD b 2');
+  const other = await RawClient.open(url);
+  const finishStore = await pausedWhen(client, 'SUNIONSTORE k a', afterFirstStep());
+  other.send(Buffer.concat([requestOf(['PING']), requestOf(['SUNIONSTORE', 'k', 'b'])]));
+  await other.reply();
+  // From now on, a connection that pauses continues only when the test resumes it.
+  const paused: (() => void)[] = [];
+  vi.spyOn(TurnQueue.prototype, 'add').mockImplementation((work) => void paused.push(work));
+  expect(await finishStore()).toBe(1);
+  const members = call('SMEMBERS k');
+  expect(paused).toHaveLength(2);
+  for (const resume of paused) resume();
+  expect([await other.reply(), await members]).toEqual([1, ['2']]);
+});
