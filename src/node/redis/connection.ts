@@ -38,6 +38,7 @@ import { type Blocked, changesData, type Context } from './command.js';
 import { COMMANDS } from './command-table.js';
 import { DirectSocket } from './direct-socket.js';
 import { attempt, commandOf, execute } from './execution.js';
+import { isAwaitedByLargeReader } from './large-reads.js';
 import { BATCH_BYTES, Output, type Outputs } from './output.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -186,8 +187,9 @@ export class RedisConnection implements ClientConnection {
 
   /** Memory for requests and replies, in bytes. */
   usedBytes(): number {
-    // The large reader has a limit of its own.
-    const commandBytes = this.#isLargeReader ? 0 : this.client.commandBytes;
+    // Large commands have a limit of their own.
+    const mayBeLarge = this.#isLargeReader || isAwaitedByLargeReader(this.#host.server, this.client);
+    const commandBytes = mayBeLarge ? 0 : this.client.commandBytes;
     return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + this.#unsentBytes;
   }
 

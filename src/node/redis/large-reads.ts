@@ -133,15 +133,17 @@ export function isLarge({ server }: Context, bytes: number): boolean {
   return bytes > Math.min(LARGE_BYTES, server.connectionMemory.budgetBytes / 2);
 }
 
+/** Whether the large reader waits for keys that a client holds. That client cannot wait for it, and may be large too. */
+export function isAwaitedByLargeReader({ heldKeys, largeReader }: Context['server'], client: Client): boolean {
+  return heldKeys.current?.client === client && heldKeys.waiters.has(largeReader as Client);
+}
+
 /** Waits for the end of the present large reader, if the client can wait. Must run within `withLimitedMemory`. */
 export function* becomeLargeReader({ server, client }: Context): Steps<void> {
   // Transactions and scripts cannot wait.
   const canWait = !client.mustFinishCommand && !client.isInScript;
-  // If the large reader waits for keys that this client holds, waiting for it would be a deadlock.
-  const isAwaitedByLargeReader = (): boolean =>
-    server.heldKeys.current?.client === client && server.heldKeys.waiters.has(server.largeReader as Client);
   const tryToBecomeLargeReader = (): boolean => (server.largeReader ??= client) === client;
-  if (canWait) while (!tryToBecomeLargeReader() && !isAwaitedByLargeReader()) yield LATER;
+  if (canWait) while (!tryToBecomeLargeReader() && !isAwaitedByLargeReader(server, client)) yield LATER;
   else tryToBecomeLargeReader();
 }
 

@@ -5,6 +5,7 @@ import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js'
 import type { Client } from '../../../src/node/redis/client.js';
 import type { Command, Context } from '../../../src/node/redis/command.js';
 import { STRINGS } from '../../../src/node/redis/commands/strings.js';
+import type { RedisConnection } from '../../../src/node/redis/connection.js';
 import { crc64 } from '../../../src/node/redis/dump/crc64.js';
 import { lengthBytes } from '../../../src/node/redis/dump/payload-reader.js';
 import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
@@ -328,6 +329,21 @@ it('a large MGET waits for the large reader, and then reads its values anew', as
     return false;
   });
   expect(await call(`MGET${' text'.repeat(12)}`)).toEqual(times(12, 'new'));
+});
+
+it('a command for which the large reader waits does not count towards the budget of connections', async () => {
+  vi.spyOn(ConnectionMemory.prototype, 'budgetBytes', 'get').mockReturnValue(1 << 20);
+  const server = await serverOfClient();
+  const largeReader = (server.largeReader = {} as Client);
+  server.heldKeys.waiters.set(largeReader, () => undefined);
+  const [{ connection }] = [...server.clients.values()] as [Client];
+  let mostBytes = 0;
+  refuseIf(() => {
+    mostBytes = Math.max(mostBytes, (connection as RedisConnection).usedBytes());
+    return false;
+  });
+  expect(await call('SORT list ALPHA STORE target')).toBe(12);
+  expect(mostBytes).toBeLessThan(1 << 20);
 });
 
 it('the writer releases the buffer of a very long reply, and does not overwrite that reply', () => {
