@@ -252,6 +252,8 @@ export interface Found {
   readonly key: string;
   /** The value is undefined for an entry that was removed. */
   readonly entries: readonly StreamEntry[];
+  /** Records a delivery once all entries are written, because a command that has written is not refused for memory. */
+  readonly noteDelivery?: () => Steps<void>;
   /** Is called when the reply is complete, and can no longer fail. */
   readonly noteSent?: () => void;
 }
@@ -285,4 +287,5 @@ function* writeFound({ reply }: Context, found: readonly Found[]): Steps<void> {
     reply.bulk(bytesOfName(key));
     yield* writeEntries(reply, entries);
   }
+  for (const { noteDelivery } of found) yield* noteDelivery?.() ?? [];
 }

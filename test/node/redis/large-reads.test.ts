@@ -346,6 +346,17 @@ it('a command for which the large reader waits does not count towards the budget
   expect(mostBytes).toBeLessThan(1 << 20);
 });
 
+it('XREADGROUP is refused while it writes long pending entries, and has then not delivered them again', async () => {
+  for (let i = 0; i < 12; i++) await client.call('XADD', 'stream', '*', 'field', TEXT);
+  await call('XGROUP CREATE stream group 0');
+  await call('XREADGROUP GROUP group ann STREAMS stream >');
+  const group = engine.stream('stream').group('group');
+  const before = group.pending();
+  refuseIf((bytes) => bytes > 500_000);
+  expect(String(await call('XREADGROUP GROUP group ann STREAMS stream 0')).slice(0, 40)).toBe(String(NO_ROOM));
+  expect(group.pending()).toEqual(before);
+});
+
 it('the writer releases the buffer of a very long reply, and does not overwrite that reply', () => {
   const writer = new ReplyWriter();
   const long = Buffer.alloc(9 << 20, 'x');

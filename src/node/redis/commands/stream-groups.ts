@@ -260,16 +260,13 @@ function* readGroups(context: Context, name: string, consumer: string, options: 
       if (entries.length > 0) found.push({ key, entries });
     } else {
       const entries = yield* historyOf(context.store.stream(key), group, consumer, id, options.limit);
-      found.push({ key, entries });
+      found.push({ key, entries, noteDelivery: () => deliverAgain(group, consumer, entries) });
     }
   }
   return found;
 }
 
-/**
- * Delivers the pending entries of a consumer after an ID again. That counts as a delivery, so that programs can find an
- * entry that crashes its consumer each time, and so that others do not claim the entries as idle.
- */
+/** The pending entries of a consumer after an ID. */
 function* historyOf(
   stream: Stream,
   group: StreamGroup,
@@ -282,13 +279,20 @@ function* historyOf(
   const entries: StreamEntry[] = [];
   yield* forEachInSteps(pending, ({ id }) => {
     // Read again, because another client may have acknowledged or claimed the entry during a pause.
-    const entry = group.pendingEntry(id);
-    if (entry?.consumer !== consumer) return;
-    const value = stream.getInSteps(id);
-    if (value !== undefined) group.assign(id, consumer, undefined, oneMoreDelivery(entry));
-    entries.push({ id, value });
+    if (group.pendingEntry(id)?.consumer === consumer) entries.push({ id, value: stream.getInSteps(id) });
   });
   return entries;
+}
+
+/**
+ * Counts a repeated read of pending entries as a delivery, so that programs can find an entry that crashes its consumer
+ * each time, and so that others do not claim the entries as idle.
+ */
+function deliverAgain(group: StreamGroup, consumer: string, entries: readonly StreamEntry[]): Steps<void> {
+  return forEachInSteps(entries, ({ id, value }) => {
+    const entry = value === undefined ? undefined : group.pendingEntry(id);
+    if (entry?.consumer === consumer) group.assign(id, consumer, undefined, oneMoreDelivery(entry));
+  });
 }
 
 /** A client can set the number of deliveries to the largest one. */
