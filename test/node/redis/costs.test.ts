@@ -10,8 +10,6 @@ const SIZE = 2000;
 it('short results cost few reads of a large key', async () => {
   const node = await aNode();
   const { store } = node;
-  const client = await RawClient.open(urlOf(node));
-  const call = (command: string) => client.call(...command.split(' '));
   for (let i = 0; i < SIZE; i++) {
     store.set('set').add(`${i}`);
     store.sorted('sorted').set(`${i}`, i);
@@ -19,6 +17,8 @@ it('short results cost few reads of a large key', async () => {
     store.list('list').append(`${i}`);
     store.stream('stream').add({ i }, { id: `1-${i}` });
   }
+  const client = await RawClient.open(urlOf(node));
+  const call = (command: string) => client.call(...command.split(' '));
   await call('SADD few 7 x');
   await call('XGROUP CREATE stream g 0');
   await call('XREADGROUP GROUP g ann STREAMS stream >');
