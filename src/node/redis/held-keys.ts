@@ -12,7 +12,6 @@
 import { assert } from '../../base/assert.js';
 import type { Steps } from '../../base/steps.js';
 import type { Client } from './client.js';
-import type { Context } from './command.js';
 
 type KeyTest = (key: string) => boolean;
 
@@ -38,15 +37,4 @@ export class HeldKeys {
       this.waiters.clear();
     }
   }
-}
-
-/**
- * Runs steps that compute the new content of a key and store it, and replies with their result, the size of that content.
- * The key is held from the first read on, because it can be one of the sources: `SUNIONSTORE seen seen today`.
- */
-export function* withHeldTarget(context: Context, key: string, steps: Steps<number>): Steps<void> {
-  const { store, server, client, reply } = context;
-  // A DEL that has paused would later remove elements of the result.
-  yield* store.completeDeletions([key]);
-  reply.integer(yield* server.heldKeys.hold(client, (held) => held === key, steps));
 }

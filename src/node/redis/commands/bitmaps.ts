@@ -2,7 +2,7 @@
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
-import { withHeldTarget } from '../held-keys.js';
+import { withHeldTarget } from '../held-target.js';
 import { replyInParts } from '../long-replies.js';
 import { checkArgumentCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';

@@ -14,7 +14,7 @@ import {
   ONE_KEY,
   TWO_KEYS,
 } from '../command.js';
-import { withHeldTarget } from '../held-keys.js';
+import { withHeldTarget } from '../held-target.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { BY_NAMES, checkNames } from '../long-requests.js';
 import { bytesOfName } from '../names.js';

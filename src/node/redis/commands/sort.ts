@@ -11,7 +11,7 @@ import { compareBytes } from '../../../base/byte-array.js';
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { ITEMS_PER_STEP, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
-import { withHeldTarget } from '../held-keys.js';
+import { withHeldTarget } from '../held-target.js';
 import { countMemory } from '../large-reads.js';
 import { replyTexts } from '../long-replies.js';
 import { bytesOfName, nameOf } from '../names.js';

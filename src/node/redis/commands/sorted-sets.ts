@@ -3,7 +3,7 @@ import { finish, forEachInSteps, LATER, type Steps } from '../../../base/steps.j
 import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
-import { withHeldTarget } from '../held-keys.js';
+import { withHeldTarget } from '../held-target.js';
 import { uncounted } from '../large-reads.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { BY_NAMES, checkNames } from '../long-requests.js';
