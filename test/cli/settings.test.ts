@@ -201,6 +201,14 @@ describe('merganser.toml', () => {
     expect(refusal({ config })).toContain(`BAD_CONFIG ${config}${message}`);
   });
 
+  it.each(SERVER_OPTIONS.filter(({ isSecret }) => isSecret))('never shows a malformed $name', async ({ name }) => {
+    for (const value of ['do/not+show', '“do/not+show”', '"do/not+show', '["do/not+show"]']) {
+      const { config } = await aFile(`${name} = ${value}`);
+      expect(refusal({ config })).toContain(`(${name}): `);
+      expect(refusal({ config })).not.toContain('not+show');
+    }
+  });
+
   it('must exist if it was named', () => {
     expect(refusal({ config: '/nowhere/merganser.toml' })).toMatch(/^BAD_CONFIG cannot read \/nowhere/);
   });

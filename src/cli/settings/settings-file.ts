@@ -92,12 +92,13 @@ function parseTable(name: string, text: string): TomlTable {
     const line = text.split('\n')[error.line - 1] ?? '';
     const key = line.split('=')[0]?.trim();
     const place = `${name}:${error.line}`;
+    const option = SERVER_OPTIONS.find((one) => one.name === key);
     // Nothing of another line is shown, because it may contain a password.
-    if (!SERVER_OPTIONS.some((option) => option.name === key))
-      throw new MerganserError('BAD_CONFIG', `${place}:${error.column}: ${reason}`);
+    if (option === undefined) throw new MerganserError('BAD_CONFIG', `${place}:${error.column}: ${reason}`);
     const corrected = correctedLine(line);
     if (corrected === undefined) throw new MerganserError('BAD_CONFIG', `${place}:${error.column} (${key}): ${reason}`);
-    throw new MerganserError('BAD_CONFIG', `${place} (${key}): invalid value; write ${corrected}`);
+    const shown = option.isSecret === true ? `${key} = "…", with straight quotes` : corrected;
+    throw new MerganserError('BAD_CONFIG', `${place} (${key}): invalid value; write ${shown}`);
   }
 }
 
