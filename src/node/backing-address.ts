@@ -13,20 +13,24 @@ import { checkBucket } from '../base/bucket-name.js';
 import { MerganserError } from '../base/error.js';
 import type { BackedBucketOptions } from '../objects/backed-bucket.js';
 import type { BackingStores } from '../objects/backing/backing-store.js';
+import type { S3Options } from '../objects/backing/s3.js';
 import { parseTime } from './config.js';
+import type { NodeOptions } from './node-options.js';
 
 const DEFAULT_FRESH = '60s';
 const KNOWN_FORMS = 'it begins with s3://BUCKET or file:///FOLDER';
+const PLACES_OF_CREDENTIALS =
+  'AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the settings objects-access-key and objects-secret-key';
 
 type Settings = Readonly<Partial<Record<string, string>>>;
+type Credentials = S3Options['credentials'];
 type OpenedStore = Pick<BackedBucketOptions, 'bucket' | 'backing'>;
 
 /** Errors: BAD_CONFIG. */
-export async function openBackingStores(
-  addresses: readonly string[],
-  ownStores: BackingStores,
-): Promise<BackedBucketOptions[]> {
-  const stores = await Promise.all(addresses.map((address) => openBackingStore(address, ownStores)));
+export async function openBackingStores(options: NodeOptions): Promise<BackedBucketOptions[]> {
+  const { objects: addresses = [], backingStores = {} } = options;
+  const credentials = credentialsIn(options);
+  const stores = await Promise.all(addresses.map((address) => openBackingStore(address, backingStores, credentials)));
   const buckets = new Set<string>();
   for (const [i, { bucket }] of stores.entries()) {
     if (buckets.has(bucket)) throw addressError(addresses[i] as string, `the bucket ${bucket} already has another one`);
@@ -35,7 +39,18 @@ export async function openBackingStores(
   return stores;
 }
 
-async function openBackingStore(address: string, ownStores: BackingStores): Promise<BackedBucketOptions> {
+/** Errors: BAD_CONFIG for a single key, because S3 would otherwise receive other credentials than the intended ones. */
+function credentialsIn({ objectsAccessKey: accessKeyId, objectsSecretKey: secretAccessKey }: NodeOptions): Credentials {
+  if (accessKeyId === undefined && secretAccessKey === undefined) return undefined;
+  if (accessKeyId && secretAccessKey) return { accessKeyId, secretAccessKey };
+  throw new MerganserError('BAD_CONFIG', 'the credentials for S3 need both objects-access-key and objects-secret-key');
+}
+
+async function openBackingStore(
+  address: string,
+  ownStores: BackingStores,
+  credentials: Credentials,
+): Promise<BackedBucketOptions> {
   if (!URL.canParse(address)) throw addressError(address, KNOWN_FORMS);
   const url = new URL(address);
   const { write = 'behind', fresh = DEFAULT_FRESH, ...settings } = Object.fromEntries(url.searchParams);
@@ -45,32 +60,32 @@ async function openBackingStore(address: string, ownStores: BackingStores): Prom
   const [, openOwn] = Object.entries(ownStores).find(([scheme]) => url.protocol === `${scheme}:`) ?? [];
   const store =
     openOwn === undefined
-      ? await openBuiltIn(address, url, settings)
+      ? await openBuiltIn(address, url, settings, credentials)
       : { bucket: url.host, backing: await openOwn(address) };
   return { isWriteThrough: write === 'through', freshMs, ...store };
 }
 
-function openBuiltIn(address: string, url: URL, settings: Settings): Promise<OpenedStore> {
+function openBuiltIn(address: string, url: URL, settings: Settings, credentials: Credentials): Promise<OpenedStore> {
   const { endpoint, region, ...others } = settings;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) throw addressError(address, `it has the unknown setting ${unknown}`);
   if (endpoint !== undefined && !URL.canParse(endpoint))
     throw addressError(address, 'endpoint is an address like https://HOST:PORT');
-  if (url.protocol === 's3:' && url.host !== '') return openS3(address, url, settings);
+  if (url.protocol === 's3:' && url.host !== '') return openS3(address, url, { endpoint, region, credentials });
   if (url.protocol !== 'file:' || basename(url.pathname) === '') throw addressError(address, KNOWN_FORMS);
   if (endpoint !== undefined || region !== undefined)
     throw addressError(address, 'a folder has no endpoint and no region');
   return openFolder(address);
 }
 
-async function openS3(address: string, url: URL, { endpoint, region }: Settings): Promise<OpenedStore> {
+async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucket'>): Promise<OpenedStore> {
   // This error does not quote the whole address, which contains the credentials.
   if (url.username !== '' || url.password !== '')
-    throw addressError(`s3://${url.host}`, 'credentials belong in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
+    throw addressError(`s3://${url.host}`, `credentials belong in ${PLACES_OF_CREDENTIALS}`);
   if (url.pathname.length > 1) throw addressError(address, 'it names a whole bucket, without a path');
   const bucket = readPart(address, () => checkBucket(url.host));
   const { S3Backing } = await import('../objects/backing/s3.js');
-  return { bucket, backing: new S3Backing({ bucket, endpoint, region }) };
+  return { bucket, backing: new S3Backing({ bucket, ...options }) };
 }
 
 async function openFolder(address: string): Promise<OpenedStore> {

@@ -69,6 +69,12 @@ export interface NodeOptions {
    * store. Give all nodes the same list.
    */
   readonly objects?: readonly string[];
+  /**
+   * The credentials for the backing stores in S3; both or neither. By default, they come from the places that all
+   * programs of AWS use, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+   */
+  readonly objectsAccessKey?: string;
+  readonly objectsSecretKey?: string;
   /** Further kinds of backing stores, for the addresses in `objects`. */
   readonly backingStores?: BackingStores;
   /** The number of nodes in each region that have the bytes of an object; 2 by default. The same at all nodes. */
@@ -173,6 +179,8 @@ interface Kind {
   /** Completes the error `OPTION is …`. */
   readonly description: string;
   accepts(this: void, value: unknown): boolean;
+  /** Whether errors must not show the value. */
+  readonly isSecret?: true;
 }
 
 const TEXT: Kind = { description: 'a string', accepts: (value) => typeof value === 'string' };
@@ -183,7 +191,9 @@ const TEXTS: Kind = {
 const SECRET: Kind = {
   description: 'a string, or an array of strings',
   accepts: (value) => TEXT.accepts(value) || TEXTS.accepts(value),
+  isSecret: true,
 };
+const SECRET_TEXT: Kind = { ...TEXT, isSecret: true };
 const NUMBER: Kind = { description: 'a number', accepts: (value) => typeof value === 'number' };
 const BYTES: Kind = { description: 'a number of bytes', accepts: (value) => typeof value === 'number' && value >= 0 };
 const COUNT: Kind = {
@@ -235,6 +245,8 @@ const KINDS: Readonly<Record<keyof NodeOptions, Kind>> = {
   fsync: FSYNC,
   acceptDamage: SWITCH,
   objects: TEXTS,
+  objectsAccessKey: SECRET_TEXT,
+  objectsSecretKey: SECRET_TEXT,
   backingStores: FUNCTIONS,
   copies: COUNT,
   objectsMemory: BYTES,
@@ -345,7 +357,7 @@ function checkKinds(options: NodeOptions): void {
     const kind = KINDS[name as keyof NodeOptions];
     // The error shows the wrong value. For a secret it shows only the type, because errors are logged.
     if (value !== undefined && !isOfKind(kind, value))
-      throw wrongArgument(`${name} is ${kind.description}`, kind === SECRET ? typeof value : value);
+      throw wrongArgument(`${name} is ${kind.description}`, kind.isSecret === true ? typeof value : value);
   }
   for (const [name, max] of Object.entries(MAX_NODE_MS)) {
     const value = options[name as keyof typeof MAX_NODE_MS];

@@ -39,15 +39,9 @@ export interface OpenedStorage {
 }
 
 /** Errors: BAD_CONFIG, DISK_FAILED. */
-export async function openObjectStorage({
-  data,
-  maxMemory,
-  objects = [],
-  backingStores = {},
-  objectsMemory = maxMemory * MEMORY_SHARE,
-  objectsDisk = Number.POSITIVE_INFINITY,
-}: ResolvedOptions): Promise<OpenedStorage> {
-  const backed = await openBackingStores(objects, backingStores);
+export async function openObjectStorage(options: ResolvedOptions): Promise<OpenedStorage> {
+  const { data, maxMemory, objectsMemory = maxMemory * MEMORY_SHARE, objectsDisk = Number.POSITIVE_INFINITY } = options;
+  const backed = await openBackingStores(options);
   const maxCached = Math.ceil(maxMemory / BYTES_PER_CACHED);
   const disk =
     data === undefined

@@ -1,5 +1,6 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { PassThrough, type Readable } from 'node:stream';
 import { promisify } from 'node:util';
@@ -133,6 +134,33 @@ it('stops without a data folder once its backing store has all changes', async (
   await closing;
   const { Contents = [] } = await server.client.send(new ListObjectsV2Command({ Bucket: 'box' }));
   expect(Contents.map(({ Key }) => Key)).toEqual(keys);
+});
+
+it('signs its requests to S3 with the keys in merganser.toml, and shows them nowhere', async () => {
+  const server = await startS3(await testFolder(), ['blobs']);
+  onTestFinished(() => server.stop());
+  const { AWS_ACCESS_KEY_ID: accessKey, AWS_SECRET_ACCESS_KEY: secretKey } = CREDENTIALS;
+  const config = `${await testFolder()}/merganser.toml`;
+  const objects = `objects = ["s3://blobs?endpoint=${server.endpoint}&write=through"]`;
+  await writeFile(config, `${objects}\nobjects-access-key = "${accessKey}"\nobjects-secret-key = "${secretKey}"`);
+  const others = { AWS_ACCESS_KEY_ID: 'other', AWS_SECRET_ACCESS_KEY: 'other', AWS_SESSION_TOKEN: 'other' };
+  const { url, log } = await aServerWith(others, '--config', config);
+  const answer = await fetch(`${url}/v1/blobs`, { method: 'POST', body: 'written' });
+  const { id: Key } = (await answer.json()) as { id: string };
+  const { Body } = await server.client.send(new GetObjectCommand({ Bucket: 'blobs', Key }));
+  expect(await Body!.transformToString()).toBe('written');
+  expect(log()).toContain('objects-secret-key');
+  const shown = log() + (await (await fetch(`${url}/status`)).text());
+  for (const key of [accessKey, secretKey]) expect(shown).not.toContain(key);
+});
+
+it.each([
+  [{ objectsAccessKey: 'do-not-show' }, 'BAD_CONFIG'],
+  [{ objectsAccessKey: '', objectsSecretKey: 'do-not-show' }, 'BAD_CONFIG'],
+  [{ objectsAccessKey: 'a', objectsSecretKey: ['do-not-show'] as never }, 'BAD_ARGUMENT'],
+])('does not start with the credentials %j', async (options, code) => {
+  const refusal = { code, message: expect.not.stringContaining('do-not-show') };
+  await expect(createNode(options)).rejects.toMatchObject(refusal);
 });
 
 it('sends the new version of an object that another program has replaced since it was described', async () => {

@@ -208,6 +208,23 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     read: (objects) => ({ objects }),
   },
   {
+    name: 'objects-access-key',
+    value: '<text>',
+    isSecret: true,
+    help: 'the access key ID for the backing stores in S3',
+    details: 'See [objects.md](objects.md#credentials-for-s3)',
+    withoutValue: 'AWS_ACCESS_KEY_ID, or another source of AWS',
+    read: ([objectsAccessKey]) => ({ objectsAccessKey }),
+  },
+  {
+    name: 'objects-secret-key',
+    value: '<text>',
+    isSecret: true,
+    help: 'the secret access key that belongs to objects-access-key',
+    withoutValue: 'AWS_SECRET_ACCESS_KEY, or another source of AWS',
+    read: ([objectsSecretKey]) => ({ objectsSecretKey }),
+  },
+  {
     name: 'copies',
     value: '<number>',
     help: 'how many nodes of each region have the bytes of an object',

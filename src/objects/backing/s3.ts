@@ -36,6 +36,8 @@ export interface S3Options {
   /** The address of another server than that of Amazon. */
   readonly endpoint: string | undefined;
   readonly region: string | undefined;
+  /** By default, they come from the places that all programs of AWS use, such as AWS_ACCESS_KEY_ID. */
+  readonly credentials?: { readonly accessKeyId: string; readonly secretAccessKey: string } | undefined;
   /** How long a connection may be silent before the request fails, in milliseconds. */
   readonly silenceMs?: number;
 }
@@ -111,8 +113,7 @@ export class S3Backing implements BackingStore {
   readonly #bucket: string;
   readonly #directReads: DirectReads;
 
-  /** Credentials come from the places that all programs of AWS use, such as AWS_ACCESS_KEY_ID. */
-  constructor({ bucket, endpoint, region, silenceMs = SILENCE_MS }: S3Options) {
+  constructor({ bucket, endpoint, region, credentials, silenceMs = SILENCE_MS }: S3Options) {
     this.#bucket = bucket;
     // The version of the SDK is pinned, so the end of its support for this Node.js does not concern users.
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
@@ -127,6 +128,8 @@ export class S3Backing implements BackingStore {
       // Otherwise the SDK orders its steps again for each request.
       cacheMiddleware: true,
       requestHandler: { ...connections, connectionTimeout: silenceMs },
+      // A copy, because the SDK adds a field.
+      ...(credentials !== undefined && { credentials: { ...credentials } }),
       ...(endpoint !== undefined && { endpoint, forcePathStyle: true }),
       // The SDK needs a region even for another server. For Amazon, it finds the region in its own configuration.
       ...((region ?? endpoint) !== undefined && { region: region ?? 'us-east-1' }),
