@@ -5,7 +5,7 @@
  *   file:///var/lib/calls              the bucket `calls`, in a folder
  *   SCHEME://calls                     the bucket `calls`, in a store of the application (the option `backingStores`)
  *
- * Every address can have the settings `write` and `fresh`; `BackedBucketOptions` explains them.
+ * Every address can have the settings `write`, `fresh` and `verify`; `BackedBucketOptions` explains them.
  */
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -14,10 +14,12 @@ import { MerganserError } from '../base/error.js';
 import type { BackedBucketOptions } from '../objects/backed-bucket.js';
 import type { BackingStores } from '../objects/backing/backing-store.js';
 import type { S3Options } from '../objects/backing/s3.js';
-import { parseTime } from './config.js';
+import { parseBytes, parseTime } from './config.js';
 import type { NodeOptions } from './node-options.js';
 
 const DEFAULT_FRESH = '60s';
+/** S3 sends this amount over one connection in about a second. */
+const DEFAULT_VERIFY = '64mb';
 const KNOWN_FORMS = 'it begins with s3://BUCKET or file:///FOLDER';
 const PLACES_OF_CREDENTIALS =
   'AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the settings objects-access-key and objects-secret-key';
@@ -53,16 +55,23 @@ async function openBackingStore(
 ): Promise<BackedBucketOptions> {
   if (!URL.canParse(address)) throw addressError(address, KNOWN_FORMS);
   const url = new URL(address);
-  const { write = 'behind', fresh = DEFAULT_FRESH, ...settings } = Object.fromEntries(url.searchParams);
+  const {
+    write = 'behind',
+    fresh = DEFAULT_FRESH,
+    verify = DEFAULT_VERIFY,
+    ...settings
+  } = Object.fromEntries(url.searchParams);
   const freshMs = parseTime(fresh);
+  const maxVerifiedBytes = verify === 'all' ? Number.POSITIVE_INFINITY : parseBytes(verify);
   if (write !== 'behind' && write !== 'through') throw addressError(address, 'write is behind or through');
   if (freshMs === undefined) throw addressError(address, 'fresh is a time like 60s');
+  if (maxVerifiedBytes === undefined) throw addressError(address, 'verify is a size like 64mb, or all');
   const [, openOwn] = Object.entries(ownStores).find(([scheme]) => url.protocol === `${scheme}:`) ?? [];
   const store =
     openOwn === undefined
       ? await openBuiltIn(address, url, settings, credentials)
       : { bucket: url.host, backing: await openOwn(address) };
-  return { isWriteThrough: write === 'through', freshMs, ...store };
+  return { isWriteThrough: write === 'through', freshMs, maxVerifiedBytes, ...store };
 }
 
 function openBuiltIn(address: string, url: URL, settings: Settings, credentials: Credentials): Promise<OpenedStore> {

@@ -102,6 +102,14 @@ export function parseTime(text: string): number | undefined {
   return ms > 0 ? ms : undefined;
 }
 
+/** Parses an amount like `512mb` into bytes; undefined if it is none. */
+export function parseBytes(text: string): number | undefined {
+  const match = /^(?<amount>\d{1,15}(?:\.\d{1,6})?)(?<unit>b|kb|mb|gb|tb)?$/i.exec(text.trim());
+  if (match === null) return undefined;
+  const factor = { b: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12 }[match.groups?.unit?.toLowerCase() ?? 'b'] as number;
+  return Number(match.groups?.amount) * factor;
+}
+
 /** Parses `HOST:PORT`, `:PORT` or a port alone. An IPv6 host is enclosed in brackets. Errors: BAD_CONFIG. */
 export function parseListen(text: string): ListenAddress {
   const match = /^(?:(?<host>\[[\da-f:.]+\]|[^:[\]]*):)?(?<port>\d{1,5})$/i.exec(text);

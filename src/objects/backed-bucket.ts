@@ -44,6 +44,8 @@ const OTHER_UPLOADER_MS = 30_000;
 export interface BackedBucketOptions extends BackedCacheOptions {
   /** Whether writes are acknowledged only when the store has them. */
   readonly isWriteThrough: boolean;
+  /** The largest blob that the node reads completely to verify a range of it (blob-checks.ts). */
+  readonly maxVerifiedBytes: number;
 }
 
 /** The parts of the object storage that a bucket uses. */
@@ -58,6 +60,7 @@ interface Storage extends CacheStorage, TombstoneStorage {
 
 export class BackedBucket {
   readonly isWriteThrough: boolean;
+  readonly maxVerifiedBytes: number;
   readonly cache: BackedCache;
   readonly tombstones: Tombstones;
   readonly #options: BackedBucketOptions;
@@ -78,6 +81,7 @@ export class BackedBucket {
     this.#options = options;
     this.#storage = storage;
     this.isWriteThrough = options.isWriteThrough;
+    this.maxVerifiedBytes = options.maxVerifiedBytes;
     const warn = (key: string, cause: string): void => storage.orderUnprotected(bucket, key, cause);
     this.#order = new WriteOrder({ backing, now: () => records.nextTimestamp(), caughtUp, warn });
     this.cache = new BackedCache(options, storage, this.#closed.signal);

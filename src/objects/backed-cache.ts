@@ -306,8 +306,8 @@ export class BackedCache {
   }
 
   /** The sizes of the parts in which the store has received an object. See `readPartSizes`. */
-  partSizes(key: string, { backedEtag }: BackedRecord, count: number): Promise<number[] | undefined> {
-    return readPartSizes(this.#options.backing, key, backedEtag, count, this.#closed);
+  partSizes(key: string, { backedEtag }: BackedRecord, first: number, count: number): Promise<number[] | undefined> {
+    return readPartSizes(this.#options.backing, key, backedEtag, first, count, this.#closed);
   }
 
   /**
@@ -361,8 +361,8 @@ function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord |
 
 /** Whether an object can be empty. All parts of an empty object are empty. */
 async function isChecksumOfNothing(info: BackedInfo): Promise<boolean> {
-  const expected = await expectChecksum(info, async (count) => Array.from({ length: count }, () => 0));
-  expected?.update(Buffer.alloc(0));
+  const expected = await expectChecksum(info, async (_, count) => Array.from({ length: count }, () => 0));
+  await expected?.update(Buffer.alloc(0));
   return (await expected?.matches()) !== false;
 }
 

@@ -10,10 +10,12 @@
  *                                         it. They share one hash, which the fastest reader continues, and note the CRC
  *                                         of each hashed slice. If the checksum matches, these CRCs serve all readers
  *
+ * The reader of a range without such CRCs first reads the slices that the hash lacks, unless the blob is too large.
+ *
  * Cost: each byte is hashed once. A slice needs its CRC for the disk and for other nodes anyway (slices/slice.ts).
  */
 import { MerganserError } from '../base/error.js';
-import { expectChecksum, type ExpectedChecksum, hashInTurns, type PartSizes } from './expected-checksum.js';
+import { expectChecksum, type ExpectedChecksum, type PartSizes } from './expected-checksum.js';
 import { type Blob, crcOf, sliceCount, sliceName } from './slices/slice.js';
 
 /** The node forgets all results when they cover more slices than this, and then hashes the blobs again. */
@@ -25,6 +27,10 @@ export type SliceCheck = (index: number, bytes: Buffer) => Promise<void>;
 /** What a check needs from the backing store and the cache. */
 export interface BlobOrigin {
   readonly partSizes: PartSizes;
+  /** The largest blob that is read completely to verify a range of it. */
+  readonly maxVerifiedBytes: number;
+  /** Reads the blob from a slice on, and passes each slice to `check`. */
+  readFrom(index: number, check: SliceCheck): AsyncIterable<unknown>;
   /** Removes a damaged blob from this node. @param mayRecordBeWrong whether the store may have named a wrong checksum */
   discard(mayRecordBeWrong: boolean): Promise<void>;
 }
@@ -70,13 +76,19 @@ export class BlobChecks {
         if (crcOf(sliceName(blob.id, index), bytes) !== crcs[index]) await this.#reject(blob, origin, false);
         if (index === 0) this.#correct.add(bytes);
       };
-    if (!readsAllSlices || this.#isImpossible(blob)) return undefined;
+    if (this.#isImpossible(blob) || !(readsAllSlices || blob.size <= origin.maxVerifiedBytes)) return undefined;
     const comparison = known ?? { crcs: [], hashed: undefined, state: 'running' };
     if (known === undefined) {
       this.#makeRoom(sliceCount(blob));
       this.#comparisons.set(blob.id, comparison);
     }
-    return (index, bytes) => this.#compare(blob, comparison, origin, index, bytes);
+    const compare: SliceCheck = (index, bytes) => this.#compare(blob, comparison, origin, index, bytes);
+    if (readsAllSlices) return compare;
+    const isRunning = (): boolean => comparison.state === 'running';
+    return async (index, bytes) => {
+      if (isRunning()) for await (const _ of origin.readFrom(comparison.crcs.length, compare)) if (!isRunning()) break;
+      await compare(index, bytes);
+    };
   }
 
   #isImpossible({ id, md5, checksum }: Blob): boolean {
@@ -113,10 +125,11 @@ export class BlobChecks {
       comparison.state = 'impossible';
       return undefined;
     }
-    await hashInTurns(expected, bytes);
+    await expected.update(bytes);
     if (!isLast) return expected;
     const isMatch = await expected.matches();
-    if (comparison.state === 'running') comparison.state = isMatch ? 'correct' : 'damaged';
+    const result = isMatch === true ? 'correct' : 'damaged';
+    if (comparison.state === 'running') comparison.state = isMatch === undefined ? 'impossible' : result;
     comparison.hashed = undefined;
     return undefined;
   }

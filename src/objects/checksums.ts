@@ -30,6 +30,7 @@ export class CompositeChecksum implements Checksum {
   /** The number of bytes that `#part` has received. */
   #length = 0;
 
+  /** @param partSizes can grow, but must contain each part before its first byte arrives */
   constructor(create: () => Checksum, partSizes: readonly number[]) {
     this.#create = create;
     this.#partSizes = partSizes;

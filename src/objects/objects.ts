@@ -544,17 +544,20 @@ export class Objects implements ObjectStore {
     const firstSlice = only && sliceName(only.id, 0);
     const isBackedRecord = 'backedEtag' in record;
     const isCorrect = (bytes: Buffer): boolean => backed === undefined || this.#checks.isCorrect(only as Blob, bytes);
-    // Only bytes that may come from a backing store are verified here. The others have had their seal all the way.
-    const checkFor =
-      backed &&
-      ((blob: Blob, readsAllSlices: boolean) =>
-        this.#checks.checkFor(blob, readsAllSlices, this.#originOf(backed, key, record, blob)));
     const readSlice = (blob: Blob, index: number): Promise<Buffer | ArrivingSlice> =>
       // The source is looked up for each slice: the backing store can receive a change while a client reads it, and
       // the nodes may then evict its bytes.
       this.#readSlice(record, blob, index, () =>
         isBackedRecord ? backed?.cache.sourceOf(key, record, blob) : backed?.cache.sourceOfWritten(key, blob),
       );
+    // Only bytes that may come from a backing store are verified here. The others have had their seal all the way.
+    const checksUntil = (signal: AbortSignal) =>
+      backed &&
+      ((blob: Blob, readsAllSlices: boolean) => {
+        const readFrom: BlobOrigin['readFrom'] = (index, check) =>
+          joinSlices([blob], index * SLICE_BYTES, blob.size, signal, readSlice, this.#readers, () => check);
+        return this.#checks.checkFor(blob, readsAllSlices, this.#originOf(backed, key, record, blob, readFrom));
+      });
     return {
       info: infoOf(key, record),
       isCurrent,
@@ -562,16 +565,25 @@ export class Objects implements ObjectStore {
         backed === undefined && record.etag.includes('-')
           ? blobs.map((blob, i) => ({ size: blob.size, checksum: record.partChecksums?.[i] }))
           : undefined,
-      read: (start, end, signal) => joinSlices(blobs, start, end, signal, readSlice, this.#readers, checkFor),
+      read: (start, end, signal) =>
+        joinSlices(blobs, start, end, signal, readSlice, this.#readers, checksUntil(signal)),
       readNow: (start, end) =>
         firstSlice === undefined ? undefined : this.#readMemory(firstSlice, start, end, isCorrect),
     };
   }
 
-  #originOf({ cache }: BackedBucket, key: string, record: ObjectRecord | BackedRecord, blob: Blob): BlobOrigin {
+  #originOf(
+    { cache, maxVerifiedBytes }: BackedBucket,
+    key: string,
+    record: ObjectRecord | BackedRecord,
+    blob: Blob,
+    readFrom: BlobOrigin['readFrom'],
+  ): BlobOrigin {
     const isBackedRecord = 'backedEtag' in record;
     return {
-      partSizes: async (count) => (isBackedRecord ? cache.partSizes(key, record, count) : undefined),
+      maxVerifiedBytes,
+      readFrom,
+      partSizes: async (first, count) => (isBackedRecord ? cache.partSizes(key, record, first, count) : undefined),
       discard: async (mayRecordBeWrong) => {
         // A damaged blob is deleted only if the backing store has it.
         if (!isBackedRecord && cache.sourceOfWritten(key, blob) === undefined) return;

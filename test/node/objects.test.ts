@@ -2,7 +2,7 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
-import { PassThrough, type Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { DeleteObjectCommand, GetObjectCommand, ListObjectsV2Command, PutObjectCommand } from '@aws-sdk/client-s3';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -189,6 +189,19 @@ it('logs why an object could not be sent completely', async () => {
   expect(errors).toMatchObject([{ code: 'BAD_CHECKSUM' }]);
 });
 
+it.each([
+  ['', 'BAD_CHECKSUM'],
+  ['?verify=all', 'BAD_CHECKSUM'],
+  ['?verify=4mb', 'served'],
+])('answers a range of a large damaged object in own://box%s with: %s', async (setting, outcome) => {
+  const bytes = Buffer.alloc(5_000_000);
+  const info = { key: 'a', size: bytes.length, etag: 'e', modified: 0, headers: {}, md5: md5(bytesOf(1)) };
+  const read = async (_: string, start: number) => ({ info, body: Readable.from([bytes.subarray(start)]) });
+  const node = await aNode({ objects: [`own://box${setting}`], backingStores: { own: () => ({ read }) as never } });
+  const range = readAll((await node.objects.open('box', 'a'))!.read(0, 10, never));
+  expect(await range.then(() => 'served').catch(({ code }: { code: string }) => code)).toBe(outcome);
+});
+
 it('reports changes that a backing store does not accept', async () => {
   const folder = await testFolder();
   const errors: string[] = [];
@@ -209,6 +222,7 @@ it('reports changes that a backing store does not accept', async () => {
     'file:',
     's3://box?write=never',
     's3://box?fresh=1',
+    's3://box?verify=yes',
     `file://${folder}?x=1`,
   ])
     await expect(createNode({ objects: [address] })).rejects.toMatchObject({ code: 'BAD_CONFIG' });

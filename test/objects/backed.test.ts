@@ -11,6 +11,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
+import type { BackedBucketOptions } from '../../src/objects/backed-bucket.js';
 import { S3Backing } from '../../src/objects/backing/s3.js';
 import { readWhole } from '../../src/objects/backing/whole-object.js';
 import { ALONE } from '../../src/objects/copies.js';
@@ -51,12 +52,13 @@ beforeEach(async () => {
 });
 
 /** The storage of a node in front of S3. */
-async function backed(
-  storage: Storage & { readonly isWriteThrough?: boolean; readonly freshMs?: number } = {},
-): Promise<Objects> {
-  const { isWriteThrough = false, freshMs = 60_000 } = storage;
+async function backed(storage: Storage & Partial<BackedBucketOptions> = {}): Promise<Objects> {
+  const { isWriteThrough = false, freshMs = 60_000, maxVerifiedBytes = 0 } = storage;
   const backing = new S3Backing({ bucket, endpoint: proxy.endpoint, region: undefined });
-  const objects = await objectStore({ ...storage, backed: [{ bucket, backing, isWriteThrough, freshMs }] });
+  const objects = await objectStore({
+    ...storage,
+    backed: [{ bucket, backing, isWriteThrough, freshMs, maxVerifiedBytes }],
+  });
   await objects.start();
   onTestFinished(() => objects.stop());
   return objects;
@@ -554,6 +556,24 @@ describe('a wrong byte from S3', () => {
   it('is found in a range of an object with a single slice', async () => {
     await storeElsewhere('a', bytesOf(1000));
     expect(await readDamagedRange(await backed(), bytesOf(1000), 1)).toEqual(found);
+  });
+
+  it.each([1, SLICE_BYTES])('is found in a range from %i on of a large object of another program', async (start) => {
+    const bytes = bytesOf(SLICE_BYTES + 100);
+    await storeElsewhere('a', bytes);
+    expect(await readDamagedRange(await backed({ maxVerifiedBytes: bytes.length }), bytes, start)).toEqual(found);
+  });
+
+  it('is sought with one fetch for concurrent ranges, and not in an object beyond the limit', async () => {
+    const bytes = bytesOf(2 * SLICE_BYTES + 100);
+    await storeElsewhere('a', bytes);
+    const reader = (await (await backed({ maxVerifiedBytes: bytes.length })).open(bucket, 'a'))!;
+    for (const range of await Promise.all([1, 2, 3].map(() => readAll(reader.read(5, 50, never)))))
+      expect(range).toEqual(bytes.subarray(5, 50));
+    expect(proxy.requests).toHaveLength(1);
+    const objects = await backed({ maxVerifiedBytes: bytes.length - 1 });
+    await readAll((await objects.open(bucket, 'a'))!.read(5, 50, never));
+    expect(objects.status.bytesInMemory).toBeLessThanOrEqual(SLICE_BYTES);
   });
 
   it('is found in a range of an object that the node has verified and evicted', async () => {

@@ -3,7 +3,12 @@ import { BlobChecks, type SliceCheck } from '../../src/objects/blob-checks.js';
 import { SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { bytesOf, md5 } from './an-object-store.js';
 
-const origin = { partSizes: () => Promise.resolve(undefined), discard: () => Promise.resolve() };
+const origin = {
+  partSizes: () => Promise.resolve(undefined),
+  discard: () => Promise.resolve(),
+  maxVerifiedBytes: 0,
+  readFrom: () => expect.unreachable(),
+};
 const id = '1'.repeat(32);
 
 it('counts only the copy of a slice as correct that has passed the check', async () => {

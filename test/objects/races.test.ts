@@ -58,7 +58,10 @@ async function aStore(): Promise<Store> {
 
 async function started(storage: Storage = {}, backing?: Store): Promise<[Objects, Records, Engine]> {
   const { store = new Engine({ node: 'a', incarnation: 1, clock: Date.now }) } = storage;
-  const backed = backing === undefined ? [] : [{ bucket: 'box', backing, isWriteThrough: false, freshMs: 60_000 }];
+  const backed =
+    backing === undefined
+      ? []
+      : [{ bucket: 'box', backing, isWriteThrough: false, freshMs: 60_000, maxVerifiedBytes: 0 }];
   const objects = await objectStore({ ...storage, store, backed });
   onTestFinished(() => objects.stop());
   await objects.start();

@@ -26,6 +26,7 @@ import {
   DEFAULT_SLOW_MS,
   DEFAULT_STOP_MS,
   type ListenAddress,
+  parseBytes,
   parseListen,
   parseTime,
   peerAddress,
@@ -423,10 +424,9 @@ function milliseconds(text: string, max: number): number {
 
 /** Reads an amount like `512mb`, in decimal units. @param expected completes the error `"TEXT" is not …` */
 function bytes(text: string, expected: string): number {
-  const match = /^(?<amount>\d{1,15}(?:\.\d{1,6})?)(?<unit>b|kb|mb|gb|tb)?$/i.exec(text.trim());
-  if (match === null) throw wrong(text, expected);
-  const factor = { b: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12 }[match.groups?.unit?.toLowerCase() ?? 'b'] as number;
-  return Number(match.groups?.amount) * factor;
+  const amount = parseBytes(text);
+  if (amount === undefined) throw wrong(text, expected);
+  return amount;
 }
 
 /** Refuses a list with commas, which only a variable can contain. @param list matches a text with several values */

@@ -9,19 +9,21 @@ import { onAbort } from '../../base/abort.js';
 import type { BackingStore } from './backing-store.js';
 
 const REQUESTS_AT_ONCE = 16;
-/** A reader waits for all requests, even if the node has all bytes. So their number and their total time are limited. */
-const MAX_PARTS = 256;
+/** A reader waits for all requests, even if the node has all bytes. So their total time is limited. */
 const TIMEOUT_MS = 5_000;
 
-/** Undefined if the store does not report the sizes, or if there are too many parts. Throws if it fails, or is too slow. */
+/**
+ * Undefined if the store does not report the sizes. Throws if it fails, or is too slow.
+ * @param first the number of a part, from 1
+ */
 export async function readPartSizes(
   backing: BackingStore,
   key: string,
   etag: string,
+  first: number,
   count: number,
   signal: AbortSignal,
 ): Promise<number[] | undefined> {
-  if (count > MAX_PARTS) return undefined;
   const requests = new AbortController();
   setMaxListeners(0, requests.signal);
   const removeAbortListener = onAbort(signal, () => requests.abort());
@@ -30,7 +32,7 @@ export async function readPartSizes(
   try {
     while (sizes.length < count) {
       const group = Array.from({ length: Math.min(REQUESTS_AT_ONCE, count - sizes.length) }, async (_, i) =>
-        backing.partSize?.(key, etag, sizes.length + i + 1, requests.signal),
+        backing.partSize?.(key, etag, first + sizes.length + i, requests.signal),
       );
       const answers = await Promise.all(group);
       if (!answers.every((size) => size !== undefined)) return undefined;

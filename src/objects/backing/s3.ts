@@ -23,6 +23,7 @@ import { Readable } from 'node:stream';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { ALGORITHMS } from '../checksums.js';
 import { etagOfParts } from '../etag.js';
+import { MIN_PART_BYTES } from '../expected-checksum.js';
 import { compareStrings } from '../../base/text-order.js';
 import { isCommonPrefix } from '../listing.js';
 import type { ListOptions, NamedChecksum, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
@@ -70,8 +71,7 @@ const UNUSUAL_KEY = /\/\/|\p{Cc}|(?:^|\/)[\s.]+(?:\/|$)/u;
 const MAX_FILE_NAME_BYTES = 255;
 /** The limit of S3 for metadata. Servers differ in the headers that they count, and in whether they decode them first. */
 const MAX_HEADER_BYTES = 2048;
-/** The limits of S3 for a part. The last part may be shorter. */
-const MIN_PART_BYTES = 5 << 20;
+/** The limit of S3 for a part. */
 const MAX_PART_BYTES = 5 * 2 ** 30;
 /** The errors with which a server refuses a request at every attempt, by their names in S3. */
 const REFUSALS: Readonly<Partial<Record<string, ErrorCode>>> = {

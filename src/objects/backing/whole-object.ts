@@ -36,8 +36,10 @@ export async function readWhole(
       chunks.push(new Uint8Array(chunk));
     }
     const bytes = Buffer.concat(chunks);
-    const expected = await expectChecksum(content.info, (count) => readPartSizes(backing, key, etag, count, signal));
-    expected?.update(bytes);
+    const expected = await expectChecksum(content.info, (first, count) =>
+      readPartSizes(backing, key, etag, first, count, signal),
+    );
+    await expected?.update(bytes);
     if (length !== size || (await expected?.matches()) === false)
       throw new MerganserError('BAD_CHECKSUM', `the backing store sent other bytes than those of ${key}; try again`);
     return { bytes, headers };
