@@ -64,6 +64,11 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./small-objects.js')).smallObjects,
     isLong: true,
   },
+  'large-object': {
+    summary: 'an object of 10 GB at nodes with 1 GB of memory (only if named; needs minio and 21 GB of disk)',
+    load: async () => (await import('./large-object.js')).largeObject,
+    isLong: true,
+  },
   fairness: {
     summary: 'how long a client waits while another reads and clears large data',
     load: async () => (await import('./fairness.js')).fairness,
@@ -143,7 +148,7 @@ const OPTIONS = {
 } as const;
 const HELP = `npm run bench [-- NAME…] [options]
 
-Prints results with those of competitors and targets. Without names it runs all but small-objects, which takes about a quarter of an hour.
+Prints results with those of competitors and targets. Without names it runs all but small-objects and large-object, which takes about a quarter of an hour.
 
 ${Object.entries(BENCHMARKS)
   .map(([name, { summary }]) => `  ${name.padEnd(13)} ${summary}`)
