@@ -63,7 +63,8 @@ async function openBackingStore(
   } = Object.fromEntries(url.searchParams);
   const freshMs = parseTime(fresh);
   const maxVerifiedBytes = verify === 'all' ? Number.POSITIVE_INFINITY : parseBytes(verify);
-  if (write !== 'behind' && write !== 'through') throw addressError(address, 'write is behind or through');
+  if (!['behind', 'through', 'unsafe'].includes(write))
+    throw addressError(address, 'write is behind, through or unsafe');
   if (freshMs === undefined) throw addressError(address, 'fresh is a time like 60s');
   if (maxVerifiedBytes === undefined) throw addressError(address, 'verify is a size like 64mb, or all');
   const [, openOwn] = Object.entries(ownStores).find(([scheme]) => url.protocol === `${scheme}:`) ?? [];
@@ -71,7 +72,7 @@ async function openBackingStore(
     openOwn === undefined
       ? await openBuiltIn(address, url, settings, credentials)
       : { bucket: url.host, backing: await openOwn(address) };
-  return { isWriteThrough: write === 'through', freshMs, maxVerifiedBytes, ...store };
+  return { isWriteThrough: write === 'through', isUnsafe: write === 'unsafe', freshMs, maxVerifiedBytes, ...store };
 }
 
 function openBuiltIn(address: string, url: URL, settings: Settings, credentials: Credentials): Promise<OpenedStore> {

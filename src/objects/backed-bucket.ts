@@ -14,8 +14,8 @@
  * In these cases, objects.ts lets the client wait for the store:
  *
  *   the bucket is write-through                                 `uploadAndWait`, after step 1
- *   the cluster has members, but no copy of the record          `uploadAndWait`, after step 1
- *   the cluster has members, but no copy of the bytes           `writeDirectly`, without a change record
+ *   no disk and no other node has the record                    `uploadAndWait`, after step 1
+ *   no disk and no other node has the bytes                     `writeDirectly`, without a change record
  *   the write has a condition, or the store may refuse it       `writeDirectly`
  *
  * Invariant: a change record is deleted only when the store has the change or a later one, or an operator discards it.
@@ -44,6 +44,8 @@ const OTHER_UPLOADER_MS = 30_000;
 export interface BackedBucketOptions extends BackedCacheOptions {
   /** Whether writes are acknowledged only when the store has them. */
   readonly isWriteThrough: boolean;
+  /** Whether a cluster of one node acknowledges writes that are only in its memory. */
+  readonly isUnsafe: boolean;
   /** The largest blob that the node reads completely to verify a range of it (blob-checks.ts). */
   readonly maxVerifiedBytes: number;
 }
@@ -164,6 +166,11 @@ export class BackedBucket {
   /** Errors: BAD_KEY if the store would never accept an object with this key. */
   checkKey(key: string): void {
     this.#options.backing.checkKey?.(key);
+  }
+
+  /** Whether the answer waits for the store if a change is only in the memory of this node. */
+  get needsSecondCopy(): boolean {
+    return !this.#options.isUnsafe || this.#storage.hasMembers();
   }
 
   /** Whether only the store can tell if it accepts this object at all. */

@@ -742,13 +742,14 @@ export class Objects implements ObjectStore {
   ): Promise<T> {
     const blob = { id: newBlobId(), size: 0, node: this.#cluster.self };
     const endWrite = this.#garbage.beginWrite(blob.id);
+    const backed = this.#backed.get(bucket);
     let areBytesUnsaved = false;
     const crcs: number[] = [];
     const sink = {
       store: async (name: string, bytes: Buffer) => {
-        if (this.#backed.has(bucket)) crcs.push(crcOf(name, bytes));
+        if (backed !== undefined) crcs.push(crcOf(name, bytes));
         if (await this.#storeSlice(blob, name, bytes)) return;
-        if (this.#backed.has(bucket)) areBytesUnsaved = this.#options.hasMembers();
+        if (backed !== undefined) areBytesUnsaved = backed.needsSecondCopy;
         else await this.#copies.sendFurther(blob, name, bytes);
       },
       discard: (received: Blob) => {
@@ -869,11 +870,12 @@ export class Objects implements ObjectStore {
    * @param previous the record that the change has replaced
    */
   async #finishChange(bucket: string, key: string, previous: ChangeRecord | undefined): Promise<void> {
-    const isRecordUnsaved = !(await this.#options.saved()) && this.#options.hasMembers();
+    const isSaved = await this.#options.saved();
     if (previous !== undefined && !isDeletion(previous)) this.#release(previous.blobs);
     const backed = this.#backed.get(bucket);
     backed?.noteChange(key, true);
-    if (backed !== undefined && (backed.isWriteThrough || isRecordUnsaved)) await backed.uploadAndWait(key);
+    if (backed !== undefined && (backed.isWriteThrough || (!isSaved && backed.needsSecondCopy)))
+      await backed.uploadAndWait(key);
   }
 
   /** Errors: VERSION_CHANGED. */

@@ -8,7 +8,7 @@ import { run } from './run.js';
 
 it('lists the changes that a backing store refuses, and discards only the version that has failed', async () => {
   const info = vi.fn();
-  const node = await aNode({ objects: [`file://${await testFolder()}/box`], log: { ...silentLog, info } });
+  const node = await aNode({ objects: [`file://${await testFolder()}/box?write=unsafe`], log: { ...silentLog, info } });
   const objects = node.objects as Objects;
   const put = (key: string, seed: number) => objects.put('box', key, inChunks(bytesOf(10, seed)), plain);
   await put('a', 1);

@@ -120,7 +120,10 @@ describe('a key that the backing store refuses', () => {
   it('is named with the cause in the status, the metrics and the log', async () => {
     const write = vi.spyOn(FolderBacking.prototype, 'write').mockRejectedValue(new Error('no such names'));
     const warn = vi.fn();
-    const node = await aNode({ objects: [`file://${await testFolder()}/box`], log: { ...silentLog, warn } });
+    const node = await aNode({
+      objects: [`file://${await testFolder()}/box?write=unsafe`],
+      log: { ...silentLog, warn },
+    });
     atTheEnd(() => write.mockRestore());
     await put(node, 'a//b', bytesOf(10));
     await vi.waitUntil(() => node.status().objects.uploads['box']!.problem);

@@ -123,7 +123,7 @@ it('stops without a data folder once its backing store has all changes', async (
   onTestFinished(() => server.stop());
   const proxy = await startProxy(server.endpoint);
   onTestFinished(() => proxy.stop());
-  const node = await createNode({ objects: [`s3://box?endpoint=${proxy.endpoint}`], stopMs: 600_000 });
+  const node = await createNode({ objects: [`s3://box?endpoint=${proxy.endpoint}&write=unsafe`], stopMs: 600_000 });
   proxy.status = 500;
   const keys = Array.from({ length: 20 }, (_, i) => `key-${i + 10}`);
   for (const key of keys) await node.objects.put('box', key, inChunks(bytesOf(10)), plain);
@@ -161,6 +161,20 @@ it.each([
 ])('does not start with the credentials %j', async (options, code) => {
   const refusal = { code, message: expect.not.stringContaining('do-not-show') };
   await expect(createNode(options)).rejects.toMatchObject(refusal);
+});
+
+it('answers a write and a deletion only when the store has them, if it is alone and has no disk', async () => {
+  const objects = [`file://${await testFolder()}/box`];
+  const node = await aNode({ objects });
+  const other = await aNode({ objects });
+  const stored = async () =>
+    (await other.objects.list('box', { prefix: '', delimiter: '', after: '', limit: 9 })).objects;
+  await node.objects.put('box', 'a', inChunks(bytesOf(10)), plain);
+  expect(node.status().objects.uploads['box']?.waiting).toBe(0);
+  expect(await stored()).toMatchObject([{ key: 'a' }]);
+  await node.objects.delete('box', 'a');
+  expect(node.status().objects.uploads['box']?.waiting).toBe(0);
+  expect(await stored()).toEqual([]);
 });
 
 it('sends the new version of an object that another program has replaced since it was described', async () => {
@@ -206,7 +220,7 @@ it('reports changes that a backing store does not accept', async () => {
   const folder = await testFolder();
   const errors: string[] = [];
   const log = { ...silentLog, error: (_: object, message: string) => void errors.push(message) };
-  const node = await createNode({ log, objects: ['s3://box?endpoint=http://127.0.0.1:1'] });
+  const node = await createNode({ log, objects: ['s3://box?endpoint=http://127.0.0.1:1&write=unsafe'] });
   try {
     await node.objects.put('box', 'a', inChunks(bytesOf(10)), plain);
     while (node.status().objects.uploads['box']?.problem === undefined)

@@ -57,7 +57,7 @@ async function backed(storage: Storage & Partial<BackedBucketOptions> = {}): Pro
   const backing = new S3Backing({ bucket, endpoint: proxy.endpoint, region: undefined });
   const objects = await objectStore({
     ...storage,
-    backed: [{ bucket, backing, isWriteThrough, freshMs, maxVerifiedBytes }],
+    backed: [{ bucket, backing, isWriteThrough, freshMs, maxVerifiedBytes, isUnsafe: true }],
   });
   await objects.start();
   onTestFinished(() => objects.stop());

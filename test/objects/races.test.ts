@@ -61,7 +61,7 @@ async function started(storage: Storage = {}, backing?: Store): Promise<[Objects
   const backed =
     backing === undefined
       ? []
-      : [{ bucket: 'box', backing, isWriteThrough: false, freshMs: 60_000, maxVerifiedBytes: 0 }];
+      : [{ bucket: 'box', backing, isWriteThrough: false, freshMs: 60_000, maxVerifiedBytes: 0, isUnsafe: true }];
   const objects = await objectStore({ ...storage, store, backed });
   onTestFinished(() => objects.stop());
   await objects.start();

@@ -81,7 +81,7 @@ async function cutOff(backing: BackingStore, circumstances: Circumstances = {}):
   const { engine, aheadMs = 0, maxCached = 1000, haveAllAnswered = true, isDelivered } = circumstances;
   const objects = await objectStore({
     store: engine ?? new Engine({ node: 'a', incarnation: 1, clock: () => now + aheadMs }),
-    backed: [{ bucket: 'box', backing, isWriteThrough: true, freshMs: 60_000, maxVerifiedBytes: 0 }],
+    backed: [{ bucket: 'box', backing, isWriteThrough: true, freshMs: 60_000, maxVerifiedBytes: 0, isUnsafe: true }],
     maxCached,
     hasMembers: () => isDelivered !== undefined,
     caughtUp: () => Promise.resolve(haveAllAnswered),

@@ -15,7 +15,9 @@ async function aBackedNode(storage: Storage = {}) {
   const clock = { elapsed: 0, error: 0 };
   const store = new Engine({ node: 'a', incarnation: 1, clock: () => START + clock.elapsed + clock.error });
   const backing = new FolderBacking(await testFolder());
-  const backed = [{ bucket: 'box', backing, isWriteThrough: true, freshMs: MINUTE, maxVerifiedBytes: 0 }];
+  const backed = [
+    { bucket: 'box', backing, isWriteThrough: true, freshMs: MINUTE, maxVerifiedBytes: 0, isUnsafe: true },
+  ];
   const objects = await objectStore({ ...storage, store, backed });
   onTestFinished(() => objects.stop());
   await objects.start();
