@@ -11,9 +11,11 @@
  *                                         of each hashed slice. If the checksum matches, these CRCs serve all readers
  *
  * The reader of a range without such CRCs first reads the slices that the hash lacks, unless the blob is too large.
+ * One such reader does so at a time, and the others wait for it.
  *
  * Cost: each byte is hashed once. A slice needs its CRC for the disk and for other nodes anyway (slices/slice.ts).
  */
+import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
 import { expectChecksum, type ExpectedChecksum, type PartSizes } from './expected-checksum.js';
 import { type Blob, crcOf, sliceCount, sliceName } from './slices/slice.js';
@@ -29,6 +31,8 @@ export interface BlobOrigin {
   readonly partSizes: PartSizes;
   /** The largest blob that is read completely to verify a range of it. */
   readonly maxVerifiedBytes: number;
+  /** Aborted when the reader leaves. */
+  readonly signal: AbortSignal;
   /** Reads the blob from a slice on, and passes each slice to `check`. */
   readFrom(index: number, check: SliceCheck): AsyncIterable<unknown>;
   /** Removes a damaged blob from this node. @param mayRecordBeWrong whether the store may have named a wrong checksum */
@@ -41,6 +45,8 @@ interface Comparison {
   readonly crcs: number[];
   /** Resolves when these slices are hashed. Undefined before the first slice and after the last one. */
   hashed: Promise<ExpectedChecksum | undefined> | undefined;
+  /** Set while the reader of a range reads the remaining slices. Rejects with its error, unless it has left. */
+  reading?: Promise<void> | undefined;
   state: 'running' | 'correct' | 'damaged' | 'impossible';
 }
 
@@ -84,9 +90,11 @@ export class BlobChecks {
     }
     const compare: SliceCheck = (index, bytes) => this.#compare(blob, comparison, origin, index, bytes);
     if (readsAllSlices) return compare;
-    const isRunning = (): boolean => comparison.state === 'running';
     return async (index, bytes) => {
-      if (isRunning()) for await (const _ of origin.readFrom(comparison.crcs.length, compare)) if (!isRunning()) break;
+      while (comparison.state === 'running' && comparison.crcs.length < sliceCount(blob)) {
+        comparison.reading ??= readRest(comparison, origin, compare).finally(() => (comparison.reading = undefined));
+        await waitUnlessAborted(comparison.reading, origin.signal);
+      }
       await compare(index, bytes);
     };
   }
@@ -156,4 +164,21 @@ export class BlobChecks {
     this.#damaged.clear();
     this.#sliceCount = slices;
   }
+}
+
+/** Passes the slices that a comparison lacks to `compare`. Ends early if the reader leaves; another one continues. */
+async function readRest(comparison: Comparison, origin: BlobOrigin, compare: SliceCheck): Promise<void> {
+  try {
+    for await (const _ of origin.readFrom(comparison.crcs.length, compare)) if (comparison.state !== 'running') return;
+  } catch (error) {
+    if (!origin.signal.aborted) throw error;
+  }
+}
+
+/** Errors: that of `work`, and the reason of the signal. */
+async function waitUnlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  let removeAbortListener: (() => void) | undefined;
+  const aborted = new Promise<void>((resolve) => (removeAbortListener = onAbort(signal, resolve)));
+  await Promise.race([work, aborted]).finally(removeAbortListener);
+  signal.throwIfAborted();
 }

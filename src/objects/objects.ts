@@ -556,7 +556,11 @@ export class Objects implements ObjectStore {
       ((blob: Blob, readsAllSlices: boolean) => {
         const readFrom: BlobOrigin['readFrom'] = (index, check) =>
           joinSlices([blob], index * SLICE_BYTES, blob.size, signal, readSlice, this.#readers, () => check);
-        return this.#checks.checkFor(blob, readsAllSlices, this.#originOf(backed, key, record, blob, readFrom));
+        return this.#checks.checkFor(
+          blob,
+          readsAllSlices,
+          this.#originOf(backed, key, record, blob, { signal, readFrom }),
+        );
       });
     return {
       info: infoOf(key, record),
@@ -577,12 +581,12 @@ export class Objects implements ObjectStore {
     key: string,
     record: ObjectRecord | BackedRecord,
     blob: Blob,
-    readFrom: BlobOrigin['readFrom'],
+    reader: Pick<BlobOrigin, 'signal' | 'readFrom'>,
   ): BlobOrigin {
     const isBackedRecord = 'backedEtag' in record;
     return {
+      ...reader,
       maxVerifiedBytes,
-      readFrom,
       partSizes: async (first, count) => (isBackedRecord ? cache.partSizes(key, record, first, count) : undefined),
       discard: async (mayRecordBeWrong) => {
         // A damaged blob is deleted only if the backing store has it.
