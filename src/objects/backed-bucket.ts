@@ -73,6 +73,8 @@ export class BackedBucket {
   readonly #runningUploads = new Map<string, AbortController>();
   /** By key: the change whose last upload has failed. Only this change may be discarded. */
   readonly #failedChanges = new Map<string, ChangeRecord>();
+  /** The running calls of `writeDirectly`. One is overtaken if another change of its key has ended meanwhile. */
+  readonly #directWrites = new Set<{ readonly key: string; isOvertaken: boolean }>();
   /** The callers that wait for another uploader. All are resumed when any change record is written or deleted. */
   #waitingForOthers: (() => void)[] = [];
   readonly #closed = new AbortController();
@@ -168,9 +170,13 @@ export class BackedBucket {
     this.#options.backing.checkKey?.(key);
   }
 
-  /** Whether the answer waits for the store if a change is only in the memory of this node. */
-  get needsSecondCopy(): boolean {
-    return !this.#options.isUnsafe || this.#storage.hasMembers();
+  /**
+   * Whether the answer waits for the store if a change is only in the memory of this node.
+   * @param isDocument a single node queues the object of a document instead. No client waits for it, and the document
+   * could expire while the store is down
+   */
+  needsSecondCopy(isDocument: boolean): boolean {
+    return !(this.#options.isUnsafe || isDocument) || this.#storage.hasMembers();
   }
 
   /** Whether only the store can tell if it accepts this object at all. */
@@ -294,6 +300,7 @@ export class BackedBucket {
   #finishChange(key: string, change: ChangeRecord, stored: BackedRecord | undefined): void {
     const register = this.#storage.records.object(this.#options.bucket, key);
     this.cache.outdateRequests(key);
+    for (const write of this.#directWrites) write.isOvertaken ||= write.key === key;
     this.cache.replace(key, stored);
     // A newer change, made during the upload, keeps its record.
     if (isDeepStrictEqual(register.get(), change)) register.delete();
@@ -348,14 +355,20 @@ export class BackedBucket {
     const timestamp = this.#nextTimestamp(key);
     const headers = withTimestamp(record.headers, timestamp, 'direct');
     const write = { ...withBackedEtags(condition, cached), headers, signal };
+    const running = { key, isOvertaken: false };
+    this.#directWrites.add(running);
     try {
       const backedEtag = await this.#options.backing.write(key, this.#partsOf(record, signal), write);
-      this.#finishChange(key, record, { ...record, timestamp, backedEtag, checked: Date.now() });
+      const stored = { ...record, timestamp, backedEtag, checked: Date.now() };
+      // The answers of the store can arrive in any order, so only the store knows which of two changes was the last.
+      this.#finishChange(key, record, running.isOvertaken ? undefined : stored);
     } catch (error) {
       const failure = describeFailure(error);
       // The client reads the object next, and must not receive a version that another program has replaced.
       if (failure.code === 'VERSION_CHANGED' && cached !== undefined) await this.cache.refresh(key, cached);
       throw failure;
+    } finally {
+      this.#directWrites.delete(running);
     }
   }
 }

@@ -707,7 +707,7 @@ export class Objects implements ObjectStore {
 
   // Writing.
 
-  /** @param otherChanges runs in the same transaction as the write of the record */
+  /** @param otherChanges only for the object of a document. Runs in the same transaction as the write of the record */
   async put(
     bucket: string,
     key: string | (() => string),
@@ -723,8 +723,9 @@ export class Objects implements ObjectStore {
     return this.#storeBody(bucket, body, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#options.now(), headers, blobs: [blob] };
       const name = typeof key === 'string' ? key : key();
+      const isDocument = otherChanges !== undefined;
       try {
-        return await this.#writeObject(bucket, name, record, { condition, areBytesUnsaved, otherChanges });
+        return await this.#writeObject(bucket, name, record, { condition, areBytesUnsaved, isDocument, otherChanges });
       } catch (error) {
         // An error can also follow after the record was written. The bytes must stay then.
         const isRecorded = this.#objectRecord(bucket, name)?.blobs[0]?.id === blob.id;
@@ -753,7 +754,7 @@ export class Objects implements ObjectStore {
       store: async (name: string, bytes: Buffer) => {
         if (backed !== undefined) crcs.push(crcOf(name, bytes));
         if (await this.#storeSlice(blob, name, bytes)) return;
-        if (backed !== undefined) areBytesUnsaved = backed.needsSecondCopy;
+        if (backed !== undefined) areBytesUnsaved = true;
         else await this.#copies.sendFurther(blob, name, bytes);
       },
       discard: (received: Blob) => {
@@ -795,14 +796,15 @@ export class Objects implements ObjectStore {
     bucket: string,
     key: string,
     record: ObjectRecord,
-    { condition, areBytesUnsaved, otherChanges = () => undefined }: WriteOptions,
+    { condition, areBytesUnsaved, isDocument = false, otherChanges = () => undefined }: WriteOptions,
   ): Promise<ObjectInfo> {
     const backed = this.#backed.get(bucket);
     const register = this.#records.object(bucket, key);
     this.#checkTarget(bucket, key);
+    const areBytesAtRisk = areBytesUnsaved && backed?.needsSecondCopy(isDocument) === true;
     if (
       backed !== undefined &&
-      (areBytesUnsaved || Object.keys(condition).length > 0 || backed.mayRefuse(key, record))
+      (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record))
     ) {
       // These writes go straight to the backing store. It alone can decide a condition between several regions, a change
       // record would outlive bytes that are at risk, and a refusal must reach the client.
@@ -816,7 +818,7 @@ export class Objects implements ObjectStore {
         register.set({ ...record, ...plan });
         otherChanges();
       });
-      await this.#finishChange(bucket, key, previous);
+      await this.#finishChange(bucket, key, previous, isDocument);
     }
     return infoOf(key, record);
   }
@@ -834,7 +836,7 @@ export class Objects implements ObjectStore {
     await this.put(bucket, key, Readable.from(bytes), options, otherChanges);
   }
 
-  /** @param otherChanges runs in the same transaction, and only in a bucket with a backing store */
+  /** @param otherChanges only for the object of a document, as in `put` */
   async delete(bucket: string, key: string, otherChanges?: () => void): Promise<void> {
     this.#checkTarget(bucket, key);
     const register = this.#records.object(bucket, key);
@@ -850,7 +852,7 @@ export class Objects implements ObjectStore {
       // The store may never see the replaced write, but a node that is cut off can still upload it.
       if (record?.timestamp !== undefined && !isDeletion(record)) backed.tombstones.add(key, record.timestamp);
     }
-    await this.#finishChange(bucket, key, record);
+    await this.#finishChange(bucket, key, record, otherChanges !== undefined);
   }
 
   async deleteIf(
@@ -873,12 +875,17 @@ export class Objects implements ObjectStore {
    * Waits until a change may be answered, and passes it on to the backing store, if there is one.
    * @param previous the record that the change has replaced
    */
-  async #finishChange(bucket: string, key: string, previous: ChangeRecord | undefined): Promise<void> {
+  async #finishChange(
+    bucket: string,
+    key: string,
+    previous: ChangeRecord | undefined,
+    isDocument = false,
+  ): Promise<void> {
     const isSaved = await this.#options.saved();
     if (previous !== undefined && !isDeletion(previous)) this.#release(previous.blobs);
     const backed = this.#backed.get(bucket);
     backed?.noteChange(key, true);
-    if (backed !== undefined && (backed.isWriteThrough || (!isSaved && backed.needsSecondCopy)))
+    if (backed !== undefined && (backed.isWriteThrough || (!isSaved && backed.needsSecondCopy(isDocument))))
       await backed.uploadAndWait(key);
   }
 

@@ -42,8 +42,10 @@ type NamedPart = Pick<Part, 'number' | 'etag'>;
 /** How the record of an object is written. */
 export interface WriteOptions {
   readonly condition: Condition;
-  /** Whether some of the bytes are only in the memory of one node, so that the backing store must have them first. */
+  /** Whether some of the bytes are only in the memory of one node. */
   readonly areBytesUnsaved: boolean;
+  /** Whether the object is the saved form of a document. */
+  readonly isDocument?: boolean;
   /** Runs in the same transaction as the write of the record. */
   readonly otherChanges?: (() => void) | undefined;
 }

@@ -41,7 +41,7 @@ class Store extends FolderBacking {
   }
 
   /** Holds back the next answer of a method. Resolves with a function that lets it go. */
-  holdNext(method: 'info' | 'read' | 'list'): Promise<() => void> {
+  holdNext(method: 'info' | 'read' | 'list' | 'write'): Promise<() => void> {
     return new Promise((held) => {
       vi.spyOn(this as Store, method).mockImplementationOnce((async (...args: unknown[]) => {
         const answer: unknown = await Reflect.apply(Reflect.get(Store.prototype, method), this, args);
@@ -56,12 +56,12 @@ async function aStore(): Promise<Store> {
   return new Store(join(await testFolder(), 'box'));
 }
 
-async function started(storage: Storage = {}, backing?: Store): Promise<[Objects, Records, Engine]> {
+async function started(storage: Storage = {}, backing?: Store, isUnsafe = true): Promise<[Objects, Records, Engine]> {
   const { store = new Engine({ node: 'a', incarnation: 1, clock: Date.now }) } = storage;
   const backed =
     backing === undefined
       ? []
-      : [{ bucket: 'box', backing, isWriteThrough: false, freshMs: 60_000, maxVerifiedBytes: 0, isUnsafe: true }];
+      : [{ bucket: 'box', backing, isWriteThrough: false, freshMs: 60_000, maxVerifiedBytes: 0, isUnsafe }];
   const objects = await objectStore({ ...storage, store, backed });
   onTestFinished(() => objects.stop());
   await objects.start();
@@ -153,6 +153,18 @@ describe('a bucket with a backing store', () => {
     const refused = put(objects, 'k', 'four', { ifMatch: [md5(Buffer.from('two'))] });
     await expect(refused).rejects.toMatchObject({ code: 'VERSION_CHANGED' });
     expect(String(await read(objects, 'k'))).toBe('three');
+  });
+
+  it.each(['second', undefined])('serves %s if the store confirms an earlier direct write last', async (text) => {
+    const backing = await aStore();
+    const [objects] = await started({}, backing, false);
+    const holding = backing.holdNext('write');
+    const slow = put(objects, 'k', 'first');
+    const resume = await holding;
+    await (text === undefined ? objects.delete('box', 'k') : put(objects, 'k', text));
+    resume();
+    await slow;
+    expect((await read(objects, 'k'))?.toString()).toBe(text);
   });
 
   it('keeps the backed record that another node has written during a read', async () => {
@@ -284,6 +296,24 @@ describe('a request for the bytes of an object', () => {
 });
 
 describe('a document', () => {
+  it('that expires while the store is down is saved by a single node without a disk', async () => {
+    let now = Date.now();
+    const backing = await aStore();
+    const store = new Engine({ node: 'a', incarnation: 1, clock: () => now });
+    const [objects] = await started({ store }, backing, false);
+    const calls = store.collection('calls', { backing: 'box' });
+    const failing = vi.spyOn(backing, 'write').mockRejectedValue(new Error('down'));
+    calls.set('a', { n: 1 }, { ttl: 500 });
+    await expect(objects.collections.save('calls', 'a')).rejects.toMatchObject({ code: 'BACKING_STORE_FAILED' });
+    expect(objects.status.uploads['box']).toMatchObject({ waiting: 1 });
+    now += 600;
+    expect(calls.get('a')).toBeUndefined();
+    failing.mockRestore();
+    await objects.hastenUploads();
+    await uploaded(objects);
+    expect(await backing.info(objectKeyOf('calls:a'))).toBeDefined();
+  });
+
   it('is not loaded if another node writes its object directly during the read', async () => {
     const backing = await aStore();
     const [objects, records, store] = await started({}, backing);
