@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { SERVER_OPTIONS } from '../../src/cli/settings/server-options.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
 import { freePort } from '../../src/testing/real/free-port.js';
 
@@ -132,12 +133,22 @@ it('Helm finds nothing wrong in the chart, with the values of the documentation 
     expect((await execute('helm', ['lint', '--strict', CHART, ...more])).stdout).toContain('0 chart(s) failed');
   const { stdout } = await execute('helm', ['template', 'db', CHART, '--values', values]);
   expect(stdout).toContain('value: "session:=30m"');
+  expect(stdout).toContain('secretKeyRef: { name: "s3", key: objects-secret-key }');
   expect(stdout).not.toContain('kind: Secret\n');
 });
+
+it.each(SERVER_OPTIONS.filter(({ isSecret }) => isSecret))(
+  'the chart refuses $name as plain text',
+  async ({ name }) => {
+    const rendered = execute('helm', ['template', 'db', CHART, '--set', `settings.${name}=text`]);
+    await expect(rendered).rejects.toThrow('put it into a Secret');
+  },
+);
 
 it('optional parts are accepted as well, and misspelt values are refused', async () => {
   const values = {
     secret: { existing: 'mine' },
+    objectsSecret: 's3',
     persistence: { enabled: false },
     networkPolicy: { from: [{ podSelector: { matchLabels: { app: 'web' } } }] },
     podSpec: { nodeSelector: { disk: 'fast' }, imagePullSecrets: [{ name: 'registry' }] },

@@ -19,7 +19,10 @@ secret:
   # The name of a Secret with the key `secret`.
   existing: ''
 
-# Any setting of docs/server.md, by the name of its flag: `grace: 20s`, `ttl: ['session:=30m']`.
+# The name of a Secret with the keys `objects-access-key` and `objects-secret-key`: the credentials for S3.
+objectsSecret: ''
+
+# Any setting of docs/server.md except the secrets, by the name of its flag: `grace: 20s`, `ttl: ['session:=30m']`.
 settings: {}
 
 persistence:

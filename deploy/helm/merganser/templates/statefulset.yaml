@@ -15,6 +15,12 @@
 {{- /* The names of the service for clients, for the certificates that the nodes issue. */}}
 {{- $space := .Release.Namespace }}
 {{- $_ := set $settings "allow-host" (list $name (printf "%s.%s" $name $space) (printf "%s.%s.svc" $name $space)) }}
+{{- /* Many more users can read a StatefulSet than a Secret. */}}
+{{- range $setting, $place := dict "secret" "secret.existing" "objects-access-key" "objectsSecret" "objects-secret-key" "objectsSecret" }}
+{{- if hasKey $.Values.settings $setting }}
+{{- fail (printf "settings.%s would be readable in the StatefulSet; put it into a Secret, and name that in %s" $setting $place) }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -63,6 +69,12 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: MERGANSER_SECRET
               valueFrom: { secretKeyRef: { name: {{ include "merganser.secret" . }}, key: secret } }
+            {{- with .Values.objectsSecret }}
+            - name: MERGANSER_OBJECTS_ACCESS_KEY
+              valueFrom: { secretKeyRef: { name: {{ . | quote }}, key: objects-access-key } }
+            - name: MERGANSER_OBJECTS_SECRET_KEY
+              valueFrom: { secretKeyRef: { name: {{ . | quote }}, key: objects-secret-key } }
+            {{- end }}
             {{- range $setting, $value := merge (deepCopy .Values.settings) $settings }}
             - name: MERGANSER_{{ $setting | upper | replace "-" "_" }}
               value: {{ kindIs "slice" $value | ternary (join "," $value) (toString $value) | quote }}
