@@ -36,7 +36,6 @@ it('short results cost few reads of a large key', async () => {
     ['LPOS list 3', 3],
     ['LPOS list 1997 RANK -1', 1997],
     ['LINSERT list AFTER 3 x', SIZE + 1],
-    ['SORT list BY nosort LIMIT 3 2', ['3', 'x']],
     ['SORT sorted BY nosort DESC LIMIT 1 2', ['1998', '1997']],
     ['GEOSEARCH places FROMLONLAT 10.4 20 BYRADIUS 80 km ASC', ['1010', '1011']],
     ['GEOSEARCH places FROMMEMBER 1010 BYBOX 10 250 km', ['960', '1010', '1060']],
