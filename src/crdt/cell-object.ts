@@ -1,5 +1,5 @@
 /**
- * The common part of types that keep a JavaScript object per cell, such as doc and window. A cell's state is a chain of
+ * The common part of types that keep a JavaScript object per cell, such as bounded and window. A cell's state is a chain of
  * slots (slots.ts), and one special slot, CELL, refers to the object. The other slots are the *mods*: for each actor,
  * the dot of its last change of the cell. They decide whether a peer needs the cell.
  *
@@ -9,8 +9,8 @@
  * version vector. The type encodes its object.
  */
 import type { Reader, Writer } from '../base/bytes.js';
-import { actorsInOrder, cloneChain } from './chain.js';
-import { readDot, writeActor, writeDot } from './chain-codec.js';
+import { cloneChain } from './chain.js';
+import { readDot, writeDot } from './chain-codec.js';
 import type { Crdt, WireContext } from './crdt.js';
 import { CELL, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
@@ -74,16 +74,6 @@ export function readMods(slots: Slots, r: Reader, context: WireContext): number 
   }
   return head;
 }
-
-/** `Crdt.version` for objects that take long to read. The mods suffice, because each change raises one of them. */
-export const versionByMods: Pick<Crdt, 'canonical'> = {
-  canonical(slots, head, w) {
-    for (const actor of actorsInOrder(slots, head)) {
-      writeActor(slots, actor, w);
-      w.uint(slots.dot(slots.find(head, actor)));
-    }
-  },
-};
 
 function cloneWithObject<T>(slots: Slots, head: number, copy: (object: T) => T): number {
   return cloneChain(slots, head, (slot) => {

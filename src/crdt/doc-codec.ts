@@ -1,10 +1,9 @@
 /**
  * Encodes the state of a doc (doc-state.ts) for messages and digests. In a message:
  *
- *   mods         the last dot of each actor (cell-object.ts)
- *   byte         HAS_STATE, or NO_STATE, after which nothing follows
- *   generation
- *   count        of the actors, and for each of them its number, and a count of the updates that the receiver lacks:
+ *   marks        the last dot of each actor, and its deleted writes (deletion-marks.ts)
+ *   count        of the logs with updates that the receiver lacks. For each of them its actor, its founder, and a count
+ *                of these updates:
  *     last dot   as the distance below `top`, the sender's version vector
  *     first dot  as the distance below the last one
  *     bytes      the Yjs update
@@ -14,18 +13,24 @@
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { finish, ITEMS_PER_STEP, sortInSteps, type Steps } from '../base/steps.js';
-import { MAX_DOT } from '../base/limits.js';
-import { addObject, cellObject, readMods, writeMods } from './cell-object.js';
-import { readDot, writeDot } from './chain-codec.js';
+import { addObject, cellObject } from './cell-object.js';
+import { readDot, writeActor, writeDot } from './chain-codec.js';
 import type { StateParts, WireContext } from './crdt.js';
+import { markOf, readMarks, writeMarks } from './deletion-marks.js';
 import type { Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 import { repairUpdate, SCANNED_PER_STEP, scanInSteps } from './doc-checks.js';
-import { addUpdate, bytesOf, copyState, type DocState, type UpdateRange } from './doc-state.js';
+import {
+  addUpdate,
+  bytesOf,
+  copyState,
+  type DocLogs,
+  type DocState,
+  founderOf,
+  type UpdateRange,
+} from './doc-state.js';
 
-const NO_STATE = 0;
-const HAS_STATE = 1;
-const MIN_ACTOR_BYTES = 2;
+const MIN_LOG_BYTES = 3;
 const MIN_UPDATE_BYTES = 4;
 
 /** @param since the dots that the receiver has; undefined for the whole state */
@@ -36,28 +41,26 @@ export function write(
   top: VersionVector,
   since: VersionVector | undefined,
 ): void {
-  writeMods(slots, head, w, top);
-  const state = cellObject<DocState>(slots, head);
-  if (state === undefined) w.byte(NO_STATE);
-  else writeState(newerThan(state, since), w, top);
+  writeMarks(slots, head, w, top);
+  writeLogs(newerThan(cellObject<DocState>(slots, head) ?? new Map(), since), w, top);
 }
 
 /** A copy of the state with only the updates that a replica covering `since` can lack. */
-function newerThan({ generation, logs }: DocState, since: VersionVector | undefined): DocState {
-  const newer: DocState = { generation, logs: new Map() };
+function newerThan(logs: DocLogs, since: VersionVector | undefined): DocState {
+  const newer: DocState = new Map();
   for (const [actor, log] of logs) {
     const sinceDot = since?.get(actor) ?? 0;
-    newer.logs.set(actor, log.slice(log.findLastIndex(({ dot }) => dot <= sinceDot) + 1));
+    const ranges = log.slice(log.findLastIndex(({ dot }) => dot <= sinceDot) + 1);
+    if (ranges.length > 0) newer.set(actor, ranges);
   }
   return newer;
 }
 
-function writeState({ generation, logs }: DocState, w: Writer, top: VersionVector): void {
-  w.byte(HAS_STATE);
-  w.uint(generation);
+function writeLogs(logs: DocLogs, w: Writer, top: VersionVector): void {
   w.uint(logs.size);
   for (const [actor, ranges] of logs) {
     w.uint(actor);
+    w.uint(founderOf(ranges));
     w.uint(ranges.length);
     for (const { from, dot, bytes } of ranges) {
       writeDot(w, actor, dot, top);
@@ -75,28 +78,33 @@ export function divide(
   partBytes: number,
 ): StateParts | undefined {
   const state = cellObject<DocState>(slots, head);
-  if (state === undefined || bytesOf(state.logs) <= partBytes) return undefined;
+  if (state === undefined || bytesOf(state) <= partBytes) return undefined;
+  const marks = new Map([...state].map(([actor, log]) => [actor, markOf(slots, head, founderOf(log))]));
   const parts = partsOf(newerThan(state, since), partBytes);
   return {
     writeNext(presentHead, w, top) {
       const { done, value: part } = parts.next();
-      writeMods(slots, presentHead, w, top);
-      writeState(part, w, top);
+      // A log that was deleted meanwhile would count as a piece of its founder's next document.
+      const remaining = [...part].filter(
+        ([actor, log]) => markOf(slots, presentHead, founderOf(log)) === marks.get(actor),
+      );
+      writeMarks(slots, presentHead, w, top);
+      writeLogs(new Map(remaining), w, top);
       return done !== true;
     },
   };
 }
 
 /** Returns the last part. The first one never exceeds `partBytes`, because a frame with further parts is given up. */
-function* partsOf({ generation, logs }: DocState, partBytes: number): Generator<DocState, DocState> {
-  let part: DocState = { generation, logs: new Map() };
+function* partsOf(logs: DocLogs, partBytes: number): Generator<DocState, DocState> {
+  let part: DocState = new Map();
   let bytes = 0;
   for (const [actor, log] of logs)
     for (const range of log) {
       bytes += range.bytes.length;
       if (bytes > partBytes) {
         yield part;
-        part = { generation, logs: new Map() };
+        part = new Map();
         bytes = range.bytes.length;
       }
       addUpdate(part, actor, range);
@@ -106,31 +114,46 @@ function* partsOf({ generation, logs }: DocState, partBytes: number): Generator<
 
 /** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
 export function read(slots: Slots, r: Reader, context: WireContext): number {
-  const head = readMods(slots, r, context);
-  if (r.byte() === NO_STATE) return head;
-  const state: DocState = { generation: checkGeneration(r.uint()), logs: new Map() };
-  for (let left = r.count(MIN_ACTOR_BYTES); left > 0; left--) {
+  const head = readMarks(slots, r, context);
+  const state: DocState = new Map();
+  for (let left = r.count(MIN_LOG_BYTES); left > 0; left--) {
     const actor = context.actor(r.uint());
+    const founder = context.actor(r.uint());
     const log: UpdateRange[] = [];
     for (let ranges = r.count(MIN_UPDATE_BYTES); ranges > 0; ranges--)
-      log.push(readUpdateRange(r, actor, context, log.at(-1)?.dot ?? 0));
-    if (state.logs.has(actor)) throw new MerganserError('MALFORMED_MESSAGE', 'duplicate actor in a document');
-    if (log.length > 0) state.logs.set(actor, log);
+      log.push(readUpdateRange(r, actor, founder, context, log.at(-1)?.dot ?? 0));
+    if (state.has(actor)) throw new MerganserError('MALFORMED_MESSAGE', 'duplicate actor in a document');
+    if (log.length > 0) state.set(actor, log);
   }
-  return addObject(slots, head, state);
+  return state.size === 0 ? head : addObject(slots, head, state);
 }
 
 /** @param previousDot the last dot of the range before this one; 0 if there is none */
-function readUpdateRange(r: Reader, actor: number, context: WireContext, previousDot: number): UpdateRange {
+function readUpdateRange(
+  r: Reader,
+  actor: number,
+  founder: number,
+  context: WireContext,
+  previousDot: number,
+): UpdateRange {
   const dot = readDot(r, actor, context);
   const from = dot - r.uint();
   if (dot <= previousDot || from <= 0)
     throw new MerganserError('MALFORMED_MESSAGE', 'the updates of a document are out of order');
   const bytes = r.bytes(r.left);
   try {
-    return { from, dot, bytes: repairUpdate(bytes) };
+    return { from, dot, founder, bytes: repairUpdate(bytes) };
   } catch (error) {
     throw new MerganserError('MALFORMED_MESSAGE', (error as Error).message);
+  }
+}
+
+/** Encodes the last dot of each log. The slots would not do: those without a log differ, because some are dropped. */
+export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
+  const logs = [...(cellObject<DocState>(slots, head) ?? [])];
+  for (const [actor, log] of logs.sort(([a], [b]) => slots.actors.compare(a, b))) {
+    writeActor(slots, actor, w);
+    w.uint((log.at(-1) as UpdateRange).dot);
   }
 }
 
@@ -142,9 +165,7 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
 export function* canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> {
   const state = cellObject<DocState>(slots, head);
   if (state === undefined) return;
-  const { generation, logs } = copyState(state);
-  w.uint(generation);
-  if (logs.size === 0) return;
+  const logs = copyState(state);
   const [operations, deletions] = [new ClockRanges(), new ClockRanges()];
   let scanned = 0;
   for (const log of logs.values())
@@ -214,10 +235,4 @@ function* ascending(numbers: number[]): Steps<number[]> {
     if (i % NUMBERS_PER_STEP === 0) yield;
   }
   return numbers;
-}
-
-/** A generation cannot exceed MAX_DOT, because each deletion takes a dot. Errors: MALFORMED_MESSAGE. */
-function checkGeneration(generation: number): number {
-  if (generation <= MAX_DOT) return generation;
-  throw new MerganserError('MALFORMED_MESSAGE', 'a generation number is out of range');
 }

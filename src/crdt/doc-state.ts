@@ -14,27 +14,31 @@ export interface UpdateRange {
   /** The first and the last dot whose updates it contains. */
   readonly from: number;
   readonly dot: number;
+  /** The actor that began the document to which the updates belong (doc.ts). It is the same in a whole log. */
+  readonly founder: number;
   /** A Yjs update in version 1 of its encoding. */
   readonly bytes: Uint8Array;
 }
 
-export interface DocState {
-  /** 0 at first. Each deletion begins the next generation, without updates. */
-  generation: number;
-  /** Actor → its updates, ascending by dot. */
-  readonly logs: Map<number, UpdateRange[]>;
-}
+/** Actor → its updates, ascending by dot. */
+export type DocState = Map<number, UpdateRange[]>;
+export type DocLogs = ReadonlyMap<number, readonly UpdateRange[]>;
 
 /** Number of updates per actor that stay unmerged. */
 const UNMERGED_UPDATES = 32;
 /** Updates are not merged beyond this size, because merging blocks the node for up to half a millisecond per kB. */
 const MERGED_BYTES = 16 << 10;
 
+/** The log must not be empty. */
+export function founderOf(log: readonly UpdateRange[]): number {
+  return (log[0] as UpdateRange).founder;
+}
+
 /** Adds an update to the log of its actor, unless the log has it already. */
 export function addUpdate(state: DocState, actor: number, range: UpdateRange): void {
-  const log = state.logs.get(actor);
+  const log = state.get(actor);
   if (log === undefined) {
-    state.logs.set(actor, [range]);
+    state.set(actor, [range]);
     return;
   }
   if (range.dot <= (log.at(-1) as UpdateRange).dot) return;
@@ -48,7 +52,7 @@ export function addUpdate(state: DocState, actor: number, range: UpdateRange): v
  * its successor, so that large updates are rarely rewritten.
  */
 export function mergeOldUpdates(state: DocState, actor: number): void {
-  const log = state.logs.get(actor) ?? [];
+  const log = state.get(actor) ?? [];
   for (let at = log.length - 1 - UNMERGED_UPDATES; at > 0; at--) {
     const older = log[at - 1] as UpdateRange;
     const newer = log[at] as UpdateRange;
@@ -56,7 +60,7 @@ export function mergeOldUpdates(state: DocState, actor: number): void {
     if (older.bytes.length + newer.bytes.length > MERGED_BYTES) return;
     const bytes = mergePair(older.bytes, newer.bytes);
     if (bytes === undefined) return;
-    log.splice(at - 1, 2, { from: older.from, dot: newer.dot, bytes });
+    log.splice(at - 1, 2, { from: older.from, dot: newer.dot, founder: older.founder, bytes });
   }
 }
 
@@ -91,19 +95,19 @@ function hasReplacement(bytes: Uint8Array): boolean {
 }
 
 /** The size of all updates. Cost: proportional to their number. */
-export function bytesOf(logs: ReadonlyMap<number, readonly UpdateRange[]>): number {
+export function bytesOf(logs: DocLogs): number {
   let bytes = 0;
   for (const log of logs.values()) for (const range of log) bytes += range.bytes.length;
   return bytes;
 }
 
 /** All updates as one. Callers must not modify it. */
-export function mergedUpdate(logs: ReadonlyMap<number, readonly UpdateRange[]>): Uint8Array {
+export function mergedUpdate(logs: DocLogs): Uint8Array {
   const updates = [...logs.values()].flat().map(({ bytes }) => bytes);
   return updates.length === 1 ? (updates[0] as Uint8Array) : Y.mergeUpdates(updates);
 }
 
 /** A copy that later changes of the state do not affect. */
-export function copyState({ generation, logs }: DocState): DocState {
-  return { generation, logs: new Map([...logs].map(([actor, log]) => [actor, log.slice()])) };
+export function copyState(logs: DocLogs): DocState {
+  return new Map([...logs].map(([actor, log]) => [actor, log.slice()]));
 }

@@ -6,8 +6,14 @@
  *
  * Replicas agree on the Yjs operations and deletions, not on how these are divided into updates (doc-state.ts).
  *
- * A deletion starts a new generation, and merging keeps the later generation only. An edit that is concurrent with a
- * deletion of its document is therefore lost; an edit that follows the deletion stays.
+ * An edit refers to earlier ones, so it must not outlive them. Each log therefore has a *founder*: the actor whose
+ * first update began the document. A deletion that has seen this update removes all logs of the founder, including
+ * concurrent edits. Only founders have writes in the sense of deletion-marks.ts, so a deleted doc is a ghost.
+ *
+ * Example: `us` begins a doc, and `eu` receives it. `us` deletes it, while `eu` and `ap` each edit it. The edit of `eu`
+ * is lost. `ap` had not seen the doc yet and is the founder of its own log, which stays.
+ *
+ * If several actors begin a doc at the same time, each is a founder. Later logs belong to the first one by name.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -15,51 +21,45 @@
  * Cost: the size of the Yjs encoding: about 30 bytes for a keystroke that is sent alone, and one after merging. Text
  * that was typed and deleted again still takes space.
  */
-import { addObject, cellObject, objectInCell, recordDot, versionByMods } from './cell-object.js';
-import { mergeLatest } from './chain.js';
+import { addObject, cellObject } from './cell-object.js';
 import type { Crdt } from './crdt.js';
-import { canonical, canonicalInSteps, divide, read, write } from './doc-codec.js';
+import { markOf, mergeMarks, objectWithMarks, recordChange, recordWrite, type Side } from './deletion-marks.js';
+import { canonical, canonicalInSteps, canonicalVersion, divide, read, write } from './doc-codec.js';
 import {
   addUpdate,
   bytesOf,
   copyState,
+  type DocLogs,
   type DocState,
+  founderOf,
   mergedUpdate,
   mergeOldUpdates,
-  type UpdateRange,
 } from './doc-state.js';
 import type { Slots } from './slots.js';
-import type { VersionVector } from './version-vector.js';
+
+export { clear } from './deletion-marks.js';
 
 /** Appends an update that was validated (doc-checks.ts). */
 export function append(slots: Slots, head: number, actor: number, dot: number, bytes: Uint8Array): number {
-  let newHead = recordDot(slots, head, actor, dot);
-  let state = cellObject<DocState>(slots, newHead);
-  if (state === undefined) {
-    state = { generation: 0, logs: new Map() };
-    newHead = addObject(slots, newHead, state);
-  }
-  addUpdate(state, actor, { from: dot, dot, bytes });
+  const existing = cellObject<DocState>(slots, head);
+  const state: DocState = existing ?? new Map();
+  const founder = founderFor(slots, state, actor);
+  const newHead = (founder === actor ? recordWrite : recordChange)(slots, head, actor, dot);
+  addUpdate(state, actor, { from: dot, dot, founder, bytes });
   mergeOldUpdates(state, actor);
-  return newHead;
+  return existing === undefined ? addObject(slots, newHead, state) : newHead;
 }
 
-/** Starts a new generation. */
-export function clear(slots: Slots, head: number, actor: number, dot: number): number {
-  const state = cellObject<DocState>(slots, head);
-  if (state === undefined) return head;
-  state.generation++;
-  state.logs.clear();
-  return recordDot(slots, head, actor, dot);
-}
-
-export function generation(slots: Slots, head: number): number {
-  return cellObject<DocState>(slots, head)?.generation ?? 0;
+/** The founder of the actor's next update. */
+function founderFor(slots: Slots, state: DocLogs, actor: number): number {
+  const own = state.get(actor);
+  if (own !== undefined) return founderOf(own);
+  return [...state.values()].map(founderOf).sort((a, b) => slots.actors.compare(a, b))[0] ?? actor;
 }
 
 /** The updates by actor. Callers must not modify them. */
-export function logs(slots: Slots, head: number): ReadonlyMap<number, readonly UpdateRange[]> {
-  return cellObject<DocState>(slots, head)?.logs ?? new Map();
+export function logs(slots: Slots, head: number): DocLogs {
+  return cellObject<DocState>(slots, head) ?? new Map();
 }
 
 /** Size of all updates in bytes. Cost: proportional to their number. */
@@ -72,43 +72,38 @@ export function update(slots: Slots, head: number): Uint8Array {
   return mergedUpdate(logs(slots, head));
 }
 
-function merge(slots: Slots, head: number, localContext: VersionVector, otherSlots: Slots, otherHead: number): number {
-  let newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
-  const theirs = cellObject<DocState>(otherSlots, otherHead);
-  if (theirs === undefined) return newHead;
-  let mine = cellObject<DocState>(slots, newHead);
-  if (mine === undefined) {
-    mine = { generation: theirs.generation, logs: new Map() };
-    newHead = addObject(slots, newHead, mine);
-  }
-  if (theirs.generation < mine.generation) return newHead;
-  if (theirs.generation > mine.generation) {
-    mine.generation = theirs.generation;
-    mine.logs.clear();
-  }
-  for (const [actor, log] of theirs.logs) {
+function merge(local: Side, other: Side): number {
+  const { slots, context } = local;
+  let mine = cellObject<DocState>(slots, local.head);
+  let head = mergeMarks(local, other, 'whole run', (founder) => {
+    for (const [actor, log] of mine ?? []) if (founderOf(log) === founder) mine?.delete(actor);
+  });
+  for (const [actor, log] of logs(other.slots, other.head)) {
+    const mark = markOf(slots, head, founderOf(log));
+    const isDeleted = mark === Number.POSITIVE_INFINITY || mark !== markOf(other.slots, other.head, founderOf(log));
+    if (isDeleted) continue;
+    mine = cellObject<DocState>(slots, head);
+    if (mine === undefined) head = addObject(slots, head, (mine = new Map()));
     // The parts of a transfer are merged without a context. Between them, updates that the receiver has can be missing,
     // so a range that spans two parts would replace these.
-    const mayHaveGaps = localContext.get(actor) === 0;
+    const mayHaveGaps = context.get(actor) === 0;
     for (const range of log) {
       addUpdate(mine, actor, range);
       if (!mayHaveGaps) mergeOldUpdates(mine, actor);
     }
   }
-  return newHead;
+  return head;
 }
 
 export const doc: Crdt = {
-  // The generation must outlive the updates, because edits of an earlier generation may still arrive.
-  ...objectInCell(copyState),
+  ...objectWithMarks(copyState, merge),
   tag: 12,
   name: 'doc',
-  isLive: (slots, head) => (cellObject<DocState>(slots, head)?.logs.size ?? 0) > 0,
-  merge,
+  isLive: (slots, head) => (cellObject<DocState>(slots, head)?.size ?? 0) > 0,
   write,
   divide,
   read,
   canonical,
   canonicalInSteps,
-  version: versionByMods,
+  version: { canonical: canonicalVersion },
 };

@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
-import { Writer } from '../../src/base/bytes.js';
-import { MAX_DOT } from '../../src/base/limits.js';
-import { append, clear, doc, generation, update } from '../../src/crdt/doc.js';
+import { recordWrite } from '../../src/crdt/deletion-marks.js';
+import { append, clear, doc, update } from '../../src/crdt/doc.js';
 import { decodeUpdate } from '../../src/crdt/doc-checks.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Cell } from './bytes.js';
@@ -17,13 +16,6 @@ function written(): Cell {
   cell.head = clear(cell.slots, cell.head, 0, 2);
   cell.head = append(cell.slots, cell.head, 0, 3, bytes);
   return cell;
-}
-
-/** Returns an empty document of this generation. */
-function emptyOf(number: number): Uint8Array {
-  const w = new Writer();
-  for (const n of [0, 1, number, 0]) w.uint(n);
-  return w.finish();
 }
 
 /** Returns an update of client 1 with two letters, the second before the first, one of which may be deleted again. */
@@ -63,14 +55,6 @@ describe('an encoded document', () => {
     const read = new Cell(doc).read(cell.bytes());
     expect([read.hex(), read.canonical()]).toEqual([cell.hex(), cell.canonical()]);
   });
-
-  it('is refused if its generation is impossible', () => {
-    const last = new Cell(doc).read(emptyOf(MAX_DOT));
-    expect(generation(last.slots, last.head)).toBe(MAX_DOT);
-    const malformed = expect.objectContaining({ code: 'MALFORMED_MESSAGE' });
-    expect(() => new Cell(doc).read(emptyOf(MAX_DOT + 1))).toThrow(malformed);
-    expect(() => new Cell(doc).read(emptyOf(Number.MAX_SAFE_INTEGER))).toThrow(malformed);
-  });
 });
 
 it('the parts of a transfer leave the updates that the receiver has got from elsewhere in between', () => {
@@ -79,8 +63,11 @@ it('the parts of a transfer leave the updates that the receiver has got from els
   page.on('update', (bytes: Uint8Array) => updates.push(bytes));
   for (let i = 0; i < 60; i++) page.getText('t').insert(i, 'x');
   const { slots } = new Cell(doc);
+  // All states belong to the document that began with the dot 1.
   const stateOf = (from: number, to: number): number =>
-    updates.slice(from, to).reduce((head, bytes, i) => append(slots, head, 0, from + i + 1, bytes), 0);
+    updates
+      .slice(from, to)
+      .reduce((head, bytes, i) => append(slots, head, 0, from + i + 1, bytes), recordWrite(slots, 0, 0, 1));
   const [none, ofReceiver] = [new VersionVector(), new VersionVector()];
   ofReceiver.set(0, 10);
   const staged = doc.merge(slots, stateOf(0, 5), none, slots, stateOf(10, 60), none);

@@ -1,10 +1,12 @@
 import { describe, expect, it } from 'vitest';
+import type * as Y from 'yjs';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { cellObject } from '../../src/crdt/cell-object.js';
 import type { StateParts } from '../../src/crdt/crdt.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { Engine } from '../../src/store/engine.js';
+import type { Doc } from '../../src/store/handles/doc.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';
 import { canonical, Replicas, type State } from '../../src/testing/replicas.js';
 import { SUBJECTS } from '../../src/testing/subjects.js';
@@ -32,6 +34,10 @@ const TYPES = {
     write: (to: Engine, n: number) => to.quantiles(KEY).add(n),
     read: (from: Engine) => from.quantiles(KEY).summary()?.count ?? 0,
   },
+  doc: {
+    write: (to: Engine, n: number) => to.doc(KEY).transact((page: Y.Doc) => page.getMap('fields').set(`${n}`, n)),
+    read: (from: Engine) => Object.keys(from.doc(KEY).toJSON()['fields'] ?? {}).length,
+  },
 } as const;
 
 function linked(options: Partial<ReplicatorOptions> = {}): { lab: Lab; us: LabNode; eu: LabNode } {
@@ -46,7 +52,7 @@ function cellCounts(...nodes: readonly LabNode[]): number[] {
   return nodes.map((node) => node.store.replica.cells.cellsOfKey(KEY).length);
 }
 
-describe.each(['log', 'unique', 'top', 'quantiles'] as const)('a deleted %s', (type) => {
+describe.each(['log', 'unique', 'top', 'quantiles', 'doc'] as const)('a deleted %s', (type) => {
   const { write, read } = TYPES[type];
 
   /** Two linked nodes that have both written the key. */
@@ -144,50 +150,91 @@ it.each([50, undefined])('a log that a concurrent, too old append has left empty
   expect([eu.store.log(KEY).size(), eu.store.digest()]).toEqual([2, us.store.digest()]);
 });
 
-it('the deletion of a unique that both regions know wins over a concurrent add, whoever has begun it', () => {
-  // The letters are the names of the deleting node, the adding node, and a third one.
-  for (const names of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
-    for (const beginners of ['a', 'b', 'c', 'ab', 'ac', 'bc', 'abc']) {
-      const all = names.split('').map((name) => store(name));
-      const [deleting, adding] = all as [Engine, Engine];
-      const synchronise = (): void => {
-        for (const from of all) for (const to of all) if (from !== to) replicate(from, to);
-      };
-      for (const db of all) if (beginners.includes(db.replica.node)) db.unique(KEY).add(db.replica.node);
-      synchronise();
-      deleting.delete(KEY);
-      adding.unique(KEY).add('concurrent');
-      replicate(adding, deleting);
-      synchronise();
-      expect([names, beginners, ...all.map(TYPES.unique.read)]).toEqual([names, beginners, 0, 0, 0]);
-    }
-});
+it.each(['unique', 'doc'] as const)(
+  'the deletion of a %s that both regions know wins over a concurrent write, whoever has begun it',
+  (type) => {
+    const { write, read } = TYPES[type];
+    // The letters are the names of the deleting node, the adding node, and a third one.
+    for (const names of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba'])
+      for (const beginners of ['a', 'b', 'c', 'ab', 'ac', 'bc', 'abc']) {
+        const all = names.split('').map((name) => store(name));
+        const [deleting, adding] = all as [Engine, Engine];
+        const synchronise = (): void => {
+          for (const from of all) for (const to of all) if (from !== to) replicate(from, to);
+        };
+        for (const [n, db] of all.entries()) if (beginners.includes(db.replica.node)) write(db, n);
+        synchronise();
+        deleting.delete(KEY);
+        write(adding, 3);
+        replicate(adding, deleting);
+        synchronise();
+        expect([names, beginners, ...all.map(read)]).toEqual([names, beginners, 0, 0, 0]);
+      }
+  },
+);
 
-it.each(['log', 'top'] as const)('a %s that is deleted and written between its parts arrives as it is then', (type) => {
-  const { crdt } = SUBJECTS[type];
-  const db = store();
-  const { slots, cells, vv } = db.replica;
-  const head = (): number => cells.head(cells.findKey(crdt.tag, KEY));
-  let staged = 0;
-  /** Merges a message as a staging area does. */
-  const stage = (w: Writer): void => {
-    const part = crdt.read(slots, new Reader(w.finish()), { actor: (actor) => actor, top: vv });
-    staged = crdt.merge(slots, staged, new VersionVector(), slots, part, new VersionVector());
-  };
-  for (let n = 1; n <= 20; n++) TYPES[type].write(db, n);
-  const sent = vv.clone();
-  const parts = crdt.divide?.(slots, head(), undefined, 10) as StateParts;
-  for (let i = 0, hasMore = true; hasMore; i++) {
-    if (i === 1) db.delete(KEY);
-    if (i === 2) TYPES[type].write(db, 100);
-    const w = new Writer();
-    hasMore = parts.writeNext(head(), w, vv);
-    stage(w);
-  }
-  const changes = new Writer();
-  crdt.write(slots, head(), changes, vv, sent);
-  stage(changes);
-  expect([TYPES[type].read(db), canonical(crdt, slots, staged)]).toEqual([1, canonical(crdt, slots, head())]);
+it.each(['log', 'top', 'doc'] as const)(
+  'a %s that is deleted and written between its parts arrives as it is then',
+  (type) => {
+    const { crdt } = SUBJECTS[type];
+    const db = store();
+    const { slots, cells, vv } = db.replica;
+    const head = (): number => cells.head(cells.findKey(crdt.tag, KEY));
+    let staged = 0;
+    /** Merges a message as a staging area does. */
+    const stage = (w: Writer): void => {
+      const part = crdt.read(slots, new Reader(w.finish()), { actor: (actor) => actor, top: vv });
+      staged = crdt.merge(slots, staged, new VersionVector(), slots, part, new VersionVector());
+    };
+    for (let n = 1; n <= 20; n++) TYPES[type].write(db, n);
+    const sent = vv.clone();
+    const parts = crdt.divide?.(slots, head(), undefined, 10) as StateParts;
+    for (let i = 0, hasMore = true; hasMore; i++) {
+      if (i === 1) db.delete(KEY);
+      if (i === 2) TYPES[type].write(db, 100);
+      const w = new Writer();
+      hasMore = parts.writeNext(head(), w, vv);
+      stage(w);
+    }
+    const changes = new Writer();
+    crdt.write(slots, head(), changes, vv, sent);
+    stage(changes);
+    expect([TYPES[type].read(db), canonical(crdt, slots, staged)]).toEqual([1, canonical(crdt, slots, head())]);
+  },
+);
+
+describe('a doc', () => {
+  const { write, read } = TYPES.doc;
+
+  it('keeps the edits of a node that has begun it without having seen the deleted one', () => {
+    const [us, eu] = [store('us'), store('eu')];
+    write(us, 1);
+    us.delete(KEY);
+    write(eu, 2);
+    replicate(us, eu);
+    replicate(eu, us);
+    expect([us, eu].map((db) => db.doc(KEY).toJSON())).toEqual([{ fields: { 2: 2 } }, { fields: { 2: 2 } }]);
+  });
+
+  it.each<[string, (handle: Doc) => void]>([
+    ['has read it', () => {}],
+    ['has discarded its copy', (handle) => expect(() => handle.transact(() => JSON.parse(''))).toThrow(SyntaxError)],
+  ])('that was dropped and written again resets a handle that %s', (_, use) => {
+    const { lab, us, eu } = linked();
+    const handle = eu.store.doc(KEY);
+    write(us.store, 1);
+    lab.run(100);
+    handle.toJSON();
+    use(handle);
+    const resets: boolean[] = [];
+    handle.observe((update) => resets.push(update === undefined));
+    us.store.delete(KEY);
+    lab.run(3000);
+    expect(cellCounts(us, eu)).toEqual([0, 0]);
+    write(us.store, 2);
+    lab.run(100);
+    expect([handle.toJSON(), resets, read(us.store)]).toEqual([{ fields: { 2: 2 } }, [true, false], 1]);
+  });
 });
 
 describe('a gauge whose shares are all zero', () => {

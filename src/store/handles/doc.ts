@@ -167,7 +167,7 @@ export class Doc extends Handle {
     };
   }
 
-  /** Deletes the document. Concurrent edits elsewhere are lost with it. */
+  /** Deletes the document. Concurrent edits elsewhere are lost with it, unless their node began the document itself. */
   delete(options?: NoOptions): void {
     refuseOptions(options);
     const cell = this.readableCell();
@@ -179,7 +179,7 @@ export class Doc extends Handle {
   *#applyNewUpdates(): Steps<void> {
     const { slots } = this.access.replica;
     const { head } = this;
-    yield* this.#live.applyNewUpdates({ generation: type.generation(slots, head), logs: type.logs(slots, head) });
+    yield* this.#live.applyNewUpdates(type.logs(slots, head));
   }
 
   /** Waits for other work on the document, and then applies the new updates of the cell. */
@@ -210,7 +210,7 @@ export class Doc extends Handle {
       checkSize(bytes, type.size(slots, this.head));
       this.access.mutate(this.writableCell(), (head, dot) => {
         const previousDot = type.logs(slots, head).get(self)?.at(-1)?.dot ?? 0;
-        this.#live.noteStored(doc, self, previousDot, { from: dot, dot, bytes });
+        this.#live.noteStored(doc, self, previousDot, { dot, bytes });
         return type.append(slots, head, self, dot, bytes);
       });
     } catch (error) {

@@ -18,20 +18,14 @@ import { forEachInSteps, type Steps } from '../../base/steps.js';
 import { decodeUpdateInSteps } from '../../crdt/doc-checks.js';
 import { type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
-import type { UpdateRange } from '../../crdt/doc-state.js';
+import type { DocLogs, UpdateRange } from '../../crdt/doc-state.js';
 import { adoptEncodedValues } from './doc-encoded-values.js';
 import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration.js';
 import { markSplitPairs, replaceLoneHalves } from './doc-surrogates.js';
 import { valueBytes } from './doc-value-bytes.js';
 import type { NewUpdate } from './yjs-document.js';
 
-/** The state of the cell. */
-export interface DocSource {
-  /** Raised whenever all earlier content is deleted. */
-  readonly generation: number;
-  /** Actor → its updates, ascending by dot. */
-  readonly logs: ReadonlyMap<number, readonly UpdateRange[]>;
-}
+type StoredUpdate = Pick<UpdateRange, 'dot' | 'bytes'>;
 
 /** A change that a document contains already, and the cell does not yet. */
 export interface LocalChange {
@@ -51,7 +45,6 @@ export class LiveDoc {
   readonly #nextClient: () => number;
   #doc: Y.Doc;
   #integration: DocIntegration;
-  #generation = 0;
   /** Memory of the plain values when they were last measured, and of those that were added since. */
   #measuredBytes = 0;
   #addedBytes = 0;
@@ -60,7 +53,7 @@ export class LiveDoc {
   /** Actor → last dot that observers have received. A rebuilt document does not report old updates again. */
   #reported = new Map<number, number>();
   /** The last update made through this document. */
-  #lastStored: { readonly actor: number; readonly range: UpdateRange } | undefined;
+  #lastStored: { readonly actor: number; readonly range: StoredUpdate } | undefined;
   /** The number of calls that are changing the document in steps. */
   #busyCount = 0;
   /** Whether an integration was interrupted. */
@@ -124,13 +117,12 @@ export class LiveDoc {
   }
 
   /** Applies all updates since the last call. */
-  *applyNewUpdates({ generation, logs }: DocSource): Steps<void> {
-    if (generation !== this.#generation || this.#isRolledBack(logs)) {
+  *applyNewUpdates(logs: DocLogs): Steps<void> {
+    if (this.#hasLostUpdates(logs)) {
       this.rebuild();
       this.#reported.clear();
       for (const observer of this.onReset) observer();
     }
-    this.#generation = generation;
     // Completes an integration that was interrupted.
     if (this.#isPartial) yield* this.#integrate(skipOperation);
     // A rebuilt document first gets the updates that were reported. Otherwise a new update could wait for one of them,
@@ -141,7 +133,7 @@ export class LiveDoc {
   }
 
   /** Applies the updates that the document lacks, up to the last dot for each actor. */
-  *#applyLogs(logs: DocSource['logs'], lastDotOf: (actor: number) => number): Steps<void> {
+  *#applyLogs(logs: DocLogs, lastDotOf: (actor: number) => number): Steps<void> {
     for (const [actor, log] of logs) {
       const appliedDot = this.#applied.get(actor) ?? 0;
       const firstNew = log.findLastIndex((range) => range.dot <= appliedDot) + 1;
@@ -269,7 +261,7 @@ export class LiveDoc {
    * @param doc the document that the update has changed
    * @param previousDot that of the actor's update before it; 0 if there is none
    */
-  noteStored(doc: Y.Doc, actor: number, previousDot: number, range: UpdateRange): void {
+  noteStored(doc: Y.Doc, actor: number, previousDot: number, range: StoredUpdate): void {
     // A call has rebuilt the document during a pause of the update, which the next access then applies again.
     if (doc !== this.#doc) return;
     this.#lastStored = { actor, range };
@@ -325,16 +317,26 @@ export class LiveDoc {
     return doc;
   }
 
-  /** Whether a transaction was rolled back: a dot is missing or now belongs to another update. */
-  #isRolledBack(logs: DocSource['logs']): boolean {
-    for (const [actor, dot] of this.#applied) if ((logs.get(actor)?.at(-1)?.dot ?? 0) < dot) return true;
+  /**
+   * Whether the cell has lost updates, by a deletion or because a transaction was rolled back: a dot is missing or now
+   * belongs to another update.
+   */
+  #hasLostUpdates(logs: DocLogs): boolean {
+    for (const [actor, dot] of this.#applied) if (!spans(logs.get(actor), dot)) return true;
+    // Observers can have updates that a rebuilt document lacks.
+    for (const [actor, dot] of this.#reported) if (!spans(logs.get(actor), dot)) return true;
     if (this.#lastStored === undefined) return false;
     const { actor, range } = this.#lastStored;
-    if ((logs.get(actor)?.at(-1)?.dot ?? 0) < range.dot) return true;
+    if (!spans(logs.get(actor), range.dot)) return true;
     const logged = logs.get(actor)?.findLast(({ dot }) => dot === range.dot);
     // The bytes can be compared only if the entry is still this single update, and not merged with earlier ones.
     return logged?.from === range.dot && logged.bytes !== range.bytes;
   }
+}
+
+/** Whether the dot lies between the first and the last update of a log. A log that follows a deletion begins later. */
+function spans(log: readonly UpdateRange[] | undefined, dot: number): boolean {
+  return log !== undefined && (log[0] as UpdateRange).from <= dot && dot <= (log.at(-1) as UpdateRange).dot;
 }
 
 /** Whether an update contains more than the changes that it has caused. An editor that reconnects repeats all deletions. */

@@ -1,13 +1,13 @@
 /**
- * Model of the type `doc`: Yjs applies all updates that belong to the last generation. Each deletion of the doc starts
- * a new generation (generation.ts).
+ * Model of the type `doc`: Yjs applies all updates that no deletion has removed. A deletion removes whole runs of
+ * updates, as in a sketch (sketch.ts).
  */
 import * as Y from 'yjs';
 import * as type from '../../crdt/doc.js';
 import type { Random } from '../random.js';
 import type { OnStore, Subject } from '../subject.js';
-import type { Event } from './event.js';
-import { lastGeneration } from './generation.js';
+import type { ActorOrder, Event } from './event.js';
+import { remainingWrites } from './sketch.js';
 
 interface Edit {
   readonly kind: 'edit';
@@ -22,9 +22,10 @@ interface Edit {
 
 export type DocOp = Edit | { readonly kind: 'clear' };
 
-/** Text and fields of the document that results from these updates. */
-export function docModel(events: readonly Event<DocOp>[]): unknown {
-  return contentOf(lastGeneration(events).map(({ op }) => op.update));
+/** The document that results from these updates. */
+export function docModel(events: readonly Event<DocOp>[], order: ActorOrder): unknown {
+  const updates = remainingWrites(events, order, 'joined').map(({ op }) => op.update);
+  return { ...contentOf(updates), live: updates.length > 0 };
 }
 
 interface Content {
@@ -99,9 +100,10 @@ const onStore: OnStore<DocOp> = {
     if (op.kind === 'clear') store.doc(key).delete();
     else store.doc(key).apply(op.update);
   },
-  value: (store, key) => store.doc(key).read(readContent),
+  value: (store, key) => ({ ...store.doc(key).read(readContent), live: store.type(key) === 'doc' }),
   deletionOps: () => [{ op: { kind: 'clear' } }],
-  exists: (value) => Object.keys((value as Content).fields).length > 0,
+  // The content does not tell, because edits that refer to deleted ones are invisible.
+  exists: (value) => (value as { readonly live: boolean }).live,
   kinds: ['edit', 'remove'],
   performRandom({ store, random, allows, unique }, key) {
     const doc = store.doc(key);
@@ -125,7 +127,7 @@ export const docSubject: Subject<DocOp> = {
   crdt: type.doc,
   draw: (random) => (random.chance(10) ? { kind: 'clear' } : drawEdit(random)),
   perform: performAs(clientOf),
-  value: (slots, head) => contentOf([type.update(slots, head)]),
+  value: (slots, head) => ({ ...contentOf([type.update(slots, head)]), live: type.doc.isLive(slots, head) }),
   model: docModel,
   onStore,
 };

@@ -1,5 +1,5 @@
 /**
- * Model of the deletion of docs and bounded counters. Their operations are divided into numbered *generations*. An operation
+ * Model of the deletion of bounded counters. Their operations are divided into numbered *generations*. An operation
  * belongs to the generation that its author saw, a clear starts the next one, and only the last generation counts.
  *
  * Example: in generation 0, `us` and `eu` clear a key at the same time, and then add one value each. Both clears start

@@ -1,7 +1,8 @@
 /**
- * Model of the deletion of sketches. Each write belongs to a *run*, which is named after its first write. A write
+ * Model of the deletion of sketches and docs. Each write belongs to a *run*, which is named after its first write. A write
  * continues a run that its author had seen and not seen cleared: its own, or in a *shared* sketch that of the first
- * actor by name. If there is none, it begins a run. A clear removes the runs whose first write it has seen.
+ * actor by name. If there is none, it begins a run. A clear removes the runs whose first write it has seen. A doc is
+ * shared too, but an actor stays with the run that it has *joined*.
  *
  * Example: `us` and `eu` clear a key at the same time, and then add one value each. Both values begin new runs, and
  * stay. A value that `ap` adds to an old run, before it has seen either clear, is lost.
@@ -16,7 +17,7 @@ interface Op {
 type Write<O> = Exclude<O, { readonly kind: 'clear' }>;
 
 /** Whether actors write only to their own runs, or to those of all actors. */
-export type Runs = 'own' | 'shared';
+type Runs = 'own' | 'shared';
 
 /** Caches the first write of each write's run. */
 const FIRST_WRITES = new WeakMap<Event<Op>, Event<Op>>();
@@ -25,12 +26,18 @@ const FIRST_WRITES = new WeakMap<Event<Op>, Event<Op>>();
 export function remainingWrites<O extends Op>(
   events: readonly Event<O>[],
   order: ActorOrder,
-  runs: Runs,
+  runs: Runs | 'joined',
 ): Event<Write<O>>[] {
   const firstWriteOf = (write: Event<O>): Event<Op> => {
     if (!FIRST_WRITES.has(write)) {
-      const firstWrites = uncleared(seenBy(write, events)).filter((earlier) => firstWriteOf(earlier) === earlier);
-      FIRST_WRITES.set(write, runToContinue(firstWrites, ({ actor }) => actor, write.actor, order, runs) ?? write);
+      const seen = uncleared(seenBy(write, events));
+      const own = runs === 'joined' ? seen.filter(({ actor }) => order(actor, write.actor) === 0) : [];
+      const firstWrites = seen.filter((earlier) => firstWriteOf(earlier) === earlier);
+      const joined = firstWrites.find((first) => own.some((earlier) => firstWriteOf(earlier) === first));
+      FIRST_WRITES.set(
+        write,
+        joined ?? runToContinue(firstWrites, ({ actor }) => actor, write.actor, order, runs) ?? write,
+      );
     }
     return FIRST_WRITES.get(write) as Event<Op>;
   };
@@ -51,7 +58,7 @@ function runToContinue<T>(
   actorOf: (write: T) => number,
   author: number,
   order: ActorOrder,
-  runs: Runs,
+  runs: Runs | 'joined',
 ): T | undefined {
   if (runs === 'own') return firstWrites.find((write) => order(actorOf(write), author) === 0);
   return firstWrites.toSorted((a, b) => order(actorOf(a), actorOf(b)))[0];

@@ -1,16 +1,18 @@
 /**
  * Known bugs of sketches, docs and bounded counters, which the laws must detect (mutant.ts). These types are deleted as
  * a whole. Most of them keep the data of each actor apart: as a *part* of a sketch, a *log* of a doc, or a *row* of a
- * bounded counter. The deletion of a doc or bounded counter begins a new *generation*, which replaces the earlier ones.
+ * bounded counter. The deletion of a bounded counter begins a new *generation*, which replaces the earlier ones.
  */
 import { cellObject } from '../../crdt/cell-object.js';
 import { hasDotsBeyond } from '../../crdt/chain.js';
 import { Buckets } from '../../crdt/ddsketch.js';
+import { recordWrite } from '../../crdt/deletion-marks.js';
+import type { DocState } from '../../crdt/doc-state.js';
 import type { Bounds, Row } from '../../crdt/escrow.js';
 import { indexOf, MAX_RANK, type Registers, rankOf } from '../../crdt/hyperloglog.js';
 import { partsOf } from '../../crdt/sketch.js';
 import { Table } from '../../crdt/space-saving.js';
-import { performAs } from '../models/doc.js';
+import { type DocOp, performAs } from '../models/doc.js';
 import type { QuantilesValue } from '../models/quantiles.js';
 import { SUBJECTS } from '../subjects.js';
 import type { Subject } from '../subject.js';
@@ -21,11 +23,6 @@ const { unique, quantiles, top, doc, bounded } = SUBJECTS;
 /** The fields that the bugs modify. */
 interface Sketch {
   readonly registers: Registers;
-}
-
-interface DocState {
-  generation: number;
-  readonly logs: Map<number, unknown[]>;
 }
 
 interface BoundedState {
@@ -199,13 +196,22 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   'doc: only the last update': {
     bug: 'a delta contains only the newest update, although the receiver lacks others',
     subject: writing(doc, ({ slots, head, since }) => {
-      const logs = since === undefined ? undefined : cellObject<DocState>(slots, head)?.logs;
+      const logs = since === undefined ? undefined : cellObject<DocState>(slots, head);
       for (const log of logs?.values() ?? []) log.splice(0, log.length - 1);
     }),
   },
   'doc: edits survive a deletion': {
-    bug: 'a deletion does not remove edits that its node had not seen',
-    subject: keepingOldGeneration<DocState>(doc, ({ logs }) => logs),
+    bug: 'each actor is the founder of its own log, so a deletion does not remove the logs that its node had not seen',
+    subject: {
+      ...doc,
+      perform(slots, head, self, dot, op) {
+        if ((op as DocOp).kind === 'clear') return doc.perform(slots, head, self, dot, op);
+        const edited = doc.perform(slots, recordWrite(slots, head, self, dot), self, dot, op) as number;
+        for (const range of cellObject<DocState>(slots, edited)?.get(self) ?? [])
+          Object.assign(range, { founder: self });
+        return edited;
+      },
+    },
   },
   'bounded: the larger row': {
     bug: "of two versions of an actor's row, a merge keeps the one with the larger sum instead of the later one",

@@ -111,6 +111,22 @@ export const BREAKS: Readonly<Record<string, Break>> = {
         type.merge(slots, head, localContext, otherSlots, otherHead, new VersionVector()),
     })),
   },
+  'revive-dropped-docs': {
+    bug: 'a node that has dropped the ghost of a doc accepts the deleted updates again',
+    bias: {
+      types: ['doc'],
+      faults: ['cut', 'break'],
+      shape: 'mesh',
+      nodes: 2,
+      writePercent: 15,
+      faultPercent: 8,
+      times: { maxGhosts: 0, heartbeatMs: 1 },
+    },
+    introduce: changingType('doc', (type) => ({
+      merge: (slots, head, localContext, ...other) =>
+        type.merge(slots, head, head === NO_SLOT ? new VersionVector() : localContext, ...other),
+    })),
+  },
   'split-frames': {
     hole: 'H6',
     bug: 'the cells of a frame are applied one by one, each under the version vector of the whole frame',

@@ -96,18 +96,15 @@ const PLANTED: Record<string, (bad: Corruption) => void> = {
     })),
   'a window that lost its sums': (bad) =>
     bad.change(bad.cell('window', 'w'), (w: object) => ({ ...w, contributions: new Map() })),
-  'a document that lost what was written': (bad) =>
-    bad.change(bad.cell('doc', 'page'), (page: object) => ({ ...page, logs: new Map() })),
+  'a document that lost what was written': (bad) => bad.change(bad.cell('doc', 'page'), () => new Map()),
   'a document that lost what one node wrote': (bad) =>
-    bad.change(bad.cell('doc', 'page'), (page: { logs: Map<number, unknown> }) => ({
-      ...page,
-      logs: new Map([...page.logs].slice(1)),
-    })),
+    bad.change(bad.cell('doc', 'page'), (logs: Map<number, unknown>) => new Map([...logs].slice(1))),
   'a document with other content': (bad) =>
-    bad.change(bad.cell('doc', 'page'), (page: { logs: Map<number, object[]> }) => ({
-      ...page,
-      logs: new Map([...page.logs].map(([actor, log]) => [actor, log.map((one) => ({ ...one, bytes: WRONG }))])),
-    })),
+    bad.change(
+      bad.cell('doc', 'page'),
+      (logs: Map<number, object[]>) =>
+        new Map([...logs].map(([actor, log]) => [actor, log.map((one) => ({ ...one, bytes: WRONG }))])),
+    ),
   'a sketch that lost what was added': (bad) =>
     bad.change(bad.cell('quantiles', 'waits'), (state: object) => ({ ...state, parts: new Map() })),
   'a presence that lost a member': (bad) => bad.setValue(bad.cell('presence', 'room', 'a'), 'a', 0),
