@@ -22,7 +22,7 @@ export const ERRORS = {
   TYPE_TAKEN:
     'A data type cannot be registered, because its name, its tag or the code of a method is in use or reserved. Choose others.',
   CONFIG_CONFLICT:
-    'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl or too many indexes. Use the same settings in every region. After a deletion, a log, window or bounded counter can get new settings; the scale of a counter never changes.',
+    'The key has other settings (cap, keep, scale or bounds), or the collection has another ttl or too many indexes. Use the same settings in every region. After a deletion, a key can get new settings; a counter only some seconds after all members have the deletion.',
   KEY_IN_IMPORT:
     'This node is writing the key in parts, for an import or a copy, so the command changed nothing. Repeat it when the key is complete.',
   MISSING_INDEX:

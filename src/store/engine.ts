@@ -51,6 +51,7 @@ import { KeyWatches } from './key-watches.js';
 import { PausedDeletions } from './paused-deletions.js';
 import { PresenceCleanup } from './presence-cleanup.js';
 import { Replica, type ReplicaOptions } from './replica.js';
+import { ScaleCleanup } from './scale-cleanup.js';
 import { TokenCoverage } from './tokens/token-coverage.js';
 import { Store } from './store.js';
 
@@ -79,6 +80,7 @@ export class Engine extends Store {
   readonly keyWatches: KeyWatches;
   readonly #access: Access;
   readonly #presences: PresenceCleanup;
+  readonly #scales: ScaleCleanup;
   readonly #expiry: ExpiryCleanup;
   readonly #deletions = new PausedDeletions();
 
@@ -94,6 +96,7 @@ export class Engine extends Store {
     this.docCopies = new DocCopies(this.publicStore);
     ENGINES.set(this.publicStore, this);
     this.#presences = new PresenceCleanup(this.replica, access);
+    this.#scales = new ScaleCleanup(this.replica, access);
     this.#expiry = new ExpiryCleanup(access);
     access.removeExpired = (key) => this.#expiry.removeNow(key);
     // Creates the catalog of collections now, because other regions may declare collections that are not used here yet.
@@ -502,7 +505,7 @@ export class Engine extends Store {
   // Background work.
 
   /**
-   * Runs background tasks: rights of bounded counters, removal of ended presences and of expired keys, requests
+   * Runs background tasks: rights of bounded counters, removal of ended presences, unused scales and expired keys, requests
    * for documents, and indexes. If a task throws, the others still run, and the last error is passed on.
    * @param now milliseconds of a monotonic clock
    */
@@ -521,6 +524,7 @@ export class Engine extends Store {
   readonly #backgroundTasks: readonly ((now: number) => void)[] = [
     (now) => this.rights.run(now),
     (now) => this.#presences.run(now),
+    () => this.#scales.run(),
     (now) => this.removeExpiredKeys(now),
     (now) => catalogOf(this.#access).homes.run(now),
     () => this.updateIndexes(),

@@ -7,6 +7,7 @@ import type { StateParts } from '../../src/crdt/crdt.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { Engine } from '../../src/store/engine.js';
 import type { Doc } from '../../src/store/handles/doc.js';
+import { scaleName } from '../../src/store/scale-conflicts.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';
 import { canonical, Replicas, type State } from '../../src/testing/replicas.js';
 import { SUBJECTS } from '../../src/testing/subjects.js';
@@ -235,6 +236,55 @@ describe('a doc', () => {
     lab.run(100);
     expect([handle.toJSON(), resets, read(us.store)]).toEqual([{ fields: { 2: 2 } }, [true, false], 1]);
   });
+});
+
+describe('the scale of a counter', () => {
+  const CENTS = { scale: 2 };
+  const CONFLICT = expect.objectContaining({ code: 'CONFIG_CONFLICT' });
+
+  function counted(): ReturnType<typeof linked> {
+    const { lab, us, eu } = linked();
+    for (const node of [us, eu]) node.store.counter(KEY, CENTS).increment(1.5);
+    lab.run(100);
+    return { lab, us, eu };
+  }
+
+  it.each<[string, (db: Engine) => unknown]>([
+    ['reset', (db) => db.counter(KEY, CENTS).reset()],
+    ['deletion', (db) => db.delete(KEY)],
+    ['expiry', (db) => db.expire(KEY, 100)],
+  ])('leaves nothing behind after its %s', (_, end) => {
+    const { lab, us, eu } = counted();
+    end(us.store);
+    lab.run(8000);
+    expect([us, eu].flatMap((node) => node.store.replica.cells.cellsOfKey(scaleName(KEY)))).toEqual([]);
+  });
+
+  it('stays for an increment that is concurrent with a reset', () => {
+    const { lab, us, eu } = counted();
+    lab.cut(us, eu);
+    us.store.delete(KEY);
+    eu.store.counter(KEY, CENTS).increment(0.25);
+    lab.run(3000);
+    lab.link(us, eu);
+    lab.run(5000);
+    for (const node of [us, eu]) expect(() => node.store.counter(KEY, { scale: 3 }).value()).toThrow(CONFLICT);
+  });
+
+  it.each(['us', 'eu'] as const)(
+    'stays if %s creates the counter again just after us has dropped its ghost',
+    (writer) => {
+      const { lab, us, eu } = counted();
+      const handle = { us, eu }[writer].store.counter(KEY, CENTS);
+      handle.value();
+      us.store.delete(KEY);
+      for (let left = 500; left > 0 && cellCounts(us)[0] === 1; left--) lab.run(10);
+      expect(cellCounts(us)).toEqual([0]);
+      handle.increment(0.25);
+      lab.run(5000);
+      for (const node of [us, eu]) expect(() => node.store.counter(KEY, { scale: 3 }).value()).toThrow(CONFLICT);
+    },
+  );
 });
 
 describe('a gauge whose shares are all zero', () => {

@@ -1,7 +1,7 @@
 /**
  * Counter: integers that all regions can add to concurrently without losing an increment (crdt/counter.ts). A counter
  * with a `scale` counts in units of 10^-scale, such as cents, so that sums of decimals are exact. The scale is stored
- * in a replicated register under a reserved name.
+ * in a replicated register under a reserved name, which ends after the counter (scale-cleanup.ts).
  *
  * A handle with a scale compares it with the stored scale before its first use, and again whenever a stored scale has
  * changed (scale-conflicts.ts). In between, the scale is *confirmed*. A handle without a scale never compares.
@@ -26,7 +26,7 @@ const UNCONFIRMED = -1;
 
 export interface CounterOptions {
   /**
-   * Decimal places, 0 to 9; must be the same in every region and cannot change. A handle without a scale counts in
+   * Decimal places, 0 to 9; must be the same in every region and cannot change while the counter exists. A handle without a scale counts in
    * units.
    */
   readonly scale?: number;
@@ -67,9 +67,11 @@ export class Counter extends Handle {
     // While memory is short, `writableCell` may refuse the write. An increment that needs no memory avoids that check.
     const mustAvoidMemory = this.#isScaleConfirmed && this.access.guard.mayLackMemory;
     if (mustAvoidMemory && this.access.incrementInPlace(this.readableCell(), n)) return;
+    // Another node may be removing the scale of a counter that does not exist. A concurrent write survives that.
+    const isNew = this.#scale !== 0 && this.liveCell === NO_CELL;
     this.access.incrementCell(this.writableCell(), n);
     // The scale is still unconfirmed only if none is stored yet.
-    if (!this.#isScaleConfirmed) this.#storeScale();
+    if (isNew || !this.#isScaleConfirmed) this.#storeScale();
   }
 
   /**
