@@ -12,7 +12,7 @@
 import type { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { hasFlag, withFlag, withoutFlag } from '../base/flagged-number.js';
-import { type BoundedState, stateOf, stateWithoutRows } from './bounded-state.js';
+import { generationOf, stateOf, stateWithoutRows } from './bounded-state.js';
 import { addObject } from './cell-object.js';
 import { checkNewInChain, readDot, writeActor, writeDot } from './chain-codec.js';
 import type { WireContext } from './crdt.js';
@@ -40,8 +40,8 @@ export function write(
   since: VersionVector | undefined,
 ): void {
   const state = stateOf(slots, head);
-  if (state === undefined) w.byte(NO_STATE);
-  else writeHeader(state, w);
+  if (head === NO_SLOT) w.byte(NO_STATE);
+  else writeHeader(slots, head, w);
   const changed = slotsChangedSince(slots, head, since);
   w.uint(changed.length);
   for (const slot of changed) {
@@ -71,7 +71,8 @@ function slotsChangedSince(slots: Slots, head: number, since: VersionVector | un
 }
 
 /** Writes the flags, the bounds and the generation. */
-function writeHeader({ bounds, generation }: BoundedState, w: Writer): void {
+function writeHeader(slots: Slots, head: number, w: Writer): void {
+  const bounds = stateOf(slots, head)?.bounds;
   if (bounds === undefined) w.byte(HAS_STATE);
   else {
     const { initial, min, max } = bounds;
@@ -80,25 +81,27 @@ function writeHeader({ bounds, generation }: BoundedState, w: Writer): void {
     if (min !== undefined) w.int(min);
     if (max !== undefined) w.int(max);
   }
-  w.uint(generation);
+  w.uint(generationOf(slots, head));
 }
 
 /** Returns the first slot of the decoded state. Errors: MALFORMED_MESSAGE. */
 export function read(slots: Slots, r: Reader, context: WireContext): number {
   const flags = r.byte();
   const bounds = readBounds(r, flags);
-  const state = stateWithoutRows(flags === NO_STATE ? 0 : r.uint(), bounds);
+  const generation = flags === NO_STATE ? 0 : r.uint();
+  const state = bounds === undefined ? undefined : stateWithoutRows(bounds);
   let head = NO_SLOT;
   for (let left = r.count(MIN_ACTOR_BYTES); left > 0; left--) {
     const actorAndFlag = r.uint();
     const actor = context.actor(withoutFlag(actorAndFlag));
     checkNewInChain(slots, head, actor);
-    head = slots.push(head, actor, readDot(r, actor, context), 0);
-    if (hasFlag(actorAndFlag)) state.rows.set(actor, readRow(r, context));
+    head = slots.push(head, actor, readDot(r, actor, context), generation);
+    if (!hasFlag(actorAndFlag)) continue;
+    if (state === undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a counter has no bounds');
+    state.rows.set(actor, readRow(r, context));
   }
-  if (state.rows.size > 0 && bounds === undefined)
-    throw new MerganserError('MALFORMED_MESSAGE', 'a counter has no bounds');
-  return flags === NO_STATE ? head : addObject(slots, head, state);
+  // Without a changed slot, the receiver has the bounds, and the message has no place for their generation.
+  return state === undefined || head === NO_SLOT ? head : addObject(slots, head, state);
 }
 
 function readBounds(r: Reader, flags: number): Bounds | undefined {
@@ -111,9 +114,10 @@ function readBounds(r: Reader, flags: number): Bounds | undefined {
 
 /** Encodes the state for digests. Actors appear by name and sorted, because their numbers differ between replicas. */
 export function canonical(slots: Slots, head: number, w: Writer): void {
+  if (head === NO_SLOT) return;
+  writeHeader(slots, head, w);
   const state = stateOf(slots, head);
   if (state === undefined) return;
-  writeHeader(state, w);
   const sortedByName = (actors: Iterable<number>): number[] => [...actors].sort((a, b) => slots.actors.compare(a, b));
   for (const actor of sortedByName(state.rows.keys())) {
     writeActor(slots, actor, w);

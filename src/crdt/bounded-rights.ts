@@ -31,7 +31,7 @@ export function rightsOf(
   row: Row = rowOf(slots, head, actor),
 ): number {
   const state = stateOf(slots, head);
-  if (state?.bounds === undefined) return 0;
+  if (state === undefined) return 0;
   const account = row[side];
   let sum: ExactSum = rightsIn(partsOf(slots, state, actor), initialRights(state.bounds, side));
   for (const given of account.given.values()) sum = addExactly(sum, -given);

@@ -4,18 +4,18 @@
  *
  * Example: of 90 seats, `us` has sold 10 and `eu` 5.
  *
- *   { generation: 0, bounds: { min: 0, initial: 90 }, rows: { us → { net: −10, … }, eu → { net: −5, … } } }
+ *   { bounds: { min: 0, initial: 90 }, rows: { us → { net: −10, … }, eu → { net: −5, … } } }
+ *
+ * The *generation* is 0 at first, and each delete begins the next one. It is the value of every actor's slot, so that a
+ * deleted counter needs no object.
  */
 import { cellObject } from './cell-object.js';
 import type { Bounds, Row } from './escrow.js';
 import type { PublishedLimits } from './published-limits.js';
-import type { Slots } from './slots.js';
+import { CELL, NO_SLOT, type Slots } from './slots.js';
 
 export interface BoundedState {
-  /** 0 at first. Each delete begins the next generation, without bounds and rows. */
-  generation: number;
-  /** Undefined if this generation has no operations yet. */
-  bounds: Bounds | undefined;
+  bounds: Bounds;
   /** By actor. A row is the record in which one actor accounts for its changes and its rights (escrow.ts). */
   readonly rows: Map<number, Row>;
   /**
@@ -25,11 +25,24 @@ export interface BoundedState {
   ownLimits: PublishedLimits | undefined;
 }
 
-export function stateWithoutRows(generation: number, bounds: Bounds | undefined): BoundedState {
-  return { generation, bounds, rows: new Map(), ownLimits: undefined };
+export function stateWithoutRows(bounds: Bounds): BoundedState {
+  return { bounds, rows: new Map(), ownLimits: undefined };
 }
 
-/** The state that begins at the slot `head`; undefined if the counter was never written. */
+export function generationOf(slots: Slots, head: number): number {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (slots.actor(slot) !== CELL) return slots.value(slot);
+  return 0;
+}
+
+/** Must follow each change that can add a slot. Returns the head. */
+export function setGeneration(slots: Slots, head: number, generation: number): number {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (slots.actor(slot) !== CELL) slots.setValue(slot, generation);
+  return head;
+}
+
+/** The state that begins at the slot `head`; undefined if this generation has no operations yet. */
 export function stateOf(slots: Slots, head: number): BoundedState | undefined {
   return cellObject<BoundedState>(slots, head);
 }

@@ -12,6 +12,11 @@
  * concurrent to the delete are lost. The bounds hold within a generation. Every operation declares the bounds; if
  * regions declare different ones, the tightest apply.
  *
+ * A deleted counter is never dropped. Several actors begin a counter at the same time, and their rows soon depend on
+ * each other's gifts. A delete that removed only the rows that it had seen (deletion-marks.ts) would leave spent gifts
+ * without their giver, and hand out the giver's initial rights again. So it must also remove unseen rows, and only the
+ * generation identifies them, even those of a node that restarts from an old disk much later.
+ *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
  * Guaranteed: the bounds hold for every visible value and every acknowledged operation, under partitions, crashes and
@@ -22,8 +27,8 @@
 import { MerganserError } from '../base/error.js';
 import { addExactly, clamp, type ExactSum } from '../base/exact-sum.js';
 import { canonical, read, write } from './bounded-codec.js';
-import { type BoundedState, copyState, stateOf, stateWithoutRows } from './bounded-state.js';
-import { addObject, objectInCell, recordDot } from './cell-object.js';
+import { copyState, generationOf, setGeneration, stateOf, stateWithoutRows } from './bounded-state.js';
+import { addObject, objectInCell, recordDot, removeObject } from './cell-object.js';
 import { mergeLatest } from './chain.js';
 import type { Crdt } from './crdt.js';
 import { type Bounds, EMPTY_ROW, position, type Row, type Side, tightest, withCrashLosses } from './escrow.js';
@@ -40,7 +45,7 @@ const ZERO_LIMITS: Limits = { down: 0, up: 0 };
 export function value(slots: Slots, head: number, initial: number): number {
   const state = stateOf(slots, head);
   if (state === undefined) return initial;
-  let sum: ExactSum = state.bounds?.initial ?? initial;
+  let sum: ExactSum = state.bounds.initial;
   for (const { net } of state.rows.values()) sum = addExactly(sum, net);
   return clamp(sum);
 }
@@ -48,10 +53,6 @@ export function value(slots: Slots, head: number, initial: number): number {
 /** The declared bounds; undefined if this generation has no operations yet. */
 export function boundsOf(slots: Slots, head: number): Bounds | undefined {
   return stateOf(slots, head)?.bounds;
-}
-
-export function generationOf(slots: Slots, head: number): number {
-  return stateOf(slots, head)?.generation ?? 0;
 }
 
 /** Rows by actor. */
@@ -113,30 +114,26 @@ export function updateRow(
   const before = isInherited(slots, head, actor) ? withCrashLosses(stored as Row, bounds) : (stored ?? EMPTY_ROW);
   const after = change(before);
 
-  const state = existing ?? stateWithoutRows(0, bounds);
+  const state = existing ?? stateWithoutRows(bounds);
   state.bounds = bounds;
   state.rows.set(actor, after);
   state.ownLimits ??= new PublishedLimits(stored === undefined ? firstLimits : limitsIn(before));
   state.ownLimits.publish(dot, limitsIn(after));
-  const newHead = recordDot(slots, head, actor, dot);
+  const newHead = recordInGeneration(slots, head, actor, dot, generationOf(slots, head));
   return existing === undefined ? addObject(slots, newHead, state) : newHead;
 }
 
 /** Deletes the counter: starts a new generation. Errors: COUNTER_OVERFLOW. */
 export function clear(slots: Slots, head: number, actor: number, dot: number): number {
-  const state = stateOf(slots, head);
-  if (state === undefined) return head;
-  if (state.generation >= Number.MAX_SAFE_INTEGER)
+  if (head === NO_SLOT) return head;
+  const generation = generationOf(slots, head);
+  if (generation >= Number.MAX_SAFE_INTEGER)
     throw new MerganserError('COUNTER_OVERFLOW', 'there is no further generation');
-  startGeneration(state, state.generation + 1);
-  return recordDot(slots, head, actor, dot);
+  return removeObject(slots, recordInGeneration(slots, head, actor, dot, generation + 1));
 }
 
-function startGeneration(state: BoundedState, generation: number): void {
-  state.generation = generation;
-  state.bounds = undefined;
-  state.rows.clear();
-  state.ownLimits = undefined;
+function recordInGeneration(slots: Slots, head: number, actor: number, dot: number, generation: number): number {
+  return setGeneration(slots, recordDot(slots, head, actor, dot), generation);
 }
 
 function combineBounds(known: Bounds | undefined, declared: Bounds): Bounds {
@@ -150,21 +147,22 @@ function limitsIn({ down, up }: Row): Limits {
 // Merging.
 
 function merge(slots: Slots, head: number, localContext: VersionVector, otherSlots: Slots, otherHead: number): number {
+  const [myGeneration, theirGeneration] = [generationOf(slots, head), generationOf(otherSlots, otherHead)];
+  let newHead = theirGeneration > myGeneration ? removeObject(slots, head) : head;
   const theirs = stateOf(otherSlots, otherHead);
-  if (theirs === undefined) return mergeLatest(slots, head, localContext, otherSlots, otherHead);
-  const existing = stateOf(slots, head);
-  const mine = existing ?? stateWithoutRows(theirs.generation, undefined);
-  const isGenerationNew = existing === undefined || theirs.generation > mine.generation;
-  if (isGenerationNew) startGeneration(mine, theirs.generation);
   // The bounds and rows of an earlier generation are ignored.
-  if (theirs.generation === mine.generation) {
-    if (theirs.bounds !== undefined) mine.bounds = combineBounds(mine.bounds, theirs.bounds);
+  if (theirs !== undefined && theirGeneration >= myGeneration) {
+    const existing = stateOf(slots, newHead);
+    const mine = existing ?? stateWithoutRows(theirs.bounds);
+    mine.bounds = tightest(mine.bounds, theirs.bounds);
     for (const [actor, row] of theirs.rows)
-      if (isGenerationNew || isLaterThere(actor, slots, head, otherSlots, otherHead)) mine.rows.set(actor, row);
+      if (existing === undefined || isLaterThere(actor, slots, newHead, otherSlots, otherHead))
+        mine.rows.set(actor, row);
+    if (existing === undefined) newHead = addObject(slots, newHead, mine);
   }
   // The dots are merged last, because `isLaterThere` compares them.
-  const newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
-  return existing === undefined ? addObject(slots, newHead, mine) : newHead;
+  newHead = mergeLatest(slots, newHead, localContext, otherSlots, otherHead);
+  return setGeneration(slots, newHead, Math.max(myGeneration, theirGeneration));
 }
 
 /** Whether the other state has a later change of the actor than the local one. */

@@ -238,6 +238,23 @@ describe('a doc', () => {
   });
 });
 
+it('a deleted bounded counter keeps no object, and still removes a row that arrives late', () => {
+  const [us, eu, late] = [store('us'), store('eu'), store('late')];
+  for (const db of [us, late]) db.bounded(KEY, { min: 0 }).increment(5);
+  replicate(us, eu);
+  us.delete(KEY);
+  replicate(us, eu);
+  replicate(late, eu);
+  replicate(eu, late);
+  const objects = [us, eu, late].map(({ replica: { cells, slots } }) =>
+    cells.cellsOfKey(KEY).map((cell) => cellObject(slots, cells.head(cell))),
+  );
+  expect(objects).toEqual([[undefined], [undefined], [undefined]]);
+  late.bounded(KEY, { min: 0 }).increment(2);
+  replicate(late, us);
+  expect(us.bounded(KEY).value()).toBe(2);
+});
+
 describe('the scale of a counter', () => {
   const CENTS = { scale: 2 };
   const CONFLICT = expect.objectContaining({ code: 'CONFIG_CONFLICT' });

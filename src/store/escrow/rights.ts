@@ -27,8 +27,9 @@
  * The rights of a node that never returns stay unavailable until the counter is deleted.
  * Cost: nothing for counters that are not in use.
  */
-import { bounded, generationOf } from '../../crdt/bounded.js';
+import { bounded } from '../../crdt/bounded.js';
 import { hasFreeParts } from '../../crdt/bounded-rights.js';
+import { generationOf } from '../../crdt/bounded-state.js';
 import type { Bounds, Side } from '../../crdt/escrow.js';
 import { ALL_PARTS, hasPart, NO_PARTS, type PartSet } from '../../crdt/escrow-parts.js';
 import type { CellWriter } from '../cell-writer.js';

@@ -3,12 +3,13 @@
  * a whole. Most of them keep the data of each actor apart: as a *part* of a sketch, a *log* of a doc, or a *row* of a
  * bounded counter. The deletion of a bounded counter begins a new *generation*, which replaces the earlier ones.
  */
+import { type BoundedState, generationOf } from '../../crdt/bounded-state.js';
 import { cellObject } from '../../crdt/cell-object.js';
 import { hasDotsBeyond } from '../../crdt/chain.js';
 import { Buckets } from '../../crdt/ddsketch.js';
 import { recordWrite } from '../../crdt/deletion-marks.js';
 import type { DocState } from '../../crdt/doc-state.js';
-import type { Bounds, Row } from '../../crdt/escrow.js';
+import type { Row } from '../../crdt/escrow.js';
 import { indexOf, MAX_RANK, type Registers, rankOf } from '../../crdt/hyperloglog.js';
 import { partsOf } from '../../crdt/sketch.js';
 import { Table } from '../../crdt/space-saving.js';
@@ -23,12 +24,6 @@ const { unique, quantiles, top, doc, bounded } = SUBJECTS;
 /** The fields that the bugs modify. */
 interface Sketch {
   readonly registers: Registers;
-}
-
-interface BoundedState {
-  generation: number;
-  bounds: Bounds | undefined;
-  readonly rows: Map<number, Row>;
 }
 
 /** For sketches with parts: modifies every actor's part that both sides have, after the merge. */
@@ -77,24 +72,6 @@ function shortened(table: Table): Table {
   shorter.raiseFloor(table.floorCount, table.floorItem);
   for (const item of kept) shorter.mergeItem({ ...item });
   return shorter;
-}
-
-/** Keeps the content of an earlier generation when a later one arrives. */
-function keepingOldGeneration<State extends { generation: number }>(
-  subject: Subject<unknown>,
-  inside: (state: State) => Map<number, unknown>,
-): Mutant['subject'] {
-  return merging(subject, ({ slots, head }) => {
-    const mine = cellObject<State>(slots, head);
-    const generation = mine?.generation ?? 0;
-    const before = new Map(mine === undefined ? [] : inside(mine));
-    return (merged) => {
-      const state = cellObject<State>(slots, merged);
-      if (state === undefined || state.generation === generation) return merged;
-      for (const [actor, earlier] of before) if (!inside(state).has(actor)) inside(state).set(actor, earlier);
-      return merged;
-    };
-  });
 }
 
 function boundedOf({ slots, head, otherSlots, otherHead }: Merging): readonly [BoundedState, BoundedState] | undefined {
@@ -224,10 +201,10 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   'bounded: the loosest bounds': {
     bug: 'of several declared bounds, a merge keeps the loosest',
     subject: merging(bounded, (sides) => {
-      const maxima = (boundedOf(sides) ?? []).map(({ bounds }) => bounds?.max);
+      const maxima = (boundedOf(sides) ?? []).map(({ bounds }) => bounds.max);
       return (merged) => {
         const state = cellObject<BoundedState>(sides.slots, merged);
-        if (state?.bounds === undefined || maxima.length === 0) return merged;
+        if (state === undefined || maxima.length === 0) return merged;
         const max = maxima.includes(undefined) ? undefined : Math.max(...(maxima as number[]));
         state.bounds = { ...state.bounds, max };
         return merged;
@@ -236,6 +213,15 @@ export const GENERATION_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'bounded: rows survive a deletion': {
     bug: 'a deletion does not remove rows that its node had not seen',
-    subject: keepingOldGeneration<BoundedState>(bounded, ({ rows }) => rows),
+    subject: merging(bounded, ({ slots, head }) => {
+      const generation = generationOf(slots, head);
+      const before = new Map(cellObject<BoundedState>(slots, head)?.rows);
+      return (merged) => {
+        const rows = cellObject<BoundedState>(slots, merged)?.rows;
+        if (rows === undefined || generationOf(slots, merged) === generation) return merged;
+        for (const [actor, earlier] of before) if (!rows.has(actor)) rows.set(actor, earlier);
+        return merged;
+      };
+    }),
   },
 };
