@@ -1,7 +1,7 @@
 /**
- * The common part of types that keep a JavaScript object per cell, such as bounded and window. A cell's state is a chain of
- * slots (slots.ts), and one special slot, CELL, refers to the object. The other slots are the *mods*: for each actor,
- * the dot of its last change of the cell. They decide whether a peer needs the cell.
+ * The common part of types that keep a JavaScript object per cell, such as bounded and window. A cell's state is a
+ * chain of slots (slots.ts), and one special slot, CELL, refers to the object. The other slots are the *mods*: for each
+ * actor, the dot of its last change of the cell. They decide whether a peer needs the cell.
  *
  * Example, a window to which two regions have added: { us, dot 12 } → { CELL, the buckets } → { eu, dot 7 }.
  *

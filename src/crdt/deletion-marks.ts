@@ -1,6 +1,7 @@
 /**
- * Deletion without a permanent tombstone, for logs, sketches and docs. Beside its last dot (cell-object.ts), each actor's slot
- * has a *mark*: the actor's writes to the cell up to this dot are deleted. A slot is *empty* if its mark equals its dot.
+ * Deletion without a permanent tombstone, for logs, sketches and docs. Beside its last dot (cell-object.ts), each
+ * actor's slot has a *mark*: the actor's writes to the cell up to this dot are deleted. A slot is *empty* if its mark
+ * equals its dot.
  *
  * Example: `us` has written with the dots 3 and 5, and `eu` deletes the key. The slot of `us` then has the dot 5 and
  * the mark 5. If `us` has meanwhile written with the dot 8, merging gives the dot 8 and the mark 5.

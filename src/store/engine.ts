@@ -505,8 +505,8 @@ export class Engine extends Store {
   // Background work.
 
   /**
-   * Runs background tasks: rights of bounded counters, removal of ended presences, unused scales and expired keys, requests
-   * for documents, and indexes. If a task throws, the others still run, and the last error is passed on.
+   * Runs background tasks: rights of bounded counters, removal of ended presences, unused scales and expired keys,
+   * requests for documents, and indexes. If a task throws, the others still run, and the last error is passed on.
    * @param now milliseconds of a monotonic clock
    */
   runBackgroundWork(now: number): void {

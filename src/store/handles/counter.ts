@@ -26,8 +26,8 @@ const UNCONFIRMED = -1;
 
 export interface CounterOptions {
   /**
-   * Decimal places, 0 to 9; must be the same in every region and cannot change while the counter exists. A handle without a scale counts in
-   * units.
+   * Decimal places, 0 to 9; must be the same in every region and cannot change while the counter exists. A handle
+   * without a scale counts in units.
    */
   readonly scale?: number;
 }

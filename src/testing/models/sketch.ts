@@ -1,8 +1,8 @@
 /**
- * Model of the deletion of sketches and docs. Each write belongs to a *run*, which is named after its first write. A write
- * continues a run that its author had seen and not seen cleared: its own, or in a *shared* sketch that of the first
- * actor by name. If there is none, it begins a run. A clear removes the runs whose first write it has seen. A doc is
- * shared too, but an actor stays with the run that it has *joined*.
+ * Model of the deletion of sketches and docs. Each write belongs to a *run*, which is named after its first write. A
+ * write continues a run that its author had seen and not seen cleared: its own, or in a *shared* sketch that of the
+ * first actor by name. If there is none, it begins a run. A clear removes the runs whose first write it has seen. A doc
+ * is shared too, but an actor stays with the run that it has *joined*.
  *
  * Example: `us` and `eu` clear a key at the same time, and then add one value each. Both values begin new runs, and
  * stay. A value that `ap` adds to an old run, before it has seen either clear, is lost.
