@@ -73,6 +73,8 @@ export class Access {
    * `ExpiryCleanup.removeNow`.
    */
   removeExpired: (key: string) => void = () => undefined;
+  /** Called after this actor has begun to add to a counter. engine.ts sets it to `ScaleCleanup.renew`. */
+  onFirstIncrement: (cell: number) => void = () => undefined;
   /** The expiry of keys that are created without one. */
   defaultExpiry: DefaultExpiry | undefined;
   /** Whether handles see expired keys, of any type, because they are being removed. */
@@ -262,8 +264,10 @@ export class Access {
     // The caller has checked the expiry while it found the cell.
     if (this.incrementFast(cell, n, CONTESTED)) return;
     const { replica } = this;
-    const { self, slots } = replica;
+    const { cells, self, slots } = replica;
+    const isFirst = !cells.hasFlag(cell, LIVE) || slots.find(cells.head(cell), self) === NO_SLOT;
     this.mutate(cell, (head, dot) => counters.increment(slots, head, self, dot, n, slots.hasDroppedSums));
+    if (isFirst) this.onFirstIncrement(cell);
   }
 
   /**

@@ -96,7 +96,8 @@ export class Engine extends Store {
     this.docCopies = new DocCopies(this.publicStore);
     ENGINES.set(this.publicStore, this);
     this.#presences = new PresenceCleanup(this.replica, access);
-    this.#scales = new ScaleCleanup(this.replica, access);
+    this.#scales = new ScaleCleanup(access);
+    access.onFirstIncrement = (cell) => this.#scales.renew(cell);
     this.#expiry = new ExpiryCleanup(access);
     access.removeExpired = (key) => this.#expiry.removeNow(key);
     // Creates the catalog of collections now, because other regions may declare collections that are not used here yet.

@@ -430,6 +430,8 @@ export class Replica {
    */
   apply(frames: readonly DecodedFrame[], isLarge?: boolean): void {
     this.merger.apply(frames, isLarge);
+    // A large frame may have another scale for a counter, which handles notice only if they read the scale again.
+    if (this.overlay !== undefined && this.scaleConflicts.changes > 0) this.scaleConflicts.changes++;
   }
 
   /**

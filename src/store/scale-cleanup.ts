@@ -3,16 +3,19 @@
  * because concurrent increments survive it and still need their unit. The ghost stays until no such increment can
  * arrive (ghosts.ts). Each node that has dropped the ghost removes the scale, and duplicate removals are harmless.
  *
- * Example: `us` resets a counter, later drops its ghost and removes its scale. Meanwhile `eu` increments it again. An
- * increment that creates a counter always writes the scale (handles/counter.ts), so the scale survives the removal.
+ * Example: `us` resets a counter, later drops its ghost and removes its scale. Meanwhile `eu` increments it again. The
+ * first increment of each actor writes the scale again, so the scale survives the removal. That includes the new actor
+ * of a node that has restarted from a disk without the reset.
  *
- * Cost: a look-up for each dropped counter, once this node has seen any scale; one dot for each removal.
+ * Cost: a look-up for each first increment and each dropped counter, once this node has seen any scale; one dot for each
+ * renewal and removal.
  */
 import { counter } from '../crdt/counter.js';
 import * as registers from '../crdt/register.js';
 import { NO_SLOT } from '../crdt/slots.js';
-import type { CellWriter } from './cell-writer.js';
+import type { Access } from './access.js';
 import { NO_CELL } from './cells.js';
+import { Register } from './handles/register.js';
 import type { Replica } from './replica.js';
 import { scaleName } from './scale-conflicts.js';
 
@@ -21,20 +24,35 @@ const KEYS_AT_ONCE = 2048;
 
 export class ScaleCleanup {
   readonly #replica: Replica;
-  readonly #writer: CellWriter;
+  readonly #access: Access;
   /** The dropped counters that had a scale. */
   readonly #keys: string[] = [];
 
-  constructor(replica: Replica, writer: CellWriter) {
-    this.#replica = replica;
-    this.#writer = writer;
-    replica.onDrop.add((dropped) => this.#noteDropped(dropped));
+  constructor(access: Access) {
+    this.#replica = access.replica;
+    this.#access = access;
+    access.replica.onDrop.add((dropped) => this.#noteDropped(dropped));
+  }
+
+  /** Writes the scale of a counter again, if it has one, because another node may be removing it. */
+  renew(cell: number): void {
+    const { cells, scaleConflicts } = this.#replica;
+    if (!this.#mayHaveScales || cells.isChild(cell)) return;
+    const key = cells.name(cell);
+    if (this.#scaleCell(key) === NO_CELL) return;
+    const register = new Register<number>(this.#access, scaleName(key));
+    const scale = register.get();
+    // Only a reset may end a conflict.
+    if (scale !== undefined && !scaleConflicts.disputed.has(key)) register.set(scale);
+  }
+
+  get #mayHaveScales(): boolean {
+    return this.#replica.scaleConflicts.changes > 0 || this.#replica.overlay !== undefined;
   }
 
   #noteDropped(dropped: ReadonlySet<number>): void {
-    const { cells, changes, overlay, scaleConflicts } = this.#replica;
-    const mayHaveScales = scaleConflicts.changes > 0 || overlay !== undefined;
-    if (!mayHaveScales) return;
+    const { cells, changes } = this.#replica;
+    if (!this.#mayHaveScales) return;
     for (const cell of dropped) {
       if (cells.tag(cell) !== counter.tag || cells.isChild(cell)) continue;
       const key = cells.name(cell);
@@ -45,7 +63,7 @@ export class ScaleCleanup {
 
   run(): void {
     const { changes, cluster, overlay } = this.#replica;
-    if (this.#keys.length === 0 || overlay !== undefined || this.#writer.isFenced || !cluster.isServing()) return;
+    if (this.#keys.length === 0 || overlay !== undefined || this.#access.isFenced || !cluster.isServing()) return;
     for (const key of this.#keys.splice(-KEYS_AT_ONCE)) this.#removeScale(key);
     if (this.#keys.length > 0) changes.requestStep();
   }
@@ -55,7 +73,7 @@ export class ScaleCleanup {
     const isWrittenAgain = cells.head(cells.findKey(counter.tag, key)) !== NO_SLOT;
     const cell = this.#scaleCell(key);
     if (isWrittenAgain || registers.isCleared(slots, cells.head(cell))) return;
-    this.#writer.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
+    this.#access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
   }
 
   #scaleCell(key: string): number {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type * as Y from 'yjs';
-import { replicate } from '../../property-tests/store/exchange.js';
+import { replicate, stage as frameFor } from '../../property-tests/store/exchange.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { cellObject } from '../../src/crdt/cell-object.js';
 import type { StateParts } from '../../src/crdt/crdt.js';
@@ -302,6 +302,53 @@ describe('the scale of a counter', () => {
       for (const node of [us, eu]) expect(() => node.store.counter(KEY, { scale: 3 }).value()).toThrow(CONFLICT);
     },
   );
+
+  /** Returns a store that has removed a counter and its scale, and one that has a copy from before the removal. */
+  function removedAtOne(knowsReset: boolean): [Engine, Engine] {
+    const [us, eu] = [store('us'), store('eu')];
+    us.counter(KEY, CENTS).increment(1.5);
+    replicate(us, eu);
+    us.delete(KEY);
+    if (knowsReset) replicate(us, eu);
+    us.replica.ghosts.collect(us.replica.vv, us.replica.vv);
+    us.runBackgroundWork(0);
+    expect(us.counter(KEY, { scale: 3 }).value()).toBe(0);
+    return [us, eu];
+  }
+
+  it('stays for the increment of a node that has restarted from a disk without the reset', () => {
+    const [us, eu] = removedAtOne(false);
+    eu.counter(KEY, CENTS).increment(0.25);
+    replicate(eu, us);
+    expect(us.counter(KEY, CENTS).value()).toBe(0.25);
+    expect(() => us.counter(KEY, { scale: 3 }).value()).toThrow(CONFLICT);
+  });
+
+  it('conflicts with the next scale of the name, if such a node still counts with it', () => {
+    const [us, eu] = removedAtOne(false);
+    us.counter(KEY, { scale: 3 }).increment(1);
+    eu.counter(KEY, CENTS).increment(0.25);
+    replicate(eu, us);
+    expect(() => us.counter(KEY, { scale: 3 }).value()).toThrow(CONFLICT);
+  });
+
+  it('stays if an increment in units creates the counter again during its removal', () => {
+    const [us, eu] = removedAtOne(true);
+    eu.increment(KEY, 25);
+    eu.counter(KEY, CENTS).increment(1);
+    replicate(eu, us);
+    expect(us.counter(KEY, CENTS).value()).toBe(1.25);
+    expect(() => us.counter(KEY, { scale: 3 }).value()).toThrow(CONFLICT);
+  });
+
+  it('is compared again while a large frame with the next scale is not merged yet', () => {
+    const [us, eu] = removedAtOne(true);
+    const handle = eu.counter(KEY, CENTS);
+    handle.value();
+    us.counter(KEY, { scale: 4 }).increment(1);
+    eu.replica.apply([frameFor(us, eu)], true);
+    expect(() => handle.value()).toThrow(CONFLICT);
+  });
 });
 
 describe('a gauge whose shares are all zero', () => {

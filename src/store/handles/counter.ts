@@ -67,11 +67,10 @@ export class Counter extends Handle {
     // While memory is short, `writableCell` may refuse the write. An increment that needs no memory avoids that check.
     const mustAvoidMemory = this.#isScaleConfirmed && this.access.guard.mayLackMemory;
     if (mustAvoidMemory && this.access.incrementInPlace(this.readableCell(), n)) return;
-    // Another node may be removing the scale of a counter that does not exist. A concurrent write survives that.
-    const isNew = this.#scale !== 0 && this.liveCell === NO_CELL;
-    this.access.incrementCell(this.writableCell(), n);
     // The scale is still unconfirmed only if none is stored yet.
-    if (isNew || !this.#isScaleConfirmed) this.#storeScale();
+    const lacksScale = !this.#isScaleConfirmed;
+    this.access.incrementCell(this.writableCell(), n);
+    if (lacksScale) this.#storeScale();
   }
 
   /**
