@@ -97,7 +97,7 @@ function merge(local: Side, other: Side): number {
 
 export const doc: Crdt = {
   ...objectWithMarks(copyState, merge),
-  tag: 12,
+  tag: 20,
   name: 'doc',
   isLive: (slots, head) => (cellObject<DocState>(slots, head)?.size ?? 0) > 0,
   write,

@@ -7,7 +7,7 @@
  *
  * Tags and codes are unique and permanent, and their order means nothing. A new method takes any code that no other
  * method and no `ItemCode` (protocol/methods.ts) has; a test refuses a duplicate. Tag 16 belongs to the expiry of keys
- * (expiry.ts), and 64 to 255 to registered types.
+ * (expiry.ts), 12 to an earlier encoding of docs, and 64 to 255 to registered types.
  */
 interface Method {
   /** The number of the method in messages. */
@@ -183,7 +183,7 @@ const TYPES = {
     live: { subscribe: 'members', subscribeCount: 'count' },
   },
   doc: {
-    tag: 12,
+    tag: 20,
     writes: {
       apply: { code: 144, takes: 'update', operandNames: ['update'] },
       delete: { code: 147, effect: 'delete' },

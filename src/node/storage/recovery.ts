@@ -270,6 +270,6 @@ function refusal(damage: string): MerganserError {
 
 /** The error for data that is correct, but unknown to this program. */
 function unsupportedData(name: string, { message }: MerganserError): MerganserError {
-  const remedy = 'Start a newer release, or register the type before the node starts; nothing was changed';
+  const remedy = 'Start the release that wrote it, or register the type before the node starts; nothing was changed';
   return new MerganserError('BAD_DATA_FOLDER', `${name} cannot be read: ${message}. ${remedy}`);
 }

@@ -66,6 +66,8 @@ export function stageCells(
   return staged;
 }
 
+/** The tag of docs that had a generation. */
+const EARLIER_DOC_TAG = 12;
 /** The highest code with which a cell begins: the difference of two cell numbers, then a sign bit and two flags. */
 const MAX_CODE = MAX_CELLS * 8 + 7;
 /** Decoded values may take many times their bytes, so the free memory is checked again after this many bytes. */
@@ -194,7 +196,7 @@ class CellDecoder {
     const r = this.#r;
     const tag = r.byte();
     const type = typeOfTag(tag);
-    if (type === undefined) throw new MerganserError('UNKNOWN_TYPE', `type ${tag} is not known to this version`);
+    if (type === undefined) throwUnknown(tag);
     // The message has the number of the parent plus 1, or 0 for a top-level key.
     const remoteParent = Math.max(NO_CELL, r.uint() - 1);
     const isTopLevel = remoteParent === NO_CELL;
@@ -308,6 +310,14 @@ function isText(message: Uint8Array, start: number, end: number): boolean {
 /** The inverse of `zigzag` in cell-encoder.ts. */
 function unzigzag(n: number): number {
   return (n >>> 1) ^ -(n & 1);
+}
+
+function throwUnknown(tag: number): never {
+  const message =
+    tag === EARLIER_DOC_TAG
+      ? 'the data has docs in an earlier encoding, which only an export and an import can convert'
+      : `type ${tag} is not known to this version`;
+  throw new MerganserError('UNKNOWN_TYPE', message);
 }
 
 function throwMisplaced(type: Crdt): never {
