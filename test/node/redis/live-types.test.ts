@@ -126,6 +126,16 @@ it('what a killed client has added to a gauge and a presence ends in all regions
   await ended;
 });
 
+it('CLIENT KILL ends the shares and subscriptions of a client that does not close its connection', async () => {
+  const url = urlOf(await aNode());
+  const [operator, hanging] = [await RawClient.open(url), await RawClient.open(url)];
+  hanging.socket.allowHalfOpen = true;
+  await hanging.call('MG.GAUGE.INCR', 'calls');
+  await hanging.call('SUBSCRIBE', 'news');
+  expect(await operator.call('CLIENT', 'KILL', 'TYPE', 'pubsub')).toBe(1);
+  expect([await operator.call('MG.GAUGE.GET', 'calls'), await operator.call('PUBLISH', 'news', 'x')]).toEqual([0, 0]);
+});
+
 /** Resolves when the killed client is no longer counted. */
 async function untilAlone({ store }: MerganserNode): Promise<void> {
   const [gauge, presence] = [store.gauge('calls'), store.presence('agents')];

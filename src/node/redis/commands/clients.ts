@@ -153,7 +153,12 @@ function list({ server, reply }: Context, request: Request): void {
 function kill({ server, client, reply }: Context, request: Request): void {
   const hasFilters = request.count > 3;
   const found = connected(server, hasFilters ? filterIn(request, client) : hasAddress(request.text(2)));
-  for (const { connection } of found) connection.end();
+  for (const killed of found) {
+    killed.connection.end();
+    // A client that hangs does not close its half of the connection.
+    server.channels.remove(killed);
+    killed.shares.drop();
+  }
   if (hasFilters) return reply.integer(found.length);
   if (found.length === 0) throw new RedisError('ERR No such client');
   return reply.ok();
