@@ -27,12 +27,8 @@ import { floatIn, integerIn, MAX_INT64, MIN_INT64, type Request } from './reques
 
 const LARGEST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
 
-/** Decimal digits that a double represents reliably. */
-const RELIABLE_DIGITS = 15;
-/** JavaScript writes smaller numbers with an exponent. */
-const SMALLEST_WITHOUT_EXPONENT = 1e-6;
-/** The largest relative error of a number that was rounded to `RELIABLE_DIGITS`. */
-const MAX_ERROR = 5e-15;
+/** The decimals in a sum of INCRBYFLOAT, as in Redis. */
+const DECIMALS = 17;
 
 /** Whether a key of this type of the store is a string for Redis. */
 export function isString(type: string | undefined): boolean {
@@ -204,33 +200,27 @@ export function addTo(n: bigint, value: Text | undefined, change: NumberChange, 
 }
 
 /**
- * Adds to a number that is stored as a text, and returns the text of the sum: up to 17 decimals, no exponent. Redis
- * adds with more precision than a double has, so the sum is rounded: 0.1 + 0.2 gives `0.3`. Errors: ERR.
+ * Adds to a number that is stored as a text, and returns the text of the sum: up to 17 decimals, no exponent. Redis adds
+ * with more precision than a double has. So this function adds in decimal: 12.3 − 13.1 gives `-0.8`. Errors: ERR.
  */
 export function addFloat(value: Text | undefined, n: number, error: string = NOT_FLOAT): string {
   const before = value === undefined ? 0 : floatIn(bytesOf(value).toString());
   if (before === undefined) throw new RedisError(error);
-  const sum = before + n;
+  const sum = Number.isFinite(before + n) ? Number(`${fixedPointOf(before) + fixedPointOf(n)}e-${DECIMALS}`) : NaN;
   if (!Number.isFinite(sum)) throw new RedisError('ERR increment would produce NaN or Infinity');
-  // If the two numbers cancel out, what remains is only their rounding error.
-  const isExact = Number.isSafeInteger(before) && Number.isSafeInteger(n);
-  if (!isExact && Math.abs(sum) < MAX_ERROR * Math.max(Math.abs(before), Math.abs(n))) return '0';
-  const rounded = withoutError(sum, Math.max(Math.abs(before), Math.abs(n)));
-  if (Number.isInteger(rounded)) return `${BigInt(rounded)}`;
-  return Math.abs(rounded) < SMALLEST_WITHOUT_EXPONENT ? textOfTiny(rounded) : `${rounded}`;
+  const digits = `${fixedPointOf(Math.abs(sum))}`.padStart(DECIMALS + 1, '0');
+  const text = `${digits.slice(0, -DECIMALS)}.${digits.slice(-DECIMALS)}`.replace(/\.?0*$/, '');
+  return sum < 0 ? `-${text}` : text;
 }
 
-/** Rounds a sum, unless that would change it by more than the error of adding: a time in microseconds has 16 digits. */
-function withoutError(sum: number, largestOperand: number): number {
-  if (Number.isSafeInteger(sum)) return sum;
-  const tolerance = Math.max(Number.EPSILON * largestOperand, MAX_ERROR);
-  const candidates = [RELIABLE_DIGITS, RELIABLE_DIGITS + 1].map((digits) => Number(sum.toPrecision(digits)));
-  return candidates.find((rounded) => Math.abs(rounded - sum) <= tolerance) ?? sum;
-}
-
-function textOfTiny(n: number): string {
-  const text = n.toFixed(17).replace(/\.?0+$/, '');
-  return text === '-0' ? '0' : text;
+/** The shortest decimal form of a number, times 10^DECIMALS and rounded. */
+function fixedPointOf(n: number): bigint {
+  if (n < 0) return -fixedPointOf(-n);
+  const [mantissa = '', exponent] = n.toExponential().split('e');
+  const digits = mantissa.replace('.', '');
+  const shift = DECIMALS + Number(exponent) - (digits.length - 1);
+  const factor = 10n ** BigInt(Math.abs(shift));
+  return shift >= 0 ? BigInt(digits) * factor : (BigInt(digits) + factor / 2n) / factor;
 }
 
 function isSafe(n: bigint): boolean {

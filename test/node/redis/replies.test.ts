@@ -31,7 +31,7 @@ it.each<[string, readonly Exchange[]]>([
     [
       ['INCRBYFLOAT n 0.0000000123', '0.0000000123'],
       ['INCRBYFLOAT n -0.0000000123', '0'],
-      ['INCRBYFLOAT difference 0.024390243902439025', '0.024390243902439'],
+      ['INCRBYFLOAT difference 0.024390243902439025', '0.02439024390243903'],
       ['INCRBYFLOAT difference -0.024390243902439025', '0'],
       ['INCRBYFLOAT n 3e22', '30000000000000000000000'],
     ],
