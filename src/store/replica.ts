@@ -187,8 +187,6 @@ export class Replica {
   exhaustsProcess: (grownBytes: number) => boolean = () => false;
   /** Called while a command holds much memory (node/memory/memory-limit.ts). Errors: OUT_OF_MEMORY. */
   checkRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
-  /** Reports that a command which held much memory has ended. */
-  noteLargeCommandEnd: () => void = () => undefined;
   /** Like `checkRoomForCommand`, but refuses the command only when the process has exceeded its limit. */
   checkLastRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
   /** Must be called before so many bytes of the heap are allocated in one step. Errors: OUT_OF_MEMORY. */

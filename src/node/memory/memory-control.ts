@@ -75,7 +75,6 @@ export class MemoryControl {
     engine.replica.makeRoomFor = (bytes) => this.#makeRoomFor(bytes);
     engine.replica.checkRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed);
     engine.replica.checkLastRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed, true);
-    engine.replica.noteLargeCommandEnd = () => this.limit.noteLargeCommandEnd();
     engine.replica.documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#limitSnapshots(maxBytes);
   }

@@ -11,8 +11,12 @@
  *                frame (a batch of changes from a peer), the frame is postponed
  *
  * Garbage counts as used until V8 collects it. Above 65 %, a higher measurement therefore counts only after a
- * collection, which the node starts after each further 5 % of growth. While it refuses writes, it collects every second
- * or less often, so that it notices deletions.
+ * collection, which the node starts after each further 5 % of growth.
+ *
+ * A full node notices only by a collection that memory was released: by deletions, or at the end of a large read. It
+ * cannot tell data from the memory of a read, but a read is short. So it collects for the first write that it would
+ * refuse, and after pauses that are as long as its memory has been short, up to a limit. Example: a read fills the node
+ * for three seconds. Writes are accepted again within about three seconds after its end.
  *
  * The source gives two figures. `inUse` is cheap, and only detects growth. `measure` is slower, and is compared with
  * the limit. One measurement may refer to the heap and the next to the machine, so they are compared by their shares,
@@ -65,11 +69,10 @@ const HEAP_FACTOR = 1.5;
 const MEASURE_MS = 1000;
 /** Garbage is collected again after the used memory grew by this share of the limit. */
 const COLLECT_AFTER_SHARE = 0.05;
-/** While this node is full, the pause between two garbage collections is this many times the duration of the last. */
+/** The longest pause between two garbage collections of a full node is this many times the duration of the last. */
 const FULL_PAUSE_FACTOR = 50;
-
-/** Garbage is collected before a frame is postponed, but only after a pause of this many times the last duration. */
-const FRAME_PAUSE_FACTOR = 2;
+/** The same for the shortest pause, which also precedes the collection for a frame that would be postponed. */
+const MIN_PAUSE_FACTOR = 2;
 /** After a command was refused, commands cause no collection for this many times the last duration. */
 const COMMAND_PAUSE_FACTOR = 10;
 
@@ -128,11 +131,8 @@ export class MemoryLimit {
   #lastRoomPauseEnd = Number.NEGATIVE_INFINITY;
   /** When the memory of a refused command is collected, so that writes are not refused for that garbage. */
   #cleanupAt = Number.POSITIVE_INFINITY;
-  /**
-   * The state of a large command that began while writes were accepted. If the node has become full, the memory of that
-   * command may be the reason.
-   */
-  #largeCommand: 'running' | 'ended' | undefined;
+  /** Since when the use has been at ACCEPTS_AGAIN or above, and whether a write has caused a collection since. */
+  #shortage: { readonly since: number; hasCollectedForWrite: boolean } | undefined;
   /** The limit of the heap or of the process at the start, whichever is lower. */
   readonly #lowerLimitBytes: number;
 
@@ -195,7 +195,6 @@ export class MemoryLimit {
    */
   checkRoomForCommand(heldBytes: number, neededBytes = 0, isLastRoom = false): void {
     if (heldBytes < HARMLESS_GROWTH_SHARE * this.#lowerLimitBytes) return;
-    if (!this.#isFull || this.#largeCommand === 'ended') this.#largeCommand = 'running';
     const source = this.#source;
     if (Math.abs(source.inUse() - this.#inUseWithCommand) < COMMAND_STEP_BYTES) return;
     const reaching = (use: MemoryUse, share: number): MemoryUse | undefined =>
@@ -220,18 +219,6 @@ export class MemoryLimit {
     if (!isPaused && isLastRoom) this.#lastRoomPauseEnd = this.#commandPauseEnd;
     const remedy = `request less at once, or ${REMEDIES[use.kind]}`;
     throw new MerganserError('OUT_OF_MEMORY', `with this command, the node needs ${describeUse(use)}: ${remedy}`);
-  }
-
-  /** Must be called when a large command has released its memory, so that writes are not refused for that memory. */
-  noteLargeCommandEnd(): void {
-    this.#largeCommand = this.#isFull && this.#largeCommand !== undefined ? 'ended' : undefined;
-  }
-
-  /** Collects at once, instead of after the long pause of a full node. That happens once each time it becomes full. */
-  #measureAfterLargeCommand(): void {
-    if (this.#largeCommand !== 'ended') return;
-    this.#largeCommand = undefined;
-    if (this.#isFull) this.#acceptMeasurement(this.#measureWithoutGarbage());
   }
 
   /** How many bytes the process lacks if it needs so many more for a while; 0 if they fit. May collect garbage. */
@@ -259,12 +246,11 @@ export class MemoryLimit {
 
   /** Updates the decision. Called regularly, and when a peer reports its memory. */
   check(): void {
-    this.#measureAfterLargeCommand();
     if (this.#now() >= this.#cleanupAt) {
       this.#cleanupAt = Number.POSITIVE_INFINITY;
       this.#acceptMeasurement(this.#measureWithoutGarbage());
     }
-    if (this.#now() - this.#last.at >= MEASURE_MS) this.#measure();
+    if (this.#now() - this.#last.at >= MEASURE_MS || this.#hasFullPauseEnded()) this.#measure();
     else this.#measureAfterGrowth();
     const refusal = this.#refusal();
     const isRefusing = refusal !== undefined;
@@ -278,7 +264,10 @@ export class MemoryLimit {
    * Errors: OUT_OF_MEMORY.
    */
   admit(): number {
-    this.#measureAfterLargeCommand();
+    if (this.#isFull && this.#shortage?.hasCollectedForWrite === false) {
+      this.#shortage.hasCollectedForWrite = true;
+      this.#acceptMeasurement(this.#measureWithoutGarbage());
+    }
     this.#measureAfterGrowth();
     const refusal = this.#refusal();
     if (refusal !== undefined) throw refusal;
@@ -295,7 +284,7 @@ export class MemoryLimit {
     if (this.#fits(bytes)) return true;
     this.#measure();
     if (this.#fits(bytes)) return true;
-    const hasPaused = this.#now() - this.#collection.at >= FRAME_PAUSE_FACTOR * this.#collection.ms;
+    const hasPaused = this.#now() - this.#collection.at >= MIN_PAUSE_FACTOR * this.#collection.ms;
     // Much growth overrides the pause: it is probably garbage, and postponing the frame would restart its whole
     // transfer.
     const hasGrown = this.#source.inUse() - this.#collection.inUseBytes >= COLLECT_AFTER_SHARE * this.use.limitBytes;
@@ -367,9 +356,15 @@ export class MemoryLimit {
   #isCollectionDue(use: MemoryUse): boolean {
     // Deletions can have lowered the use since the last collection.
     const lowestShare = Math.min(this.#collection.leftShare, this.share);
-    if (!this.#isFull) return shareOf(use) - lowestShare >= COLLECT_AFTER_SHARE;
-    // V8 ends a process that spends most of its time collecting garbage.
-    return this.#now() - this.#collection.at >= Math.max(MEASURE_MS, FULL_PAUSE_FACTOR * this.#collection.ms);
+    return this.#isFull ? this.#hasFullPauseEnded() : shareOf(use) - lowestShare >= COLLECT_AFTER_SHARE;
+  }
+
+  /** A full node pauses between its collections, because V8 ends a process that spends most of its time on them. */
+  #hasFullPauseEnded(): boolean {
+    if (!this.#isFull || this.#shortage === undefined) return false;
+    const { at, ms } = this.#collection;
+    const longestMs = Math.max(MEASURE_MS, FULL_PAUSE_FACTOR * ms);
+    return this.#now() - at >= Math.min(Math.max(at - this.#shortage.since, MIN_PAUSE_FACTOR * ms), longestMs);
   }
 
   #measureWithoutGarbage(): MemoryUse {
@@ -385,6 +380,8 @@ export class MemoryLimit {
   #acceptMeasurement(use: MemoryUse): void {
     this.#reliable = { use, inUseBytes: this.#source.inUse() };
     this.#isFull = shareOf(use) >= (this.#isFull ? ACCEPTS_AGAIN : FULL);
+    if (shareOf(use) < ACCEPTS_AGAIN) this.#shortage = undefined;
+    else this.#shortage ??= { since: this.#now(), hasCollectedForWrite: false };
   }
 }
 

@@ -64,10 +64,7 @@ export function* withLimitedMemory(context: Context, steps: Steps<void>): Steps<
       steps.return();
     } finally {
       client.commandBytes = client.unbudgetedBytes = 0;
-      if (server.largeReader === client) {
-        server.largeReader = undefined;
-        replica.noteLargeCommandEnd();
-      }
+      if (server.largeReader === client) server.largeReader = undefined;
     }
   }
 }

@@ -56,27 +56,43 @@ describe('the memory limit', () => {
     expect(code(() => heap.limit.admit())).toBe('OUT_OF_MEMORY');
   });
 
-  it('accepts writes right after the large read that has filled it, and collects only once if it stays full', () => {
-    const heap = Object.assign(new Heap(), { collectionMs: 500 });
-    const read = (): void => {
-      heap.live += 300 * MB;
-      code(() => heap.limit.checkRoomForCommand(300 * MB));
+  /** A heap that a read has filled. Its collections take half a second. */
+  function filledByRead(): { readonly heap: Heap; readonly endRead: () => void } {
+    const heap = Object.assign(new Heap(), { collectionMs: 500, live: 760 * MB });
+    heap.pass(1000);
+    expect(heap.limit.isFull).toBe(true);
+    return { heap, endRead: () => void Object.assign(heap, { live: 460 * MB, garbage: 300 * MB }) };
+  }
+
+  it('accepts the first write after each large read that has filled it', () => {
+    const { heap, endRead } = filledByRead();
+    for (let i = 0; i < 3; i++) {
+      endRead();
+      expect(heap.limit.admit()).toBeGreaterThan(0);
+      heap.live = 760 * MB;
       heap.pass(1000);
       expect(heap.limit.isFull).toBe(true);
-      heap.live -= 300 * MB;
-      heap.garbage += 300 * MB;
-      heap.limit.noteLargeCommandEnd();
+    }
+  });
+
+  it.each([1000, 3000, 10_000])('stays full after a read of %i ms for at most as long again', (readMs) => {
+    const { heap, endRead } = filledByRead();
+    const began = heap.now;
+    for (; heap.now < began + readMs; heap.pass(100)) expect(code(() => heap.limit.admit())).toBe('OUT_OF_MEMORY');
+    endRead();
+    const ended = heap.now;
+    while (heap.limit.isFull) heap.pass(100);
+    expect(heap.now - heap.collectionMs - ended).toBeLessThanOrEqual(ended - began);
+  });
+
+  it('collects less and less often while it stays full, however many writes it refuses', () => {
+    const { heap } = filledByRead();
+    const collectionsWithin = (ms: number): number => {
+      const { now, collections } = heap;
+      for (; heap.now < now + ms; heap.pass(100)) code(() => heap.limit.admit());
+      return heap.collections - collections;
     };
-    heap.live = 460 * MB;
-    read();
-    read();
-    expect(heap.limit.admit()).toBeGreaterThan(0);
-    read();
-    heap.live = 760 * MB;
-    expect(code(() => heap.limit.admit())).toBe('OUT_OF_MEMORY');
-    const { collections } = heap;
-    heap.limit.noteLargeCommandEnd();
-    expect([code(() => heap.limit.admit()), heap.collections]).toEqual(['OUT_OF_MEMORY', collections]);
+    expect([collectionsWithin(50_000), collectionsWithin(51_000)]).toEqual([6, 2]);
   });
 
   it('lends the memory up to 95 % for a while, also if writes are refused or garbage takes it', () => {
