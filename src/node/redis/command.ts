@@ -143,9 +143,10 @@ export interface Command {
   readonly holdsTarget?: true;
   /**
    * Whether the command writes, and its reply hands stored data to the client, as those of LPOP and GETDEL do. If it
-   * lacks memory in a transaction, its key must not get an expiry (commands/transactions.ts).
+   * lacks memory in a transaction, its key must not get an expiry (commands/transactions.ts). A function decides for
+   * each request, if that depends on options.
    */
-  readonly handsOutData?: true;
+  readonly handsOutData?: true | ((request: Request) => boolean);
   /** Absent if a request must take effect as a whole, or is never long. */
   readonly splitting?: Splitting;
   /** Whether a client can use the command before it has authenticated. */

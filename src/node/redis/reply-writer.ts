@@ -159,6 +159,14 @@ export class ReplyWriter {
     this.#endLine();
   }
 
+  /** A number or an ID as a bulk string, in ASCII. Like an integer it always fits, so it may follow a write. */
+  shortBulk(text: string): void {
+    this.#number(BULK, text.length);
+    this.#reserve(text.length + NUMBER_BYTES);
+    this.#end += this.#block.write(text, this.#end, 'latin1');
+    this.#endLine();
+  }
+
   /** Like `bulk`, for the bytes in [start, end). */
   bulkPart(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start;
@@ -195,7 +203,7 @@ export class ReplyWriter {
   /** A floating-point number. */
   double(n: number): void {
     if (this.respVersion === 3) this.#line(DOUBLE, textOfFloat(n));
-    else this.bulk(textOfFloat(n));
+    else this.shortBulk(textOfFloat(n));
   }
 
   /** Begins an array. The items must follow. */

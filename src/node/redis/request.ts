@@ -62,6 +62,13 @@ export class Request {
     return i < this.count ? this.text(i).toLowerCase() : '';
   }
 
+  /** Whether this word is among the arguments from `first` on. */
+  hasWord(word: string, first: number): boolean {
+    for (let i = first; i < this.count; i++)
+      if (this.end(i) - this.start(i) === word.length && this.word(i) === word) return true;
+    return false;
+  }
+
   /** Whether the request ends before argument `i`, or with it and it is one of these words. */
   endsWithOptional(i: number, ...words: readonly string[]): boolean {
     return this.count === i || (this.count === i + 1 && words.includes(this.word(i)));

@@ -31,7 +31,7 @@ it('a command that changes keys says what happens in two regions', () => {
 
 it('each command that pops, moves, claims or gets data while it writes declares that it hands out data', () => {
   const writes = [...COMMANDS].filter(([, command]) => changesData(command));
-  const expected = writes.filter(([name]) => /pop|lmove$|claim$|^get|^xreadgroup$/.test(name));
+  const expected = writes.filter(([name]) => /pop|lmove$|claim$|^get|^(xreadgroup|set|bitfield)$/.test(name));
   expect(writes.filter(([, { handsOutData }]) => handsOutData).map(([name]) => name)).toEqual(
     expected.map(([name]) => name),
   );

@@ -8,6 +8,7 @@ import { STRINGS } from '../../../src/node/redis/commands/strings.js';
 import type { RedisConnection } from '../../../src/node/redis/connection.js';
 import { crc64 } from '../../../src/node/redis/dump/crc64.js';
 import { lengthBytes } from '../../../src/node/redis/dump/payload-reader.js';
+import { LongReplyError } from '../../../src/node/redis/redis-error.js';
 import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
@@ -217,6 +218,53 @@ it.each(['LRANGE list 0 -1', 'LPOP list 1000', 'COPY numbers copy'])(
     expect(await call('EXISTS list numbers')).toBe(2);
   },
 );
+
+it('no key expires after a refused write that would have returned its value', async () => {
+  const commands = ['SET text new GET', 'SET text new XX get KEEPTTL', 'BITFIELD text SET u8 0 1 GET u8 8'];
+  for (const [i, command] of commands.entries()) {
+    // The node becomes full with the first write of the transaction.
+    engine.admitWrites = () => {
+      if (engine.type(`first${i}`) === undefined) return 0;
+      throw new MerganserError('OUT_OF_MEMORY', 'no room');
+    };
+    const replies = await transaction(`SADD first${i} a`, command, 'EXPIRE text 0');
+    expect([replies, await call('EXISTS text')]).toEqual([[1, NO_ROOM, expect.any(Error)], 1]);
+  }
+});
+
+it('a write for whose reply a transaction has no room either changes nothing or returns its result', async () => {
+  for (const command of ['ZADD scores 1 a 2 b', 'SADD set a b']) await call(command);
+  vi.spyOn(ReplyWriter.prototype, 'checkRoom').mockImplementation(() => {
+    throw new LongReplyError('ERR too long');
+  });
+  const changedInVain: string[] = [];
+  for (const command of [
+    'SET text new GET',
+    'GETSET text new',
+    'GETDEL text',
+    'INCRBYFLOAT number 1.5',
+    'HINCRBYFLOAT hash field 1.5',
+    'ZINCRBY scores 1 a',
+    'ZADD scores INCR 1 a',
+    'ZPOPMIN scores',
+    'BZPOPMAX scores 1',
+    'ZMPOP 1 scores MIN',
+    'SPOP set',
+    'SPOP set 2',
+    'LPOP list',
+    'RPOP list 2',
+    'BLPOP list 1',
+    'LMOVE list target LEFT LEFT',
+    'XADD stream * f v',
+    'GETEX text EX 100',
+    'GETEX text PXAT 1',
+  ]) {
+    const before = engine.replica.changes.seal();
+    const [reply] = await transaction(command);
+    if (reply instanceof Error && engine.replica.changes.countAfter(before) > 0) changedInVain.push(command);
+  }
+  expect(changedInVain).toEqual([]);
+});
 
 it('a transaction does not delete a list whose reply was too long', async () => {
   for (let i = 0; i < 70; i++) engine.list('list').append(TEXT.repeat(10));

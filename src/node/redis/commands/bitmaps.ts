@@ -211,7 +211,7 @@ function bitfield({ isReadOnly }: { readonly isReadOnly: boolean }): Command {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: isReadOnly ? ['read'] : ['read', 'write'],
-    ...(!isReadOnly && { mergeNote: LAST_WINS }),
+    ...(!isReadOnly && { mergeNote: LAST_WINS, handsOutData: (request) => request.hasWord('get', 2) }),
     *run({ strings, reply }, request) {
       checkArgumentCount(request);
       const key = request.key(1);

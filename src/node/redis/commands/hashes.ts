@@ -75,7 +75,7 @@ export const HASHES: Commands = {
     if (!Number.isFinite(n)) throw new RedisError('ERR value is NaN or Infinity');
     const sum = addFloat(fieldOf(map, field), n, 'ERR hash value is not a float');
     setField(store, map, field, Buffer.from(sum));
-    reply.bulk(sum);
+    reply.shortBulk(sum);
   }),
   hdel: {
     arity: atLeast(3),

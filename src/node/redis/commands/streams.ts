@@ -195,7 +195,7 @@ function addEntry(
     return undefined;
   }
   if (id === undefined && stream.history().last === LAST_ID) throw new RedisError(NO_LARGER_ID);
-  reply.bulk(stream.add(value, { id }));
+  reply.shortBulk(stream.add(value, { id }));
   const excess = trimming === undefined ? 0 : excessOf(stream, trimming);
   return excess === 0 ? undefined : stream.removeOldestInSteps(excess);
 }

@@ -26,7 +26,15 @@ export const STRINGS: Commands = {
     runQuickly: getQuickly,
     run: ({ strings, reply }, request) => replyValue(reply, strings.lazyValue(request.key(1))),
   },
-  set: { arity: atLeast(3), keys: ONE_KEY, effects: ['write'], mergeNote: LAST_WINS, runQuickly: setQuickly, run: set },
+  set: {
+    arity: atLeast(3),
+    keys: ONE_KEY,
+    effects: ['write'],
+    handsOutData: (request) => request.hasWord('get', 3),
+    mergeNote: LAST_WINS,
+    runQuickly: setQuickly,
+    run: set,
+  },
   setnx: {
     arity: 3,
     keys: ONE_KEY,
@@ -164,7 +172,7 @@ export const STRINGS: Commands = {
       const key = request.key(1);
       const sum = addFloat(strings.get(key), request.float(2));
       strings.setKeepingExpiry(key, Buffer.from(sum));
-      reply.bulk(sum);
+      reply.shortBulk(sum);
     },
   },
   append: {
@@ -301,12 +309,12 @@ function getex({ store, strings, reply, client }: Context, request: Request): vo
   const expiry = unit === undefined ? undefined : positiveExpiryIn(request, 3, unit);
   if (expiry !== undefined) client.permissions.check('delete', key);
   const value = strings.get(key);
-  if (value !== undefined) {
-    if (word === 'persist') store.persist(key);
-    else if (expiry === PAST) strings.delete(key);
-    else if (expiry !== undefined) store.changeExpiry(key, expiry);
-  }
+  // The reply precedes the write, because it fails if it is too long.
   reply.bulk(value);
+  if (value === undefined) return;
+  if (word === 'persist') store.persist(key);
+  else if (expiry === PAST) strings.delete(key);
+  else if (expiry !== undefined) store.changeExpiry(key, expiry);
 }
 
 /** Errors: ERR if the last key has no value. */

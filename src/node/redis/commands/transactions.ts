@@ -205,8 +205,9 @@ class UnservedKeys {
     this.#keys ??= new Map();
     this.#includesAll ||= keys === undefined;
     // After a read, a pop or a copy, an expiry could remove data that has arrived nowhere else.
-    const handsOutData = this.#context.commands.get(request.word(0))?.handsOutData === true;
-    const onlyWrites = mayWrite(this.#context, request, () => true) && !handsOutData;
+    const { handsOutData } = this.#context.commands.get(request.word(0)) ?? {};
+    const isHandingOut = handsOutData === true || handsOutData?.(request) === true;
+    const onlyWrites = mayWrite(this.#context, request, () => true) && !isHandingOut;
     const mayExpire = onlyWrites && keys?.length === 1;
     for (const key of keys ?? []) this.#keys.set(key, mayExpire && this.#keys.get(key) !== false);
   }
