@@ -34,7 +34,7 @@ import { CleanupPace } from './cleanup-pace.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from './storage/journal.js';
 import type { MemberFile } from './storage/member-file.js';
-import { foregroundNow, runAsBackground } from './work-clock.js';
+import { foregroundNow, runAsBackground, shareOfLargeFrames } from './work-clock.js';
 
 export type ReplicatorEvent = Extract<Output, { readonly kind: 'event' }>;
 
@@ -44,8 +44,6 @@ export interface DriverOptions {
   /** The longest pause before a requested step, and so before a write is sent. 0 sends in the next turn. */
   readonly flushMs: number;
   readonly journal: Journal | undefined;
-  /** Whether a backup is being written. Tombstones then stay in memory, because the backup may still need them. */
-  readonly isBackingUp: () => boolean;
   /** Saves the member table; undefined without a data folder. */
   readonly members: MemberFile | undefined;
   readonly transport: Transport;
@@ -67,14 +65,6 @@ const IDLE_MS = 100;
 /** A large frame is merged in *slices*, at least one per turn. Their size adapts to this time limit. */
 const SLICE_MS = 6;
 const FIRST_SLICE_CELLS = 1000;
-/**
- * Large frames get as much time in a turn as clients and peers took, up to MAX_SHARE_MS. A transfer that competes with
- * writers gets URGENT_FACTOR times as much, because sending a cell can take longer than writing it.
- */
-const MAX_SHARE_MS = 25;
-const URGENT_FACTOR = 3;
-/** A version vector that covers no removal, so that `collectGhosts` drops no tombstone. */
-const NO_REMOVALS = new VersionVector();
 
 export class Driver implements TransportEvents {
   readonly #options: DriverOptions;
@@ -97,7 +87,7 @@ export class Driver implements TransportEvents {
   /** The member that the next step asks for a confirmation (`hurry`). */
   #confirmer: Member | undefined;
   /** Covers the removals that watchers have received. */
-  #notified = NO_REMOVALS;
+  #notified = new VersionVector();
   readonly #cleanupPace: CleanupPace;
   #isStopped = false;
 
@@ -309,9 +299,9 @@ export class Driver implements TransportEvents {
   }
 
   #dropGhosts(): void {
-    const { journal, isBackingUp, replicator } = this.#options;
+    const { journal, replicator } = this.#options;
     if (journal !== undefined) this.#notified.meet(journal.encodedRemovals);
-    replicator.collectGhosts(this.now(), isBackingUp() ? NO_REMOVALS : this.#notified);
+    replicator.collectGhosts(this.now(), this.#notified);
   }
 
   /** Removes a portion of the expired keys and of the tombstones, outside a step. */
@@ -334,10 +324,10 @@ export class Driver implements TransportEvents {
    */
   #continueLargeWork(scheduledAt: number): void {
     const { store } = this.#options;
-    const shareMs = Math.min(foregroundNow() - scheduledAt, MAX_SHARE_MS);
+    const otherMs = foregroundNow() - scheduledAt;
     try {
       if (store.hasIndexWork && !store.replica.hasDeferredWork) this.#runReportingErrors(() => store.updateIndexes());
-      this.#continueLargeFrames(shareMs);
+      this.#continueLargeFrames(otherMs);
     } finally {
       // Not earlier, or each slice would schedule the next turn, although a later slice may complete the work.
       this.#nextLargeWork = undefined;
@@ -349,7 +339,7 @@ export class Driver implements TransportEvents {
   }
 
   /** Merges or sends one slice of a large frame, and further ones as long as they fit into the share. */
-  #continueLargeFrames(shareMs: number): void {
+  #continueLargeFrames(otherMs: number): void {
     const { replicator, store } = this.#options;
     const began = performance.now();
     for (let hasTime = true; hasTime;) {
@@ -358,7 +348,7 @@ export class Driver implements TransportEvents {
       // After each slice, so that the transport can report a link that accepts no more data.
       this.#carryOutOutputs();
       if (this.#isStopped || !(store.replica.hasDeferredWork || replicator.canAdvance)) return;
-      hasTime = performance.now() - began + SLICE_MS <= shareMs * (replicator.hasUrgentTransfer ? URGENT_FACTOR : 1);
+      hasTime = performance.now() - began + SLICE_MS <= shareOfLargeFrames(otherMs, replicator.hasUrgentTransfer);
     }
   }
 

@@ -356,7 +356,6 @@ export class NodeParts {
       store: this.engine,
       replicator: this.replicator,
       journal: this.stored?.journal,
-      isBackingUp: () => this.backups.isWriting,
       members: this.stored?.members,
       flushMs,
       transport: {

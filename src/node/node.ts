@@ -229,7 +229,7 @@ export class MerganserNode {
   /**
    * All data of one moment, for a file: `await writeFile('backup', node.backup())`. The node continues to work while
    * the backup is read, and the moment is near the end of the reading, not at this call.
-   * Errors: OVER_BUDGET while eight other backups are being read.
+   * Errors: OVER_BUDGET while eight other backups are being read; OUT_OF_MEMORY if the reader is too slow for writers.
    */
   backup(options?: NoOptions): AsyncGenerator<Uint8Array, void, undefined> {
     refuseOptions(options);

@@ -9,6 +9,9 @@
  * All nodes of a process use the same clock, as they use the same event loop.
  */
 
+const MAX_SHARE_MS = 25;
+const URGENT_FACTOR = 3;
+
 let backgroundMs = 0;
 /** The time at which the clock stands while background work runs. */
 let stoppedAt: number | undefined;
@@ -29,4 +32,12 @@ export function runAsBackground<T>(work: () => T): T {
     backgroundMs += performance.now() - began;
     stoppedAt = undefined;
   }
+}
+
+/**
+ * Large frames get as much time in a turn as other work took, up to MAX_SHARE_MS. A transfer or backup that competes
+ * with writers gets URGENT_FACTOR times as much, because encoding a cell can take longer than writing it.
+ */
+export function shareOfLargeFrames(otherMs: number, isUrgent: boolean): number {
+  return Math.min(otherMs, MAX_SHARE_MS) * (isUrgent ? URGENT_FACTOR : 1);
 }

@@ -10,8 +10,8 @@
  * floor, the peer may have missed some of these removals. It then receives a full frame with all cells, and recognises
  * the removed ones by their absence.
  *
- * Invariant: a cell is not dropped while an open snapshot, or an unfinished frame from or to a peer, refers to
- * it by its number, or while it has watchers.
+ * Invariant: a cell is not dropped while an open snapshot, a backup, or an unfinished frame from or to a peer, refers
+ * to it by its number, or while it has watchers.
  * Cost: one number per ghost.
  */
 import { hasDotsBeyond, joinDotsInto } from '../crdt/chain.js';
@@ -39,6 +39,7 @@ interface ReplicaParts {
   type(cell: number): Crdt;
   reindex(cell: number): void;
   isInTransfer(cell: number): boolean;
+  readonly backups: ReadonlySet<(cell: number) => boolean>;
   /** `isArriving`: whether a frame that is still arriving refers to the cell. */
   readonly merger: { isArriving(cell: number): boolean };
 }
@@ -110,9 +111,10 @@ export class Ghosts {
     return head === NO_SLOT ? containers.size(cell) === 0 : this.#replica.type(cell).isGhost(slots, head);
   }
 
-  /** Whether a snapshot or an unfinished frame refers to the cell by its number. */
+  /** Whether a snapshot, a backup or an unfinished frame refers to the cell by its number. */
   #isReferenced(cell: number): boolean {
     const replica = this.#replica;
+    for (const isInBackup of replica.backups) if (isInBackup(cell)) return true;
     return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
   }
 

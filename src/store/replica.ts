@@ -195,6 +195,8 @@ export class Replica {
   documentCacheBytes: number = 32 << 20;
   /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */
   isInTransfer: (cell: number) => boolean = () => false;
+  /** The same test for each backup that is being written (sync/journal/journal-writer.ts). */
+  readonly backups: Set<(cell: number) => boolean> = new Set();
 
   /** Values of registers that were moved to disk; undefined without a disk. */
   disk: SpilledBytes | undefined;

@@ -31,7 +31,6 @@ function driverOf(db: Engine, onError: (error: unknown) => void = () => {}): Dri
       wall: () => 1_700_000_000_000,
     }),
     journal: undefined,
-    isBackingUp: () => false,
     members: undefined,
     flushMs: 0,
     transport: { send: () => {}, close: () => {} },

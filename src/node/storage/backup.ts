@@ -10,9 +10,9 @@
  * has no secret.
  *
  * A backup is written while the node works, a few milliseconds at a time. It shows the moment of its last step:
- * data that changes before that is written again, in up to eight rounds (sync/bulk/bulk-send.ts). Meanwhile the node
- * keeps all tombstones. If clients change data faster than the reader takes it, the last step copies all data that
- * is still to be written, without a pause.
+ * data that changes before that is written again, in rounds (sync/bulk/bulk-send.ts). If clients change data faster
+ * than the reader takes it, the rounds do not get shorter. The node then *runs ahead*: it encodes the rest into memory,
+ * without waiting for the reader. If the node needs that memory, the backup fails, instead of the writes.
  *
  * Invariants: a backup counts only as a whole, and only its last message changes the replica that reads it. Restoring
  * merges as replication does. Data that the cluster has seen and removed stays removed, and restoring twice, or in two
@@ -28,6 +28,7 @@ import type { Replica } from '../../store/replica.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import type { ClusterSecret } from '../access/secret.js';
+import { runAsBackground } from '../work-clock.js';
 import type { BackupEnd, BackupHeader, BackupSummary } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
 import { type Readable, RecordEncoder, RecordReader } from './records.js';
@@ -43,41 +44,81 @@ const FRAME_BYTES = 1 << 20;
 /** The progress is written after this many bytes. */
 const PROGRESS_BYTES = 1 << 20;
 
-/** Encodes a backup. The result may be read slowly. @param secret signs it; undefined if the cluster has none */
+/**
+ * Encodes a backup. The result may be read slowly. Errors: OUT_OF_MEMORY.
+ * @param secret signs it; undefined if the cluster has none
+ */
 export async function* writeBackup(
   replica: Replica,
   cluster: string,
   secret: ClusterSecret | undefined,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const records = new BackupEncoder(secret);
-  const writer = new JournalWriter(replica, { frameBytes: FRAME_BYTES });
+  const writer = new JournalWriter(replica, { frameBytes: FRAME_BYTES, isBackup: true });
+  const unread = new UnreadParts(replica);
   try {
     yield records.json({ merganserBackup: FORMAT, cluster, node: replica.node } satisfies BackupHeader);
     let bytesSinceProgress = 0;
     const turn = new Turn();
     let end: Partial<BackupEnd> = {};
-    for (;;) {
+    let runsAhead = false;
+    while (!writer.isComplete) {
       // Noted when a message is encoded, because the reader can take hours for it, and the store changes meanwhile.
       if (!writer.hasQueuedMessages)
         end = { time: new Date(replica.clock.wall).toISOString(), keys: replica.keyCounts.total };
       // Undefined while the replica merges a large frame of a peer; empty if this part of the store had no changes.
-      const message = writer.next(performance.now());
+      const message = runAsBackground(() => writer.next(performance.now()));
       if (message !== undefined && message.length > 0) {
         bytesSinceProgress += message.length;
-        yield records.encode(message);
-      }
-      if (writer.isComplete) {
-        yield records.json(end);
-        return;
+        unread.add(runAsBackground(() => records.encode(message)));
       }
       if (bytesSinceProgress >= PROGRESS_BYTES) {
         bytesSinceProgress = 0;
-        yield records.json({ progress: Math.round(writer.progress * 1000) / 1000 });
+        unread.add(records.json({ progress: Math.round(writer.progress * 1000) / 1000 }));
       }
-      await (message === undefined ? turn.pause() : turn.pauseIfDue());
+      runsAhead ||= writer.isOutrun;
+      if (!runsAhead) yield* unread.takeAll();
+      await (message === undefined ? turn.pause() : turn.pauseIfDue(runsAhead));
+    }
+    unread.add(records.json(end));
+    for (const part of unread.takeAll()) {
+      yield part;
+      await turn.pauseIfDue();
     }
   } finally {
     writer.close();
+  }
+}
+
+/** The parts of a backup that wait for its reader. Errors: OUT_OF_MEMORY if the node needs their memory. */
+class UnreadParts {
+  readonly #replica: Replica;
+  readonly #parts: Uint8Array[] = [];
+  #bytes = 0;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  add(part: Uint8Array): void {
+    this.#checkMemory();
+    this.#parts.push(part);
+    this.#bytes += part.length;
+  }
+
+  *takeAll(): Generator<Uint8Array> {
+    for (this.#parts.reverse(); this.#parts.length > 0;) {
+      const part = this.#parts.pop() as Uint8Array;
+      this.#bytes -= part.length;
+      this.#checkMemory();
+      yield part;
+    }
+  }
+
+  #checkMemory(): void {
+    if (this.#bytes <= this.#replica.snapshotCopies.harmlessBytes || !this.#replica.isMemoryFull()) return;
+    const cause = `memory is full, and ${Math.round(this.#bytes / 1e6)} MB of the backup wait for its reader`;
+    throw new MerganserError('OUT_OF_MEMORY', `${cause}; read it faster than clients write`);
   }
 }
 

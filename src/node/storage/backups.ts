@@ -31,12 +31,7 @@ export class Backups {
     this.#options = options;
   }
 
-  /** Whether a backup is being written. Meanwhile the node must keep all tombstones. */
-  get isWriting(): boolean {
-    return this.#writing > 0;
-  }
-
-  /** Errors: OVER_BUDGET, at once or when the first part is read. */
+  /** Errors: OVER_BUDGET, at once or when the first part is read; OUT_OF_MEMORY, when a later one is. */
   write(): AsyncGenerator<Uint8Array, void, undefined> {
     this.#checkRoom();
     return this.#write();
@@ -48,11 +43,15 @@ export class Backups {
   }
 
   async *#write(): AsyncGenerator<Uint8Array, void, undefined> {
-    const { store, cluster, secret } = this.#options;
+    const { store, cluster, secret, log } = this.#options;
     this.#checkRoom();
     this.#writing++;
     try {
       yield* writeBackup(store.replica, cluster, secret);
+    } catch (error) {
+      // A download that has begun cannot tell its reader the reason.
+      if (error instanceof MerganserError) log.warn({ code: error.code }, `ended a backup: ${error.message}`);
+      throw error;
     } finally {
       this.#writing--;
     }

@@ -1,20 +1,27 @@
 /** Interrupts long work, such as a backup, after some milliseconds, so that the node serves clients in between. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LATER, type Steps } from '../../base/steps.js';
+import { foregroundNow, shareOfLargeFrames } from '../work-clock.js';
 
 /** The time for work in one turn of the event loop, in milliseconds. */
 const TURN_MS = 4;
 
 export class Turn {
   #began = performance.now();
+  /** The time that other work took during the last pause. */
+  #otherMs = 0;
 
   async pause(): Promise<void> {
+    const pausedAt = foregroundNow();
     await nextTurn();
+    this.#otherMs = foregroundNow() - pausedAt;
     this.#began = performance.now();
   }
 
-  async pauseIfDue(): Promise<void> {
-    if (performance.now() - this.#began >= TURN_MS) await this.pause();
+  /** @param isUrgent whether the work must overtake writers, and so gets more time if they take more */
+  async pauseIfDue(isUrgent = false): Promise<void> {
+    const shareMs = isUrgent ? Math.max(TURN_MS, shareOfLargeFrames(this.#otherMs, isUrgent)) : TURN_MS;
+    if (performance.now() - this.#began >= shareMs) await this.pause();
   }
 
   async run<T>(steps: Steps<T>): Promise<T> {

@@ -160,6 +160,11 @@ export class BulkSend {
     return this.#cursor.round > 0;
   }
 
+  /** Whether writers are faster than the transfer, or nearly as fast: it has grown, or used half of its rounds. */
+  get isOutrun(): boolean {
+    return this.#cursor.round >= ROUNDS / 2 || (this.isRepeating && this.remaining > this.expectedCells);
+  }
+
   /** Whether further rounds would not get shorter. */
   get isOutOfRounds(): boolean {
     return this.#cursor.round >= ROUNDS;

@@ -19,6 +19,9 @@
  * A full frame from a peer removes cells without leaving tombstones, so a frame of changes cannot record these
  * removals. The journal then continues with a full frame of its own. Otherwise the cells would return after a restart.
  *
+ * No tombstone may be dropped while a checkpoint is encoded, or the checkpoint begins again. A *backup* can take hours,
+ * so it follows the rules of a transfer to a peer instead: it keeps only the tombstones of the cells that it contains.
+ *
  * Invariant: after `next` has returned undefined, the messages returned so far reproduce the state at `top`.
  * Cost: one bit per cell, and per frame the same as one more peer.
  */
@@ -50,6 +53,8 @@ export interface JournalWriterOptions {
    * the last step of a large frame.
    */
   readonly frameBytes?: number;
+  /** Whether the caller needs only the checkpoint. `next` then throws OUT_OF_MEMORY if its last step does not fit. */
+  readonly isBackup?: boolean;
 }
 
 /** Messages from the end of a large frame: encoded, but not yet returned by `next`. */
@@ -66,6 +71,7 @@ export class JournalWriter {
   readonly #sliceCells: number;
   readonly #chunkBytes: number;
   readonly #frameBytes: number;
+  readonly #isBackup: boolean;
   /** The cells whose keys the journal contains, so that their numbers suffice. */
   #definedCells = new CellBitSet();
   /** The version vector that the journal reaches, together with earlier journals. */
@@ -98,20 +104,29 @@ export class JournalWriter {
       this.#transfer?.definedCells.delete(cell);
     }
   };
+  readonly #isInTransfer = (cell: number): boolean => this.#transfer?.hasSent(cell) === true;
 
   constructor(
     replica: Replica,
-    { base, sliceCells = 2000, chunkBytes = 256 << 10, frameBytes = MAX_FRAME_BYTES }: JournalWriterOptions = {},
+    {
+      base,
+      sliceCells = 2000,
+      chunkBytes = 256 << 10,
+      frameBytes = MAX_FRAME_BYTES,
+      isBackup = false,
+    }: JournalWriterOptions = {},
   ) {
     this.#replica = replica;
     this.#sliceCells = sliceCells;
     this.#chunkBytes = chunkBytes;
     this.#frameBytes = frameBytes;
+    this.#isBackup = isBackup;
     this.#top = base?.clone() ?? new VersionVector();
     this.#isFull = base === undefined;
     this.#recordedRemovals = this.#top;
     if (base !== undefined) this.#feedPosition = replica.changes.seal();
     replica.onDrop.add(this.#forgetDropped);
+    if (isBackup) replica.backups.add(this.#isInTransfer);
   }
 
   /** The version vector that the journal reaches. */
@@ -138,6 +153,11 @@ export class JournalWriter {
     return this.#transfer?.isRepeating === true;
   }
 
+  /** Whether writers keep the large frame in progress from ending, at the rate at which `next` is called. */
+  get isOutrun(): boolean {
+    return this.#transfer?.isOutrun === true;
+  }
+
   /**
    * Whether the checkpoint with which the journal begins is complete; true if it begins with a base. Until then, the
    * tombstones of removed cells must not be dropped.
@@ -162,7 +182,9 @@ export class JournalWriter {
     const replica = this.#replica;
     // While a large frame of a peer is being merged, the changes feed is incomplete.
     if (replica.unmergedCells > 0) return undefined;
-    const hasUnrecordedRemovals = !this.#recordedRemovals.covers(replica.ghostFloor);
+    const hasUnrecordedRemovals = this.#isBackup
+      ? this.#transfer?.isOutdated === true
+      : !this.#recordedRemovals.covers(replica.ghostFloor);
     if (hasUnrecordedRemovals) this.#continueWithFullFrame();
     if (this.#transfer !== undefined) return this.#encodeSlice(this.#transfer, slices, now);
     const isUpToDate = !this.#isFull && this.#top.covers(replica.vv);
@@ -174,6 +196,7 @@ export class JournalWriter {
 
   close(): void {
     this.#replica.onDrop.delete(this.#forgetDropped);
+    this.#replica.backups.delete(this.#isInTransfer);
   }
 
   /** Makes the next frame a full one, and abandons a large frame in progress. */
@@ -242,7 +265,10 @@ export class JournalWriter {
       const chunk = this.#encodeChunk(transfer, now);
       bytes += chunk.length;
       messages.push(chunk);
+      if (this.#isBackup) this.#replica.checkRoomForCommand(bytes);
     }
+    // The next call begins again.
+    if (this.#isBackup && transfer.isOutdated) return EMPTY;
     if (transfer.remaining === 0) messages.push(this.#encodeCommit(transfer));
     messages.reverse();
     this.#queued = queued;

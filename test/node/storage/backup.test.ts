@@ -10,7 +10,7 @@ import { readBackup, restoreBackup, writeBackup } from '../../../src/node/storag
 import { LOCK_NAME } from '../../../src/node/storage/folder-lock.js';
 import { RecordEncoder } from '../../../src/node/storage/records.js';
 import { StreamedFile } from '../../../src/node/storage/streamed-file.js';
-import { engineOf } from '../../../src/store/engine.js';
+import { type Engine, engineOf } from '../../../src/store/engine.js';
 import { store as aStore } from '../../store/a-store.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../nodes.js';
 import type { MerganserNode } from '../../../src/node/index.js';
@@ -273,6 +273,84 @@ describe('a backup', () => {
     for await (const part of node.backup()) if (part.length > 1000) break;
     expect(urlOf(node)).toBeDefined();
     expect((await backupOf(node)).length).toBeGreaterThan(10_000);
+  });
+});
+
+describe('a backup beside writers', () => {
+  /** A store that is too large for one message. */
+  function largeStore(): Engine {
+    const db = aStore();
+    for (let i = 0; i < 4000; i++) db.register(`k${i}`).set(i);
+    return db;
+  }
+
+  /** Writes a backup, and restores it into a new store. @param write is called after each part, with its number */
+  async function copyOf(db: Engine, write: (part: number) => unknown, name = 'copy'): Promise<Engine> {
+    const parts: Uint8Array[] = [];
+    for await (const part of writeBackup(db.replica, 'test', undefined)) {
+      expect(parts.push(part)).toBeLessThan(40);
+      await write(parts.length);
+    }
+    const copy = aStore(name);
+    await restoreBackup(copy, new StreamedFile(pieces(joinBytes(parts), 1 << 20)), undefined);
+    copy.replica.finishMerging();
+    return copy;
+  }
+
+  const dropGhosts = ({ replica }: Engine): number => replica.ghosts.collect(replica.vv, replica.vv);
+
+  it('keeps only the tombstones of the keys that it contains', async () => {
+    const db = largeStore();
+    const copy = await copyOf(db, (part) => {
+      for (let i = 0; i < 1000; i++) db.register(`brief${part}/${i}`).set(i);
+      for (let i = 0; i < 1000; i++) db.delete(`brief${part}/${i}`);
+      // The third part has had the first key, and not the last.
+      if (part === 3) for (const key of ['k0', 'k3999']) db.delete(key);
+      if (part === 3) db.register('new').set(1);
+      dropGhosts(db);
+      expect(db.replica.ghosts.count).toBeLessThanOrEqual(1);
+    });
+    expect([copy.size, copy.type('k0'), copy.type('k3999'), copy.type('new')]).toEqual([
+      3999,
+      undefined,
+      undefined,
+      'register',
+    ]);
+    expect(db.replica.ghosts.count).toBe(0);
+  });
+
+  it('lacks a key that a full frame of another node has removed meanwhile', async () => {
+    const db = largeStore();
+    const peer = await copyOf(db, () => {}, 'peer');
+    peer.delete('k0');
+    dropGhosts(peer);
+    const copy = await copyOf(db, async (part) => {
+      if (part !== 3) return;
+      await restoreBackup(db, new StreamedFile(writeBackup(peer.replica, 'test', undefined)), undefined);
+      db.replica.finishMerging();
+      dropGhosts(db);
+    });
+    expect([db.type('k0'), copy.type('k0'), copy.size]).toEqual([undefined, undefined, 3999]);
+  });
+
+  /** Adds more keys than a part of a backup has. */
+  const outrun = (db: Engine, part: number): void => {
+    for (let i = 0; i < 2500; i++) db.increment(`new${part}/${i}`);
+  };
+
+  it('ends although they add keys faster than it is read', async () => {
+    const db = largeStore();
+    const { size } = await copyOf(db, (part) => outrun(db, part));
+    expect([size > 4000, (size - 4000) % 2500]).toEqual([true, 0]);
+  });
+
+  it('fails if the node needs the memory of its unread parts', async () => {
+    const db = largeStore();
+    db.replica.snapshotCopies.harmlessBytes = 1000;
+    db.replica.isMemoryFull = () => true;
+    await copyOf(db, () => {});
+    await expect(copyOf(db, (part) => outrun(db, part))).rejects.toEqual(code('OUT_OF_MEMORY'));
+    expect(db.replica.backups.size).toBe(0);
   });
 });
 
