@@ -486,6 +486,10 @@ export class Cells {
     return this.#end;
   }
 
+  get count(): number {
+    return this.#end - 1 - this.#free.count;
+  }
+
   flags(cell: number): number {
     return this.#meta(cell) & 0xff;
   }

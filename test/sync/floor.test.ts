@@ -180,3 +180,27 @@ it('a full node drops the tombstones that it kept for a member that is down', ()
   lab.run(1000);
   expect(elements([a, b])).toEqual([[], []]);
 });
+
+it.each([
+  { kept: 100, ghosts: 0 },
+  { kept: 3500, ghosts: 3000 },
+])('a full node with $kept other elements keeps $ghosts of 3,000 tombstones for a slow member', ({ kept, ghosts }) => {
+  const lab = new Lab();
+  const memory = { share: 0.5, isFull: false, hasRoomFor: () => true };
+  const [a, b] = [lab.start('a', { memory, newcomerMs: 0 }), lab.start('b', { newcomerMs: 0 })];
+  const [atA] = lab.link(a, b);
+  for (let i = 0; i < 3000; i++) a.store.set('s').add(`${i}`);
+  for (let i = 0; i < kept; i++) a.store.set('kept').add(`${i}`);
+  lab.run(500);
+  a.replicator.writable(atA, false);
+  a.store.set('s').clear();
+  b.store.set('s').add('concurrent');
+  memory.isFull = true;
+  lab.run(4000);
+  expect(a.store.replica.ghosts.count).toBe(3000);
+  lab.run(4000);
+  expect([a.store.replica.ghosts.count, a.replicator.peers(lab.now)[0]?.state]).toEqual([ghosts, 'live']);
+  a.replicator.writable(atA, true);
+  lab.run(2000);
+  expect([elements([a, b]), b.store.digest()]).toEqual([[['concurrent'], ['concurrent']], a.store.digest()]);
+});

@@ -14,8 +14,8 @@
  *    dropped tombstones. A *newcomer*, a process that has just become a member, could erase all data with such a claim.
  *    It does not need the claim, because the other members would send real removals too. So its frame is refused if it
  *    would remove a write of another process here. In rare cases, an honest peer sends such a frame:
- *      - There were more tombstones than `maxGhosts`, or the peer's group of nodes did not know this one. The peer is
- *        then refused until `newcomerMs` has passed.
+ *      - The peer has dropped tombstones early (ghost-collection.ts), or its group of nodes did not know this one. The
+ *        peer is then refused until `newcomerMs` has passed.
  *      - This node lost the end of its journal in a crash. The members on its disk are therefore no newcomers
  *        (saved-members.ts).
  *

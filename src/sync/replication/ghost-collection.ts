@@ -2,12 +2,14 @@
  * Decides when a replica drops its ghosts, the temporary tombstones of removals (store/ghosts.ts). Usually a ghost is
  * dropped once every member has acknowledged its removals, and the journal of this node has encoded them.
  *
- * A member that stays away would make the ghosts pile up. So in two cases the node waits for fewer members, and sends
- * the others a full frame, with all cells, when they return:
+ * A member that stays away, or has a slow link, would make the ghosts pile up. So in three cases the node waits for
+ * fewer members, and sends the others a full frame, with all cells:
  *
  *   more than `maxGhosts` ghosts   it waits only for the members with a link
  *   its memory is full             it does not wait for members that are down. Otherwise deleting keys would not free
  *                                  any memory
+ *   it stays full, and most cells  it waits for no member. The full frame is shorter than the removals, and writes
+ *   are ghosts                     would be refused until a slow link has carried those
  *
  * The ghosts of *sums* (counters and scores) always wait for all members in the member table, and for all nodes that
  * have written. `Ghosts.collect` explains why.
@@ -30,6 +32,8 @@ const MAX_PER_CALL = 2048;
 const PORTION = 256;
 /** Fewer ghosts are not worth a full frame, even if memory is full. */
 const MIN_WORTH_DROPPING = 1000;
+/** A node that is full of ghosts waits for its members for so many heartbeats. That is enough unless they are slow. */
+const PATIENCE_HEARTBEATS = 5;
 
 export interface GhostCollectionOptions {
   readonly heartbeatMs: number;
@@ -49,6 +53,8 @@ export class GhostCollection {
   #leftToInspect = 0;
   /** Number of ghosts after the last call. */
   #previousCount = 0;
+  /** The start of the first round in a row at which memory was full, and most cells were ghosts. */
+  #fullOfGhostsSince = Number.POSITIVE_INFINITY;
   /** When a ghost was last dropped. */
   #droppedAt = Number.NEGATIVE_INFINITY;
 
@@ -74,11 +80,14 @@ export class GhostCollection {
   /** @param newCount the number of ghosts that were added since the last call */
   #inspect(now: number, journaled: VersionVector, newCount: number): void {
     const replica = this.#replica;
-    const { maxGhosts, memory } = this.#options;
+    const { heartbeatMs, maxGhosts, memory } = this.#options;
     if (!this.#hasInspectionsDue(now)) return;
+    const needsMemory = memory.isFull && replica.ghosts.count >= MIN_WORTH_DROPPING;
     if (this.#leftToInspect <= 0) {
       this.#roundStartedAt = now;
       this.#leftToInspect = replica.ghosts.count;
+      const isFullOfGhosts = needsMemory && replica.ghosts.count > replica.cells.count / 2;
+      this.#fullOfGhostsSince = isFullOfGhosts ? Math.min(this.#fullOfGhostsSince, now) : Number.POSITIVE_INFINITY;
     }
     const { members, savedMembers } = this.#membership;
     const areTooMany = replica.ghosts.count > maxGhosts;
@@ -90,8 +99,9 @@ export class GhostCollection {
       return;
     }
     // Most ghosts can be dropped once the members have seen the removal.
-    const needsMemory = memory.isFull && replica.ghosts.count >= MIN_WORTH_DROPPING;
-    const isAwaited = (member: Member): boolean => (areTooMany ? isLinked(member) : !(needsMemory && member.down));
+    const isPatient = this.#roundStartedAt - this.#fullOfGhostsSince < PATIENCE_HEARTBEATS * heartbeatMs;
+    const isAwaited = (member: Member): boolean =>
+      isPatient && (areTooMany ? isLinked(member) : !(needsMemory && member.down));
     const seen = members.seenByAll(journaled, isAwaited);
     // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
     // This ignores members that are named only on the disk and have never written, because no ghost has a sum that they
