@@ -16,6 +16,7 @@ import { LARGE_BYTES } from '../base/encoded-items.js';
 import { EncodedPrimitive } from '../base/encoded-primitive.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { type LazyValue, readCheckedValue, type Storable, type Value, writeValue } from '../base/value.js';
+import { MAX_BLOCK_BYTES } from './arena-segments.js';
 import { REMOVED } from './observed-remove.js';
 import { NOT_PLAIN, plainValueAt, readHeader } from './register-codec.js';
 import { isInteger, mayHaveSums, plus, sumOfIncrements, valueWithSums } from './register-sums.js';
@@ -54,7 +55,7 @@ export function valueOnce(slots: Slots, head: number): LazyValue | undefined {
   if (isDecoded) return valueWithSums(slots, head, slot);
   const r = readerOf(slots, slot);
   const { time } = readHeader(r);
-  if (r.left > MAX_DECODED_BYTES) return new EncodedValue(r.rest().slice());
+  if (r.left > MAX_DECODED_BYTES) return restOf(r);
   const written = readCheckedValue(r);
   return mayHaveSums(written) ? plus(written, sumOfIncrements(slots, head, time)) : written;
 }
@@ -87,7 +88,12 @@ function lazyValueAt(slots: Slots, head: number, slot: number): LazyValue {
   if (bytes.length < LARGE_BYTES) return valueWithSums(slots, head, slot);
   const r = new Reader(bytes);
   readHeader(r);
-  return new EncodedValue(r.rest().slice());
+  return restOf(r);
+}
+
+/** The value after the header of a write. A block can change, but a longer string never does, so all readers share it. */
+function restOf(r: Reader): EncodedValue {
+  return new EncodedValue(r.source.length > MAX_BLOCK_BYTES ? r.rest() : r.rest().slice());
 }
 
 /** Whether the register shows this value. */

@@ -1,7 +1,7 @@
 /**
  * Encodes the results of reads as JSON. Large results are encoded in steps, between which the node serves other
- * clients, and returned in pieces, so that they are never copied into a single text. The pieces count towards the
- * memory budget of connections while they are made.
+ * clients, and returned in pieces, so that they are never copied into a single text. The pieces, and the value
+ * from which they are made, count towards the memory budget of connections meanwhile.
  */
 import { isBytes } from '../../../base/byte-array.js';
 import { Writer } from '../../../base/bytes.js';
@@ -54,6 +54,8 @@ class JsonEncoder {
   readonly #pieces = new PieceWriter();
   /** The JSON that was not added to the pieces yet. */
   #text = '';
+  /** The length of the large value that is being encoded. The store may no longer have it, or have it on disk. */
+  #valueBytes = 0;
 
   /** Errors: VALUE_TOO_LARGE, and those of the value's own steps. */
   *encode(value: unknown): Steps<Pieces> {
@@ -97,9 +99,9 @@ class JsonEncoder {
     return this.#pieces.take();
   }
 
-  /** Bytes that were encoded so far. */
+  /** Bytes that the encoder holds. */
   get size(): number {
-    return this.#pieces.size + this.#text.length;
+    return this.#pieces.size + this.#text.length + this.#valueBytes;
   }
 
   *#encodeAny(value: unknown): Steps<void> {
@@ -123,10 +125,12 @@ class JsonEncoder {
 
   *#encoded(value: EncodedValue): Steps<void> {
     this.#flush();
+    this.#valueBytes = value.encoded.length;
     for (const piece of jsonPieces(value)) {
       this.#addBytes(piece);
       yield;
     }
+    this.#valueBytes = 0;
   }
 
   *#object(fields: Readonly<Record<string, unknown>>): Steps<void> {

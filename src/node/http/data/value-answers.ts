@@ -7,6 +7,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isBytes } from '../../../base/byte-array.js';
+import { ANY_BYTES } from '../../../base/bytes.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
 import type { Steps } from '../../../base/steps.js';
@@ -60,7 +61,7 @@ export class ValueAnswers {
     if (notModified !== undefined) return void response.writeHead(304, notModified).end();
 
     const result = read === undefined ? performRead(this.#store, target, operation) : read(this.#store);
-    const value = EncodedValue.is(result) && !result.isNested ? result.decode() : result;
+    const value = EncodedValue.is(result) && result.encoded[0] === ANY_BYTES ? result.decode() : result;
     const isBinary = isBytes(value);
     const headers = headersWith(tag, isBinary ? form : undefined);
     if (page !== undefined) {

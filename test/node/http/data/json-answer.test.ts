@@ -1,0 +1,27 @@
+/** The memory that a long answer holds while it is paused. Thousands of connections can each have one. */
+import { expect, it } from 'vitest';
+import type { EncodedValue } from '../../../../src/base/encoded-value.js';
+import { encodeJson } from '../../../../src/node/http/data/json-answer.js';
+import { ConnectionMemory } from '../../../../src/node/memory/connection-memory.js';
+import { silentLog } from '../../../../src/node/log.js';
+import { store } from '../../../store/a-store.js';
+
+it('counts the value that it encodes', () => {
+  const memory = new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog);
+  encodeJson(memory, 'x'.repeat(500_000)).next();
+  memory.check(0);
+  expect(memory.status.heldBytes).toBeGreaterThan(500_000);
+});
+
+it.each([
+  { length: 6000, isShared: false },
+  { length: 100_000, isShared: true },
+])('shares a field of $length bytes with other readers: $isShared, and keeps it as it was', ({ length, isShared }) => {
+  const db = store();
+  const pages = db.collection('pages');
+  const fill = (letter: string): void => pages.set('a', { body: [letter.repeat(length)] });
+  fill('x');
+  const [one, other] = [0, 1].map(() => (pages.getInSteps('a') as { body: EncodedValue }).body);
+  fill('y');
+  expect([one?.encoded.buffer === other?.encoded.buffer, one?.decode()]).toEqual([isShared, ['x'.repeat(length)]]);
+});
