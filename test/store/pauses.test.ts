@@ -1,6 +1,7 @@
 /** Work in steps, while other callers change the store between two steps. */
 import { describe, expect, it } from 'vitest';
 import { finish, listAll, type Steps } from '../../src/base/steps.js';
+import { days } from '../../src/store/calendar.js';
 import { Engine } from '../../src/store/engine.js';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { store } from './a-store.js';
@@ -176,4 +177,11 @@ it('a page of a query has a document once, although it is dropped and set again 
     ids.push(...part.map(({ id }) => id));
   }
   expect([ids.length, new Set(ids).size]).toEqual([100, 100]);
+});
+
+it('a window finds many days in steps', () => {
+  const window = store().window('calls', { bucket: 3_600_000, keep: 100 * 86_400_000 });
+  expect(countSteps(window.daysInSteps('Europe/Berlin', 100))).toBeGreaterThanOrEqual(3);
+  const found = window.days('Europe/Berlin', 100).map(({ from, to }) => ({ from, to }));
+  expect(found).toEqual(days('Europe/Berlin', 1_700_000_000_000, 100));
 });

@@ -22,6 +22,9 @@ import { LIVE, NO_CELL } from '../cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 
+/** Finding the limits of so many days takes a few milliseconds. */
+const DAYS_PER_STEP = 32;
+
 export interface WindowOptions {
   /** Width of a bucket in milliseconds; one minute by default. */
   readonly bucket?: number;
@@ -153,7 +156,11 @@ export class Window extends Handle {
   *daysInSteps(timeZone: string, count: number): Steps<Day[]> {
     checkElement(timeZone, 'timeZone');
     checkWhole('count', count, 1, MAX_DAYS);
-    const spans = days(timeZone, this.access.replica.clock.wall, count);
+    const spans = days(timeZone, this.access.replica.clock.wall, Math.min(count, DAYS_PER_STEP));
+    while (spans.length < count) {
+      yield;
+      spans.unshift(...days(timeZone, (spans[0] as Span).from - 1, Math.min(count - spans.length, DAYS_PER_STEP)));
+    }
     this.#checkDays(timeZone, spans);
     const sums = spans.map((): ExactSum => 0);
     const first = (spans[0] as Span).from;
