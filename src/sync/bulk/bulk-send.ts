@@ -213,7 +213,7 @@ export class BulkSend {
       const endLength = w.length + bytes;
       const skipLimit = this.#cursor.skipped + SKIPPED_PER_CHUNK;
       for (let left = maxCells; left > 0 && w.length < endLength && encoder.rest === undefined; left--) {
-        const cell = this.#longCells.pop() ?? this.#cursor.next(skipLimit);
+        const cell = this.#takeLongCell() ?? this.#cursor.next(skipLimit);
         if (cell === NO_CELL) break;
         if (this.#writeCell(encoder, cell, since)) cells.push(cell);
       }
@@ -244,6 +244,13 @@ export class BulkSend {
     writeFrameStart(w, replica, lastTop, { ...position, full: this.full, base });
     this.base.join(base);
     return w.finish();
+  }
+
+  /** The next of `#longCells`. Those that were removed and dropped while they waited are skipped. */
+  #takeLongCell(): number | undefined {
+    let cell = this.#longCells.pop();
+    while (cell !== undefined && !this.#replica.cells.exists(cell)) cell = this.#longCells.pop();
+    return cell;
   }
 
   /** Adds a cell to the message if the peer needs it. Returns whether it did. */

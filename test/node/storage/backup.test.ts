@@ -333,6 +333,19 @@ describe('a backup beside writers', () => {
     expect([db.type('k0'), copy.type('k0'), copy.size]).toEqual([undefined, undefined, 3999]);
   });
 
+  it('lacks a long log that was deleted and dropped before its turn', async () => {
+    const db = aStore();
+    for (const key of ['first', 'second']) for (let i = 0; i < 8; i++) db.log(key).append('x'.repeat(100_000));
+    db.register('brief').set(1);
+    const copy = await copyOf(db, (part) => {
+      // The third part has had the beginning of the second log.
+      if (part !== 3) return;
+      for (const key of ['first', 'brief']) db.delete(key);
+      expect(dropGhosts(db)).toBe(2);
+    });
+    expect([copy.size, copy.digest()]).toEqual([1, db.digest()]);
+  });
+
   /** Adds more keys than a part of a backup has. */
   const outrun = (db: Engine, part: number): void => {
     for (let i = 0; i < 2500; i++) db.increment(`new${part}/${i}`);
