@@ -204,3 +204,44 @@ it.each([
   lab.run(2000);
   expect([elements([a, b]), b.store.digest()]).toEqual([[['concurrent'], ['concurrent']], a.store.digest()]);
 });
+
+/** Two nodes. `fill` adds 1,200 elements at `a`. `stall` makes it full and stops its link, or ends both. */
+function withSlowMember(): { lab: Lab; a: LabNode; fill: () => void; stall: (isStalled: boolean) => void } {
+  const lab = new Lab();
+  const memory = { share: 0.5, isFull: false, hasRoomFor: () => true };
+  const a = lab.start('a', { memory, newcomerMs: 0 });
+  const [atA] = lab.link(a, lab.start('b', { newcomerMs: 0 }));
+  const fill = (): void => {
+    for (let i = 0; i < 1200; i++) a.store.set('s').add(`${i}`);
+    lab.run(1500);
+  };
+  const stall = (isStalled: boolean): void => {
+    memory.isFull = isStalled;
+    a.replicator.writable(atA, !isStalled);
+  };
+  return { lab, a, fill, stall };
+}
+
+it('a node that is full of a few long values keeps its tombstones for a slow member', () => {
+  const { lab, a, fill, stall } = withSlowMember();
+  a.store.register('long').set('x'.repeat(500_000));
+  fill();
+  stall(true);
+  a.store.set('s').clear();
+  lab.run(8000);
+  expect(a.store.replica.ghosts.count).toBe(1200);
+});
+
+it('a node waits for a slow member each time that it is full of tombstones', () => {
+  const { lab, a, fill, stall } = withSlowMember();
+  for (let i = 0; i < 2; i++) {
+    fill();
+    stall(true);
+    a.store.set('s').clear();
+    lab.run(3000);
+    expect(a.store.replica.ghosts.count).toBe(1200);
+    lab.run(5000);
+    expect(a.store.replica.ghosts.count).toBe(0);
+    stall(false);
+  }
+});

@@ -8,8 +8,8 @@
  *   more than `maxGhosts` ghosts   it waits only for the members with a link
  *   its memory is full             it does not wait for members that are down. Otherwise deleting keys would not free
  *                                  any memory
- *   it stays full, and most cells  it waits for no member. The full frame is shorter than the removals, and writes
- *   are ghosts                     would be refused until a slow link has carried those
+ *   it stays full, and ghosts      it waits for no member. Otherwise writes would be refused until a slow link has
+ *   outweigh its data              carried the removals, although little data is left for a full frame
  *
  * The ghosts of *sums* (counters and scores) always wait for all members in the member table, and for all nodes that
  * have written. `Ghosts.collect` explains why.
@@ -32,6 +32,8 @@ const MAX_PER_CALL = 2048;
 const PORTION = 256;
 /** Fewer ghosts are not worth a full frame, even if memory is full. */
 const MIN_WORTH_DROPPING = 1000;
+/** The least memory of a ghost: the record of its cell. */
+const GHOST_BYTES = 64;
 /** A node that is full of ghosts waits for its members for so many heartbeats. That is enough unless they are slow. */
 const PATIENCE_HEARTBEATS = 5;
 
@@ -53,7 +55,7 @@ export class GhostCollection {
   #leftToInspect = 0;
   /** Number of ghosts after the last call. */
   #previousCount = 0;
-  /** The start of the first round in a row at which memory was full, and most cells were ghosts. */
+  /** The start of the first round in a row at which memory was full, and ghosts outweighed the data. */
   #fullOfGhostsSince = Number.POSITIVE_INFINITY;
   /** When a ghost was last dropped. */
   #droppedAt = Number.NEGATIVE_INFINITY;
@@ -69,12 +71,21 @@ export class GhostCollection {
     const { ghosts } = this.#replica;
     this.#inspect(now, journaled, Math.max(0, ghosts.count - this.#previousCount));
     this.#previousCount = ghosts.count;
+    // Without ghosts, no further round begins that would notice the end.
+    if (ghosts.count === 0) this.#fullOfGhostsSince = Number.POSITIVE_INFINITY;
     this.hasBacklog = this.#hasInspectionsDue(now) && now - this.#droppedAt < this.#options.heartbeatMs;
   }
 
   #hasInspectionsDue(now: number): boolean {
     if (this.#leftToInspect > 0) return true;
     return this.#replica.ghosts.count > 0 && now - this.#roundStartedAt >= this.#options.heartbeatMs;
+  }
+
+  /** Whether most cells are ghosts, and these also take more memory than the values that a full frame would have. */
+  #ghostsOutweighData(): boolean {
+    const { cells, diskBytes, ghosts, slots } = this.#replica;
+    const valueBytes = slots.arena.bytes - slots.arena.freeBytes + diskBytes;
+    return ghosts.count > cells.count / 2 && ghosts.count * GHOST_BYTES > valueBytes;
   }
 
   /** @param newCount the number of ghosts that were added since the last call */
@@ -86,7 +97,7 @@ export class GhostCollection {
     if (this.#leftToInspect <= 0) {
       this.#roundStartedAt = now;
       this.#leftToInspect = replica.ghosts.count;
-      const isFullOfGhosts = needsMemory && replica.ghosts.count > replica.cells.count / 2;
+      const isFullOfGhosts = needsMemory && this.#ghostsOutweighData();
       this.#fullOfGhostsSince = isFullOfGhosts ? Math.min(this.#fullOfGhostsSince, now) : Number.POSITIVE_INFINITY;
     }
     const { members, savedMembers } = this.#membership;
