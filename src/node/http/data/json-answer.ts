@@ -25,6 +25,11 @@ export function shortJson(value: unknown): string | undefined {
   return roomAfter(value, STEP_CHARACTERS) < 0 ? undefined : stringify(toJson(value));
 }
 
+/** Whether a value can be decoded, and then be answered by `shortJson`. That is faster than translating it in steps. */
+export function isShortScalar(value: EncodedValue): boolean {
+  return !value.isNested && value.encoded.length <= STEP_CHARACTERS - ITEM_CHARACTERS;
+}
+
 /** Subtracts the approximate length of a value's JSON from `room`. Stops as soon as the result is negative. */
 function roomAfter(value: unknown, room: number): number {
   let left = room - ITEM_CHARACTERS;

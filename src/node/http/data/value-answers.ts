@@ -17,7 +17,7 @@ import type { Engine } from '../../../store/engine.js';
 import { performRead } from '../../clients/operations.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { type HeaderList, sendWhole } from '../whole-answer.js';
-import { encodeJson, shortJson } from './json-answer.js';
+import { encodeJson, isShortScalar, shortJson } from './json-answer.js';
 import { withNextPage } from './pages.js';
 import { entityTag, matches } from './preconditions.js';
 import { remember, type UrlRead } from './recent-reads.js';
@@ -61,7 +61,8 @@ export class ValueAnswers {
     if (notModified !== undefined) return void response.writeHead(304, notModified).end();
 
     const result = read === undefined ? performRead(this.#store, target, operation) : read(this.#store);
-    const value = EncodedValue.is(result) && result.encoded[0] === ANY_BYTES ? result.decode() : result;
+    const needsDecoding = EncodedValue.is(result) && (result.encoded[0] === ANY_BYTES || isShortScalar(result));
+    const value = needsDecoding ? result.decode() : result;
     const isBinary = isBytes(value);
     const headers = headersWith(tag, isBinary ? form : undefined);
     if (page !== undefined) {

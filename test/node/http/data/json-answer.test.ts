@@ -1,10 +1,12 @@
 /** The memory that a long answer holds while it is paused. Thousands of connections can each have one. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { EncodedValue } from '../../../../src/base/encoded-value.js';
 import { encodeJson } from '../../../../src/node/http/data/json-answer.js';
 import { ConnectionMemory } from '../../../../src/node/memory/connection-memory.js';
 import { silentLog } from '../../../../src/node/log.js';
 import { store } from '../../../store/a-store.js';
+import { aNode, urlOf } from '../../nodes.js';
+import { httpTo } from './http.js';
 
 it('counts the value that it encodes', () => {
   const memory = new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog);
@@ -24,4 +26,17 @@ it.each([
   const [one, other] = [0, 1].map(() => (pages.getInSteps('a') as { body: EncodedValue }).body);
   fill('y');
   expect([one?.encoded.buffer === other?.encoded.buffer, one?.decode()]).toEqual([isShared, ['x'.repeat(length)]]);
+});
+
+it('a text of some kilobytes is answered in one step, and a longer one in many', async () => {
+  const http = httpTo(urlOf(await aNode({ region: 'us' })));
+  const countSteps = vi.spyOn(ConnectionMemory.prototype, 'countSteps');
+  const stepwiseAnswers = [];
+  for (const text of ['x'.repeat(10_000), 'y'.repeat(20_000)]) {
+    await http('PUT /v1/registers/a', JSON.stringify(text));
+    countSteps.mockClear();
+    expect((await http('GET /v1/registers/a')).json).toBe(text);
+    stepwiseAnswers.push(countSteps.mock.calls.length);
+  }
+  expect(stepwiseAnswers).toEqual([0, 1]);
 });
