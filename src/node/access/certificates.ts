@@ -55,9 +55,9 @@ interface Content {
   readonly status: CertificateStatus;
 }
 
+const [OPENSSL_MAJOR = 0, OPENSSL_MINOR = 0] = process.versions.openssl.split('.').map(Number);
 /** The key exchange that also withstands quantum computers. OpenSSL has it since version 3.5. */
-const POST_QUANTUM =
-  process.versions.openssl.localeCompare('3.5', 'en', { numeric: true }) >= 0 ? 'X25519MLKEM768:' : '';
+const POST_QUANTUM = OPENSSL_MAJOR > 3 || (OPENSSL_MAJOR === 3 && OPENSSL_MINOR >= 5) ? 'X25519MLKEM768:' : '';
 
 /** Ciphers with forward secrecy that also authenticate the data, and key exchanges that take little time. */
 const SECURE_TLS = {
