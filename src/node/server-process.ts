@@ -13,7 +13,7 @@ import { PACKAGE_FOLDER } from './package-folder.js';
 export const PROGRAM: string = joinPaths(PACKAGE_FOLDER, 'dist/cli/merganser.js');
 
 const READY_LIMIT_MS = 60_000;
-const POLL_MS = 20;
+const POLL_MS = 100;
 /** A request that is not answered within this time is repeated. */
 const ANSWER_LIMIT_MS = 1_000;
 /** A process that takes longer to stop is killed. */

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from './cluster.js';
 
-const POLL_MS = 10;
+const POLL_MS = 50;
 const ANSWER_LIMIT_MS = 5_000;
 const COMPARE_LIMIT_MS = 60_000;
 const CONVERGE_LIMIT_MS = 60_000;
