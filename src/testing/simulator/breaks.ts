@@ -221,6 +221,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'add-rights-twice': {
     bug: 'rights received from a node are added to the earlier ones, although the frame contains their total',
     bias: { types: ['bounded'], faults: ['cut', 'slow link'], shape: 'mesh', isBusy: true },
+    from: 3,
     introduce: changingType('bounded', (type) => ({
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
         const before = new Map(rowsOf(slots, head));
@@ -239,6 +240,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'ghosts-for-ever': {
     bug: 'presence members of ended incarnations are hidden but never removed',
     bias: { types: ['presence'], faults: ['crash', 'cut', 'slow link'], shape: 'mesh' },
+    from: 4,
     introduce: ({ store: { replica } }) => {
       replica.cluster.isSelfOrHeirOf = () => false;
     },

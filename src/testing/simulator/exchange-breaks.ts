@@ -95,6 +95,7 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
     hole: 'H2',
     bug: 'every node requests all changes from every peer, so each change crosses the mesh several times',
     bias: { types: ['counter', 'window'], faults: [], shape: 'mesh', nodes: 5 },
+    from: 3,
     introduce: changingMessages((bytes) => {
       if (bytes[0] !== WANT) return bytes;
       const r = new Reader(bytes);
@@ -165,7 +166,8 @@ export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
   'answer-with-empty-frames': {
     hole: 'H10',
     bug: 'every frame is answered with a frame, even without changes, so two nodes answer each other for ever',
-    from: 10,
+    bias: { types: ['counter'], faults: [], shape: 'mesh' },
+    from: 3,
     introduce({ replicator }) {
       const last = new Map<number, Uint8Array>();
       const due = new Set<number>();
