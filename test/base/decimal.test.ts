@@ -6,7 +6,8 @@ describe('a decimal', () => {
     expect([0.1, 1.005, 12.34, -0.07, 1_000_000_000_000.01].map((n) => unitsOf(n, 3))).toEqual([
       100, 1005, 12_340, -70, 1_000_000_000_000_010,
     ]);
-    for (let cents = -100_000; cents <= 100_000; cents++) expect(unitsOf(cents / 100, 2)).toBe(cents);
+    const amounts = Array.from({ length: 200_001 }, (_, i) => i - 100_000);
+    expect(amounts.filter((cents) => !Object.is(unitsOf(cents / 100, 2), cents))).toEqual([]);
   });
 
   it('is refused with more digits than its scale allows', () => {

@@ -1,3 +1,4 @@
+import { deepStrictEqual } from 'node:assert';
 import { expect, it } from 'vitest';
 import { Cells } from '../../src/store/cells.js';
 import { OrderTrees } from '../../src/store/indexes/order-tree.js';
@@ -45,8 +46,8 @@ class World {
     return found;
   }
 
-  /** Returns results of the tree with the expected ones. */
-  looks(random: Random): [unknown, unknown][] {
+  /** Compares results of the tree with the expected ones. */
+  check(random: Random): void {
     const sorted = this.sorted();
     const order = this.orders.treeOf(PARENT);
     const looks: [unknown, unknown][] = [
@@ -64,7 +65,8 @@ class World {
         looks.push([order?.countBelow(bound, true), sorted.filter((entry) => entry.score <= bound).length]);
       }
     }
-    return looks;
+    // `toEqual` is slow for long lists.
+    for (const [found, expected] of looks) deepStrictEqual(found, expected);
   }
 }
 
@@ -82,7 +84,7 @@ it.each([
       const name = `${random.chance(50) ? 'm' : 'a name that is longer than what fits a record, '}${random.below(4000)}`;
       world.file(name, random.chance(leaving) ? undefined : random.below(scores) - scores / 2);
     }
-    for (const [said, expected] of world.looks(random)) expect(said).toEqual(expected);
+    world.check(random);
   }
   for (const { name } of world.sorted()) world.file(name, undefined);
   expect([world.orders.treeOf(PARENT), world.orders.bytes]).toEqual([undefined, 0]);
@@ -99,19 +101,19 @@ it.each([
   const known = 30_000;
   for (let i = 0; i < known; i++) world.file(`m${i}`, scoreOf(i));
   const bytes = world.orders.bytes;
-  for (const [said, expected] of world.looks(random)) expect(said).toEqual(expected);
+  world.check(random);
   for (let i = 0; i < known; i += 3) world.file(`m${i}`, scoreOf((i * 31) % known) + 0.25);
-  for (const [said, expected] of world.looks(random)) expect(said).toEqual(expected);
+  world.check(random);
   // Leaves become empty between full ones, and entries move there from the end.
   const sorted = world.sorted();
   for (let rank = 0; rank < known; rank++) if (rank % 400 < 150) world.file((sorted[rank] as Entry).name, undefined);
-  for (const [said, expected] of world.looks(random)) expect(said).toEqual(expected);
+  world.check(random);
   for (const { name, score } of sorted.toReversed()) world.file(name, score);
-  for (const [said, expected] of world.looks(random)) expect(said).toEqual(expected);
+  world.check(random);
   for (let i = 0; i < known; i++) if (i % 50 !== 0) world.file(`m${(i * 7) % known}`, undefined);
-  for (const [said, expected] of world.looks(random)) expect(said).toEqual(expected);
+  world.check(random);
   for (let i = 0; i < known; i++) world.file(`m${i}`, scoreOf(i));
-  for (const [said, expected] of world.looks(random)) expect(said).toEqual(expected);
+  world.check(random);
   // Freed space must have been reused.
   expect(world.orders.bytes).toBeLessThanOrEqual(bytes * 2);
 });

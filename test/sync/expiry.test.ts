@@ -67,14 +67,14 @@ describe('a key with an expiry', () => {
     lab.cut(a, b);
     for (let i = 0; i < 10; i++) {
       for (const key of ['session', 'cached']) expect(b.store.expire(key, 2 * MINUTE)).toBe(true);
-      lab.run(MINUTE);
+      lab.wait(MINUTE);
     }
     expect(a.store.keys()).toEqual([]);
     lab.link(a, b);
     lab.run(1000);
     for (const { store } of [a, b])
       expect([store.map('session').value(), store.register('cached').get()]).toEqual([{ user: 'ann' }, 'x']);
-    lab.run(2 * MINUTE);
+    lab.wait(2 * MINUTE);
     expect([a.store.keys(), b.store.keys()]).toEqual([[], []]);
     expectEqual(a, b);
   });
@@ -139,11 +139,11 @@ describe('a key with an expiry', () => {
     // Neither node removes the last element that it sees.
     a.store.set('both').delete('x');
     b.store.set('both').delete('y');
-    lab.run(11 * MINUTE);
+    lab.wait(11 * MINUTE);
     // The set `kept`, its elements and its expiry.
     expect([cellsOf(a), cellsOf(b)]).toEqual([4, 4]);
     b.store.set('kept').clear();
-    lab.run(11 * MINUTE);
+    lab.wait(11 * MINUTE);
     expect([cellsOf(a), cellsOf(b)]).toEqual([0, 0]);
     expectEqual(a, b);
   });
@@ -163,7 +163,7 @@ describe('a key with an expiry', () => {
     lab.kill(a);
     lab.run(1000);
     b.replicator.membership.evict('a', true, lab.now);
-    lab.run(3 * MINUTE);
+    lab.wait(3 * MINUTE);
     expect([cellsOf(b), cellsOf(c)]).toEqual([0, 0]);
     expectEqual(b, c);
   });
@@ -176,7 +176,7 @@ describe('a key from the backup of another cluster', () => {
     foreign.set('s').add('x', { ttl: Infinity });
     foreign.set('s').delete('x');
     replicate(foreign, a.store);
-    lab.run(11 * MINUTE);
+    lab.wait(11 * MINUTE);
     expect([cellsOf(a), cellsOf(b)]).toEqual([0, 0]);
   });
 
@@ -185,7 +185,7 @@ describe('a key from the backup of another cluster', () => {
     const foreign = new Engine({ node: 'z', incarnation: 1, clock: () => EPOCH_MS });
     foreign.set('s').add('x', { ttl: MINUTE });
     replicate(foreign, a.store);
-    lab.run(2 * MINUTE);
+    lab.wait(2 * MINUTE);
     for (const { store } of [a, b]) expect([store.keys(), store.replica.ghosts.count]).toEqual([[], 0]);
     expect(cellsOf(a)).toBeGreaterThan(0);
     expect(a.store.replica.cluster.horizon('all')?.monotonic).toBe(lab.now - 60 * MINUTE);
@@ -201,12 +201,12 @@ describe('a clock that is an hour wrong', () => {
     lab.run(500);
     for (const node of [a, b]) {
       node.ahead = wrong;
-      lab.run(2 * MINUTE);
+      lab.wait(2 * MINUTE);
       for (const { store } of [a, b]) expect(store.keys()).toEqual(['kept', 'long']);
       node.ahead = 0;
       lab.run(1000);
     }
-    lab.run(10 * MINUTE);
+    lab.wait(10 * MINUTE);
     expect([cellsOf(a), cellsOf(b)]).toEqual([0, 0]);
     expectEqual(a, b);
   });
@@ -246,7 +246,7 @@ describe('a clock that is an hour wrong', () => {
     a.store.register('old').set(1, { ttl: 40 * MINUTE });
     lab.run(500);
     a.ahead = wrong;
-    lab.run(20 * MINUTE);
+    lab.wait(20 * MINUTE);
     a.store.register('new').set(1, { ttl: 30 * MINUTE });
     lab.run(500);
     for (const { store } of [a, b])

@@ -110,9 +110,9 @@ export class Lab {
   }
 
   /** Advances the time. */
-  run(ms: number): void {
+  run(ms: number, stepMs = 10): void {
     for (const end = this.now + ms; this.now < end;) {
-      this.now += 10;
+      this.now += stepMs;
       for (const node of this.#running()) {
         node.store.runBackgroundWork(this.now);
         node.replicator.tick(this.now);
@@ -125,6 +125,11 @@ export class Lab {
         node.replicator.collectGhosts(this.now);
       }
     }
+  }
+
+  /** Advances the time in longer steps, for minutes in which the nodes mostly wait. */
+  wait(ms: number): void {
+    this.run(ms, 100);
   }
 
   /** Returns the pending messages of a node, for a peer that is not part of the lab. */

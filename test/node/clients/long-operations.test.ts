@@ -103,6 +103,9 @@ const SPECIAL: Readonly<Record<string, Partial<Operation>>> = {
   'window.days': { name: 'UTC', n: 6 },
 };
 
+/** Methods with hundreds of tiny steps, and their `waits` as in `LongCall`. */
+const WAITS: Readonly<Record<string, number>> = { 'doc.apply': 8 };
+
 interface LongCall {
   readonly prepare?: (store: Engine) => void;
   readonly fill: (batch: BatchWriter) => void;
@@ -256,7 +259,7 @@ describe('while a client operates on a large key, another one waits for at most 
       if (name in writes) first++;
       // The steps of reads are shorter.
       pace.stepsPerTurn = name in reads ? 12 : 1;
-      waits.push([name, await longestWait(busy, other, batch)]);
+      waits.push([name, await longestWait(busy, other, batch, WAITS[`${type}.${name}`])]);
     }
     expect(waits.filter(([, wait]) => wait > LIMIT)).toEqual([]);
   });
