@@ -6,18 +6,20 @@ import { detectByLaws, MUTANTS } from '../src/testing/mutants/known-bugs.js';
 import { merging } from '../src/testing/mutants/mutant.js';
 import { Random } from '../src/testing/random.js';
 import { SUBJECTS } from '../src/testing/subjects.js';
-import { runs } from './runs.js';
+import { extent, runs } from './runs.js';
 
 // A failure prints fast-check's seed and path, and the smallest failing list of choices.
 const choices = fc.array(fc.nat({ max: 1_000_000_007 }), { minLength: 40, maxLength: 600, size: 'max' });
 const steps = fc.integer({ min: 3, max: 60 });
+/** The types with the slowest scenarios. Known bugs of some other types need more than 50 of them. */
+const SLOW = new Set(['doc', 'unique']);
 
-describe.each(Object.entries({ ...SUBJECTS, 'key’s expiry': expirySubject }))('a %s', (_name, subject) => {
+describe.each(Object.entries({ ...SUBJECTS, 'key’s expiry': expirySubject }))('a %s', (name, subject) => {
   it('obeys the laws in every generated scenario', () => {
     const obeys = fc.property(choices, steps, (list, count) => {
       checkLaws(subject, Random.chosen(list), { steps: count });
     });
-    expect(fc.defaultReportMessage(fc.check(obeys, runs(200)))).toBeUndefined();
+    expect(fc.defaultReportMessage(fc.check(obeys, runs(SLOW.has(name) ? extent(50, 200) : 200)))).toBeUndefined();
   });
 });
 

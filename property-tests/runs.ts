@@ -1,6 +1,7 @@
 /**
- * Decides how many cases a generated test runs, and which ones. Two environment variables change that:
+ * Decides how many cases a test runs, and which ones. Three environment variables change that:
  *
+ * - `FULL=1` selects the full extent of each test that has two, as in the nightly run.
  * - `SOAK=30` runs thirty times as many cases, to find rare bugs. Time limits grow by the same factor.
  * - `SEED=n` sets the seed of fast-check, or the first seed of a test that numbers its cases. A failure prints its seed.
  */
@@ -15,6 +16,15 @@ function wholeNumber(name: string, min: number): number | undefined {
 
 export const SOAK = wholeNumber('SOAK', 1) ?? 1;
 const SEED = wholeNumber('SEED', -(2 ** 31));
+const IS_FULL = wholeNumber('FULL', 1) !== undefined;
+
+/**
+ * Chooses how often, or at which size, a test repeats its check: `regular` in `npm test`, `full` in the nightly run,
+ * which finds the files by calls of this function. The regular extent must still detect each known bug.
+ */
+export function extent<T>(regular: T, full: T): T {
+  return IS_FULL ? full : regular;
+}
 
 /** Returns the settings of fast-check for a property that usually runs `count` times. */
 export function runs(count: number): { readonly numRuns: number; readonly seed?: number } {

@@ -7,11 +7,11 @@ function sim(...options: string[]): { status: number | null; stdout: string; std
 
 describe('npm run sim', () => {
   it('summarises the run in one line', () => {
-    const { status, stdout } = sim('--seeds', '5', '--first', '7', '--workers', '1');
+    const { status, stdout } = sim('--seeds', '2', '--first', '7', '--workers', '1');
     expect([status, stdout]).toEqual([
       0,
       expect.stringMatching(
-        /^5 seeds from 7, 0 failed; \d+ steps, \d+ messages, \d+ transactions; \d+ reused actors, \d+ nodes restarted empty; faults: .*\n$/,
+        /^2 seeds from 7, 0 failed; \d+ steps, \d+ messages, \d+ transactions; \d+ reused actors, \d+ nodes restarted empty; faults: .*\n$/,
       ),
     ]);
   });

@@ -4,6 +4,7 @@ import { type Break, BREAKS, breakNamed, newStatistics, runSeed } from '../src/t
 import { detectInWorlds } from '../src/testing/mutants/known-bugs.js';
 import { buildOf, releaseOf, PREVIOUS } from '../scripts/previous.js';
 import { replayCommand, type Worlds } from '../scripts/seeds.js';
+import { extent } from './runs.js';
 
 /** Runs `seeds` worlds. Returns the first failure: transcript, message, and the command that runs the same world again. */
 async function firstFailure(seeds: number, worlds: Partial<Worlds> = {}): Promise<string | undefined> {
@@ -25,15 +26,15 @@ async function firstFailure(seeds: number, worlds: Partial<Worlds> = {}): Promis
 
 describe('a simulated cluster', () => {
   it('shows the results of its transactions, converges when all links work, and becomes silent', async () => {
-    expect(await firstFailure(100)).toBeUndefined();
+    expect(await firstFailure(extent(16, 100))).toBeUndefined();
   }, 600_000);
 
   it('does the same while nodes are upgraded from the previous release and back', async () => {
-    expect(await firstFailure(50, { previous: PREVIOUS })).toBeUndefined();
+    expect(await firstFailure(extent(8, 50), { previous: PREVIOUS })).toBeUndefined();
   }, 600_000);
 
   it('ends keys at the time that the model has for them', () => {
-    const failures = Array.from({ length: 40 }, (_, seed) =>
+    const failures = Array.from({ length: extent(10, 40) }, (_, seed) =>
       runSeed(seed, newStatistics(), { types: ['counter', 'expiry'] }),
     );
     expect(failures.find((failure) => failure !== undefined)).toBeUndefined();
@@ -42,7 +43,7 @@ describe('a simulated cluster', () => {
   it('runs a seed the same way each time', () => {
     const runs = [1, 2].map(() => {
       const statistics = newStatistics();
-      for (let seed = 300; seed < 305; seed++) runSeed(seed, statistics);
+      for (let seed = 300; seed < 300 + extent(2, 5); seed++) runSeed(seed, statistics);
       return statistics;
     });
     expect(runs[0]).toEqual(runs[1]);

@@ -1,5 +1,6 @@
 /**
- * Runs the simulator, the chaos run and the tests of damaged messages in turns, for hours:
+ * Runs the tests that `npm test` shortens once at their full extent (property-tests/runs.ts). Then runs the simulator, the chaos run
+ * and the tests of damaged messages in turns, for hours:
  *
  *   npm run --silent nightly -- [--hours H] [--directory DIR] [--share PERCENT] [--previous RELEASE]
  *
@@ -10,7 +11,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { optionsOf } from './options.js';
@@ -39,6 +40,8 @@ const FUZZ = 5_000;
 const STREAMS = 1_500;
 /** A test that takes longer hangs, and fails. */
 const LIMIT_MS = 10 * CHAOS_SECONDS * 1000;
+/** The same for a test file at its full extent. */
+const FILE_LIMIT_MS = 1_800_000;
 
 interface Progress {
   /** The next seed of each test. */
@@ -54,9 +57,12 @@ const progress: Progress = { world: 1_000_000, chaos: 1_000, fuzz: 1_000_000, st
 if (existsSync(file)) Object.assign(progress, JSON.parse(readFileSync(file, 'utf8')));
 const began = { ...progress };
 let transactions = 0;
-const end = performance.now() + hours * 3_600_000;
 let failures = 0;
 
+const shortened = shortenedFiles();
+for (const path of shortened) await atFullExtent(path);
+
+const end = performance.now() + hours * 3_600_000;
 while (performance.now() < end) {
   const until = Math.min(end, performance.now() + ROUND_MS * share);
   while (performance.now() < until) await worlds();
@@ -72,8 +78,22 @@ while (performance.now() < end) {
 }
 const cases = `${progress.fuzz - began.fuzz} cases for each decoder, ${progress.stream - began.stream} message streams`;
 const ran = `${progress.world - began.world} worlds, ${transactions} transactions, ${progress.chaos - began.chaos} chaos runs, ${cases}`;
-console.log(`${ran}; ${failures} failed${failures === 0 ? '' : `: see ${join(directory, 'failures.txt')}`}`);
+console.log(
+  `${shortened.length} test files, ${ran}; ${failures} failed${failures === 0 ? '' : `: see ${join(directory, 'failures.txt')}`}`,
+);
 process.exitCode = failures > 0 ? 1 : 0;
+
+/** Returns the test files that have a regular and a full extent. */
+function shortenedFiles(): string[] {
+  return ['test', 'property-tests']
+    .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)))
+    .filter((path) => path.endsWith('.test.ts') && /\bextent[(<]/.test(readFileSync(path, 'utf8')));
+}
+
+async function atFullExtent(path: string): Promise<void> {
+  const program = ['node_modules/vitest/vitest.mjs', 'run', '--mode', 'built', path];
+  await run(`FULL=1 npm test -- ${path}`, program, { FULL: '1' }, FILE_LIMIT_MS);
+}
 
 /** Runs the next seeds on all cores, alternately with and without nodes of the previous release. */
 async function worlds(): Promise<void> {
@@ -106,18 +126,23 @@ async function property(file: string, settings: Readonly<Record<string, number>>
 }
 
 /** Runs a program, and records `command` with its output if it fails. */
-async function run(command: string, program: readonly string[], env: Record<string, string> = {}): Promise<void> {
+async function run(
+  command: string,
+  program: readonly string[],
+  env: Record<string, string> = {},
+  limitMs = LIMIT_MS,
+): Promise<void> {
   const child = spawn(process.execPath, program, {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...env },
-    timeout: LIMIT_MS,
+    timeout: limitMs,
     killSignal: 'SIGKILL',
   });
   let output = '';
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
   const [status] = (await once(child, 'close')) as [number | null];
-  if (status === null) output += `killed after ${LIMIT_MS / 1000} seconds\n`;
+  if (status === null) output += `killed after ${limitMs / 1000} seconds\n`;
   if (status !== 0) failed(command, output.slice(-4000));
 }
 

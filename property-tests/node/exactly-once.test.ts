@@ -13,7 +13,7 @@ import { MemberClusterView } from '../../src/sync/replication/cluster-view.js';
 import { Random } from '../../src/testing/random.js';
 import { ManualTimers } from '../../test/node/manual-timers.js';
 import { EPOCH_MS, Lab, type LabNode } from '../../test/sync/lab.js';
-import { seeds } from '../runs.js';
+import { extent, seeds } from '../runs.js';
 
 const NAMES = ['x', 'y', 'z'];
 const KEYS = ['calls', 'seconds'];
@@ -256,9 +256,12 @@ function run(worlds: readonly number[]): string | undefined {
   return undefined;
 }
 
+/** The first world that shows the last of the known bugs. The others show within the first five. */
+const RARE_WORLD = 25;
+
 describe('increments of clients with exactlyOnce', () => {
   it('count once, whatever breaks or crashes, and leave nothing else behind', () => {
-    expect(run(seeds(20))).toBeUndefined();
+    expect(run([RARE_WORLD, ...seeds(extent(5, 20))])).toBeUndefined();
   });
 
   it.each([
@@ -281,7 +284,7 @@ describe('increments of clients with exactlyOnce', () => {
   ])('are miscounted if %s (known bug)', (_bug, failure, introduce) => {
     const spy = introduce();
     try {
-      expect(run(seeds(500))).toContain(failure);
+      expect(run([RARE_WORLD, ...seeds(500)])).toContain(failure);
     } finally {
       spy.mockRestore();
     }

@@ -4,10 +4,10 @@ import { Random } from '../../src/testing/random.js';
 import { Machine } from '../../test/node/storage/machine.js';
 import { operate } from '../store/exchange.js';
 import { FailingDisk } from '../../test/node/storage/failing-disk.js';
-import { seeds, SOAK } from '../runs.js';
+import { extent, seeds, SOAK } from '../runs.js';
 
 test('a journal holds everything that was synced, wherever the power fails', { timeout: 300_000 * SOAK }, async () => {
-  for (const seed of seeds(100, 0)) {
+  for (const seed of seeds(extent(25, 100), 0)) {
     const random = Random.seeded(seed);
     let disk = new FailingDisk(random);
     let synced = new Map<string, number>();

@@ -17,7 +17,7 @@ import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
 import { code } from '../../test/error-code.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 
 const IDS = ['a', 'b', 'c', 'a:b', 'd/1', 'd/2', 'ü', '𝄞'];
 /** Indexes recognise a changed field by the first four bytes of its name, which two of these share. */
@@ -348,6 +348,6 @@ test('queries find what a scan over all documents finds', () => {
     fc.property(fc.integer(), (seed) => {
       expect(new World(Random.seeded(seed)).run()).toEqual([]);
     }),
-    runs(60),
+    runs(extent(15, 60)),
   );
 });

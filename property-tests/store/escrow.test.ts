@@ -14,7 +14,7 @@ import { NO_CLUSTER } from '../../src/store/cluster-view.js';
 import { Engine } from '../../src/store/engine.js';
 import type * as initialRights from '../../src/store/escrow/initial-rights.js';
 import { Random } from '../../src/testing/random.js';
-import { seeds } from '../runs.js';
+import { extent, seeds } from '../runs.js';
 import { EncodedFrame, translate } from './exchange.js';
 
 const NAMES = ['mu', 'alpha', 'zeta'];
@@ -361,23 +361,28 @@ function run(worlds: readonly number[], bug?: Bug): { failure: string | undefine
 }
 
 describe('a bounded counter', () => {
+  /** The regular run has a quarter of the worlds. */
+  const DIVISOR = extent(4, 1);
+
   it('keeps all acknowledged operations within its limits when nodes crash one at a time', () => {
-    const { failure, done } = run(seeds(120));
+    // With the worlds that show the known bugs.
+    const worlds = [...new Set([...seeds(120 / DIVISOR), ...Object.values(BUGS).flat()])];
+    const { failure, done } = run(worlds);
     expect(failure).toBeUndefined();
     // Rights were available often enough.
-    expect(done).toBeGreaterThan(2000);
+    expect(done).toBeGreaterThan(17 * worlds.length);
   });
 
   it('shows no value outside its limits when several nodes crash at once', () => {
     let done = 0;
-    for (const seed of seeds(60)) {
+    for (const seed of seeds(60 / DIVISOR)) {
       const world = new World(Random.seeded(seed), true);
       for (let i = 0; i < 200; i++) world.step();
       world.drain();
       world.checkSums();
       done += world.done;
     }
-    expect(done).toBeGreaterThan(1000);
+    expect(done).toBeGreaterThan(1000 / DIVISOR);
   });
 
   it.each(Object.entries(BUGS))('is oversold if a node %s (known bug)', (bug, known) => {

@@ -6,7 +6,7 @@ import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
 import { Engine } from '../../src/store/engine.js';
 import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 import { operate, replicate, stage, translate } from './exchange.js';
 
 interface Parked {
@@ -160,7 +160,7 @@ test('frames that wait for each other give the same result as whole states merge
       world.drain();
       waited += world.waited;
     }),
-    runs(300),
+    runs(extent(75, 300)),
   );
   expect(waited).toBeGreaterThan(0);
 });

@@ -11,7 +11,7 @@ import type * as issuers from '../../src/base/issuers.js';
 import type * as cursors from '../../src/store/tokens/log-cursor.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
-import { seeds } from '../runs.js';
+import { extent, seeds } from '../runs.js';
 import { EncodedFrame, translate } from './exchange.js';
 
 const NAMES = ['mu', 'alpha', 'zeta'];
@@ -200,14 +200,15 @@ function sendIncarnations({ store: { replica: from } }: Node, { store: { replica
 describe('a reader that follows a log across replicas', () => {
   it('receives each entry once, and learns that entries were cut', () => {
     let [received, missed] = [0, 0];
-    for (const seed of seeds(WORLDS)) {
+    const worlds = extent(100, WORLDS);
+    for (const seed of seeds(worlds)) {
       const world = new World(Random.seeded(seed));
       world.run();
       received += world.totals.received;
       missed += world.totals.missed;
     }
-    expect(received).toBeGreaterThan(WORLDS * 10);
-    expect(missed).toBeGreaterThan(WORLDS);
+    expect(received).toBeGreaterThan(worlds * 10);
+    expect(missed).toBeGreaterThan(worlds);
   });
 
   it.each(BUGS)('misses or repeats entries if a replica %s (known bug)', (bug) => {

@@ -15,7 +15,7 @@ import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
 import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
 import { onStoreOf } from '../../src/testing/subjects.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 import { EncodedFrame, KEYS, keyOf, operate, replicate, stage, translate } from './exchange.js';
 
 /** Reads keys through new handles and through stored ones. */
@@ -364,9 +364,9 @@ function runWorlds(count: number, hasSnapshots: boolean): number {
 }
 
 test('reads give the same results whether a large frame is merged lazily or at once', () => {
-  expect(runWorlds(300, false)).toBeGreaterThan(0);
+  expect(runWorlds(extent(75, 300), false)).toBeGreaterThan(0);
 });
 
 test('snapshots keep showing their moment while large frames are merged lazily', () => {
-  expect(runWorlds(80, true)).toBeGreaterThan(0);
+  expect(runWorlds(extent(20, 80), true)).toBeGreaterThan(0);
 });

@@ -7,7 +7,7 @@ import { MerganserError } from '../../src/base/error.js';
 import { Engine } from '../../src/store/engine.js';
 import { PlainFields } from '../../src/store/plain-fields.js';
 import { Lab } from '../../test/sync/lab.js';
-import { runs } from '../runs.js';
+import { extent, runs } from '../runs.js';
 
 /** Times of one, four, five, seven and eight bytes. The first ones lie within seconds after the start of 2020. */
 const TIMES = [0, 1_577_836_810_000, 1_577_836_900_000, 1_700_000_000_000, 1_800_000_000_000];
@@ -116,7 +116,7 @@ test('set has the same results with and without its fast path', () => {
       overwrite.mockReturnValue(false);
       expect(fast).toEqual(run(now, steps));
     }),
-    runs(150),
+    runs(extent(40, 150)),
   );
   overwrite.mockRestore();
   create.mockRestore();
@@ -157,7 +157,7 @@ test('two regions merge the same writes with and without the fast path', () => {
       overwrite.mockReturnValue(false);
       expect(fast).toEqual(run(writes));
     }),
-    runs(200),
+    runs(extent(50, 200)),
   );
   overwrite.mockRestore();
   expect(overwritten).toBeGreaterThan(0);

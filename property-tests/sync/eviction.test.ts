@@ -8,6 +8,7 @@ import { isEvicted } from '../../src/crdt/evicted.js';
 import type { Random } from '../../src/testing/random.js';
 import type { LabNode } from '../../test/sync/lab.js';
 import { findsBug, must, QUIET_MS, smallestBug, ThreeRegions } from './three-regions.js';
+import { extent } from '../runs.js';
 
 const KEYS = ['cache/a', 'cache/b', 'cache/c', 'cache/d'];
 
@@ -164,7 +165,7 @@ const NOTHING = (): void => undefined;
 
 describe('a cache in several regions', () => {
   it('shows no replaced value, and loses only what the region itself evicts', () => {
-    expect(smallestBug(15, (random) => new World(random, NOTHING).run())).toBeUndefined();
+    expect(smallestBug(extent(5, 15), (random) => new World(random, NOTHING).run())).toBeUndefined();
   });
 
   it.each(Object.entries(BUGS))('is wrong at a node that %s', (_, bug) => {

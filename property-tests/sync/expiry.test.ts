@@ -9,6 +9,7 @@ import type { Engine } from '../../src/store/engine.js';
 import type { Random } from '../../src/testing/random.js';
 import type { LabNode } from '../../test/sync/lab.js';
 import { findsBug, HEARTBEAT_MS, must, QUIET_MS, smallestBug, ThreeRegions } from './three-regions.js';
+import { extent } from '../runs.js';
 
 const HOUR = 3_600_000;
 /** Each write and each extension gives a key this much time, so the latest one decides. */
@@ -151,7 +152,7 @@ const NOTHING = (): void => undefined;
 
 describe('keys with an expiry, written in several regions', () => {
   it('exist until the last time that any region has given them', () => {
-    expect(smallestBug(40, (random) => new World(random, NOTHING).run())).toBeUndefined();
+    expect(smallestBug(extent(10, 40), (random) => new World(random, NOTHING).run())).toBeUndefined();
   });
 
   it.each(Object.entries(BUGS))('are ended wrongly by a node that %s', (_, bug) => {

@@ -8,7 +8,7 @@ import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
 import { BEGIN, CHUNK } from '../../src/sync/wire/message.js';
 import { Random } from '../../src/testing/random.js';
 import { operate, replicate, translate } from '../store/exchange.js';
-import { runs, SOAK } from '../runs.js';
+import { extent, runs, SOAK } from '../runs.js';
 
 const clock = (): number => 1_700_000_000_000;
 
@@ -103,6 +103,6 @@ test('a journal brings back the state after its last complete frame', { timeout:
       for (let i = 0; i < 300; i++) world.step();
       expect(world.wrong).toEqual([]);
     }),
-    runs(100),
+    runs(extent(25, 100)),
   );
 });

@@ -18,7 +18,7 @@ import type { Engine } from '../../src/store/engine.js';
 import * as wire from '../../src/sync/wire/message.js';
 import { Random } from '../../src/testing/random.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';
-import { SOAK } from '../runs.js';
+import { extent, SOAK } from '../runs.js';
 import {
   BEGIN_MS,
   contentsOf,
@@ -30,7 +30,7 @@ import {
   writeOwn,
 } from './session.js';
 
-const STREAMS = Number(process.env['STREAMS'] ?? 500 * SOAK);
+const STREAMS = Number(process.env['STREAMS'] ?? extent(125, 500) * SOAK);
 const FIRST = Number(process.env['SEED'] ?? 1);
 
 const SESSIONS = Array.from({ length: 24 }, (_, i): Session => {

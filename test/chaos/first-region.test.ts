@@ -5,10 +5,11 @@ import type { NodeStatus } from '../../src/node/index.js';
 import { Cluster } from '../../src/testing/real/cluster.js';
 import { waitUntilEqual } from '../../src/testing/real/status.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
+import { extent } from '../../property-tests/runs.js';
 
 const REGIONS = ['us', 'eu', 'ap'] as const;
 const CIRCUITS = 480;
-const ROUNDS = 3;
+const ROUNDS = extent(1, 3);
 
 class Trunk {
   readonly #key: string;

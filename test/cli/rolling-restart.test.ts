@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it, vi } from 'vitest';
 import { freePort } from '../../src/testing/real/free-port.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
+import { extent } from '../../property-tests/runs.js';
 
 const COMMAND = fileURLToPath(new URL('../../dist/cli/merganser.js', import.meta.url));
 const WRITES = 500;
@@ -27,10 +28,11 @@ class Server {
   }
 
   async ready(): Promise<void> {
-    await vi.waitFor(async () => {
+    const check = async (): Promise<void> => {
       const response = await fetch(`${this.url}/readyz`);
       if (!response.ok) throw new Error(await response.text());
-    });
+    };
+    await vi.waitFor(check, { interval: 100 });
   }
 
   /** Resolves with the exit status, or with the signal if the process did not handle it yet. */
@@ -71,11 +73,16 @@ async function count(server: Server): Promise<number> {
   return size;
 }
 
-/** Orders in which each server is restarted directly before and after every other one. */
-const ORDERS: Readonly<Record<number, readonly number[]>> = { 2: [0, 1, 0], 3: [0, 1, 2, 0, 2, 1, 0] };
+/** In the full orders, each server is restarted directly before and after every other one. */
+const ORDERS: Readonly<Record<number, readonly number[]>> = {
+  2: [0, 1, 0],
+  3: extent([0, 1, 2], [0, 1, 2, 0, 2, 1, 0]),
+};
+
+type Topology = [name: string, seeds: number[][]];
 
 describe('a rolling restart', () => {
-  it.each([
+  it.each<Topology>([
     ['two servers, one of them without seeds', [[], [0]]],
     [
       'two servers with the same seeds',
@@ -85,7 +92,7 @@ describe('a rolling restart', () => {
       ],
     ],
     ['three servers in a line', [[], [0], [1]]],
-    ['three servers in a circle', [[1], [2], [0]]],
+    ...extent<Topology[]>([], [['three servers in a circle', [[1], [2], [0]]]]),
   ])(
     'of %s loses no data',
     async (_, seeds) => {

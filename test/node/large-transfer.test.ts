@@ -5,9 +5,11 @@ import { describe, expect, it, vi } from 'vitest';
 import { createNode, DelayedLink, type MerganserNode, type NodeLog, type NodeStatus } from '../../src/node/index.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
 import { engineOf } from '../../src/store/engine.js';
+import { extent } from '../../property-tests/runs.js';
 
-const KEYS = 300_000;
-const SLOW = 2_000_000;
+const KEYS = extent(100_000, 300_000);
+/** Bytes per second, so that a transfer takes equally long for any number of keys. */
+const SLOW = (KEYS / 300_000) * 2_000_000;
 
 /** A program with a node that has this number of keys before it prints its address. */
 const FILLED = `
@@ -71,7 +73,9 @@ describe('a node that receives a large frame', { timeout: 90_000 }, () => {
     expect(await underWay(eu)).toBe('us');
     const readyz = await fetch(`${urlOf(eu)}/readyz?verbose`);
     const joining = expect.stringMatching(
-      /^receiving [3-9]\d % \(\d{3},\d{3} of 300,\d{3} keys, \d+\.\d MB\) from us$/,
+      new RegExp(
+        String.raw`^receiving [3-9]\d % \(\d{${extent(2, 3)}},\d{3} of ${KEYS / 1000},\d{3} keys, \d+\.\d MB\) from us$`,
+      ),
     );
     expect([readyz.status, await readyz.json()]).toMatchObject([503, { ready: false, joining }]);
     link.cut('reset');

@@ -5,8 +5,9 @@ import { expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../src/node/index.js';
 import { aCluster, atTheEnd, urlOf } from './nodes.js';
 import { engineOf } from '../../src/store/engine.js';
+import { extent } from '../../property-tests/runs.js';
 
-const RESTARTS = 12;
+const RESTARTS = extent(3, 12);
 
 /** The program of one incarnation: it increments a counter, reports that, and waits. */
 const LIFE = `

@@ -14,6 +14,7 @@ import { TYPE_NAMES } from '../../src/crdt/schema.js';
 import { Random } from '../../src/testing/random.js';
 import { aClient, aNode, atTheEnd, urlOf } from './nodes.js';
 import { engineOf } from '../../src/store/engine.js';
+import { extent } from '../../property-tests/runs.js';
 
 const EVIL = { toString: 1, valueOf: 1, toJSON: 1 };
 const VALUES: readonly unknown[] = [
@@ -161,11 +162,12 @@ it(
     const node = await aNode({ graceMs: 1 });
     const other = await aClient(urlOf(node));
     const fuzz = new Fuzz(1);
-    for (let i = 0; i < 600; i++) {
+    const sessions = extent(200, 600);
+    for (let i = 0; i < sessions; i++) {
       await say(node, `a-session-of-the-fuzz-${i}`, fuzz.batch());
       if (i % 50 === 0) await other.counter('alive').increment();
     }
-    expect(await other.counter('alive').value()).toBe(12);
+    expect(await other.counter('alive').value()).toBe(sessions / 50);
     expect(node.status().clients.faults).toBe(0);
     // All of it can be read, and is what another node would have.
     expect(engineOf(node.store).digest()).toMatch(/^[\da-f]{16}$/);

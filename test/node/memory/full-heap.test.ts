@@ -7,6 +7,7 @@ import { freePort } from '../../../src/testing/real/free-port.js';
 import { RegionProcess } from '../../../src/testing/real/region-process.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from '../redis/raw-client.js';
+import { extent } from '../../../property-tests/runs.js';
 
 const PATIENT = { timeout: 60_000, interval: 200 };
 const TEXT = 'x'.repeat(100_000);
@@ -29,7 +30,7 @@ const LIMITS = [
   },
   {
     limit: '--max-memory',
-    flags: ['--max-memory', '256mb'],
+    flags: ['--max-memory', extent('192mb', '256mb')],
     nodeFlags: () => [],
     write: (db: Database, key: string): Promise<unknown> => db.register(key).set(key + TEXT),
     erase: (db: Database, key: string): Promise<unknown> => db.register(key).delete(),

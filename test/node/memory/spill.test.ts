@@ -9,8 +9,9 @@ import { DiskSpillFile } from '../../../src/node/storage/spill-file.js';
 import { Cluster } from '../../../src/testing/real/cluster.js';
 import { run } from '../../example-code.js';
 import { aClient, atTheEnd } from '../nodes.js';
+import { extent } from '../../../property-tests/runs.js';
 
-const DOCUMENTS = 3000;
+const [DOCUMENTS, MEMORY] = extent([2000, '192mb'] as const, [3000, '256mb'] as const);
 const AT_ONCE = 20;
 const TEXT = 'x'.repeat(100_000);
 
@@ -40,7 +41,7 @@ it('a program that writes more than its memory in one turn is slowed down, but n
   const printed = run(`
     import { createNode } from 'merganser';
     const node = await createNode({ data: ${JSON.stringify(data)}, maxMemory: 192e6 });
-    for (let i = 0; i < 2500; i++) node.store.register('document/' + i).set(i + 'x'.repeat(100_000));
+    for (let i = 0; i < ${extent(2000, 2500)}; i++) node.store.register('document/' + i).set(i + 'x'.repeat(100_000));
     const { memory, problems } = node.status();
     console.log(memory.diskBytes > 50e6, problems);
     await node.close();
@@ -59,7 +60,7 @@ it(
       name: `spill-${process.pid}`,
       regions: ['eu'],
       oneWayMs: () => 0,
-      flags: ['--max-memory', '256mb'],
+      flags: ['--max-memory', MEMORY],
       data,
       died,
     });

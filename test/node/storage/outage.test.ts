@@ -9,6 +9,7 @@ import type { NodeEnd } from '../../../src/node/node-options.js';
 import type { RegionProcess } from '../../../src/testing/real/region-process.js';
 import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { threeRegions } from '../regions.js';
+import { extent } from '../../../property-tests/runs.js';
 
 describe('a cluster on disk', () => {
   it(
@@ -17,7 +18,7 @@ describe('a cluster on disk', () => {
     async () => {
       const regions = await threeRegions(await aFolder());
       const acknowledged = new Set<string>();
-      for (let round = 0; round < 3; round++) {
+      for (let round = 0; round < extent(2, 3); round++) {
         await Promise.all(regions.map((region) => region.start()));
         const seen = await aClient((regions[round % 3] as RegionProcess).clientUrl);
         // A write may be on the disk of another region only, or a client of the last round may have just repeated it.

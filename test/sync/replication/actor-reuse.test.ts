@@ -7,6 +7,7 @@ import { FRAME } from '../../../src/sync/wire/message.js';
 import { writeHello } from '../../../src/sync/wire/handshake.js';
 import { testIdentity } from '../../../src/testing/identity.js';
 import { EPOCH_MS, Lab, type LabNode } from '../lab.js';
+import { extent } from '../../../property-tests/runs.js';
 
 const NAMES = ['a', 'b', 'c'];
 const identity = { ...testIdentity('a'), challenge: () => 'a' };
@@ -81,7 +82,8 @@ describe('a restarted node', () => {
     const said: number[] = [];
     for (const name of NAMES) trio.get(name).store.increment('calls');
     trio.lab.run(100);
-    for (let life = 1; life <= 500; life++) {
+    const lives = extent(100, 500);
+    for (let life = 1; life <= lives; life++) {
       const { store } = trio.restart('b');
       store.increment('calls');
       store.set('lives').add('b');
@@ -99,12 +101,14 @@ describe('a restarted node', () => {
     }
     const { store } = trio.get('a');
     expect([store.counter('calls').value(), store.gauge('up').value(), store.register('newest').get()]).toEqual([
-      1003, 1, 500,
+      2 * lives + 3,
+      1,
+      lives,
     ]);
-    expect(held[499]).toEqual(held[2]);
-    expect((held[499] as number[]).slice(0, 2)).toEqual([3, 3]);
+    expect(held.at(-1)).toEqual(held[2]);
+    expect((held.at(-1) as number[]).slice(0, 2)).toEqual([3, 3]);
     // Numbers become longer, but lists do not.
-    expect((said[499] as number) - (said[10] as number)).toBeLessThan(10);
+    expect((said.at(-1) as number) - (said[10] as number)).toBeLessThan(10);
   });
 
   it('receives acknowledgements from every member without delay after a rolling restart', () => {

@@ -4,7 +4,7 @@ import { TABLE } from '../../../src/sync/wire/message.js';
 import { testIdentity } from '../../../src/testing/identity.js';
 import { code } from '../../error-code.js';
 import { Lab, type LabNode } from '../lab.js';
-import { runs } from '../../../property-tests/runs.js';
+import { extent, runs } from '../../../property-tests/runs.js';
 
 const PEER_LINK = 2;
 
@@ -83,7 +83,7 @@ const CODES = new Set([
   'EVICTED',
 ]);
 const anyMessage = fc.nat({ max: messages.length - 1 });
-const settings = runs(400);
+const settings = runs(extent(100, 400));
 
 describe('a frame', () => {
   it('contains cells of every type', () => {
@@ -101,8 +101,8 @@ describe('a frame', () => {
 
   it('that is truncated anywhere changes nothing and closes the connection, or is a complete message', () => {
     for (const [i, bytes] of messages.entries()) {
+      const before = receive(messages.slice(0, i));
       for (let length = 0; length < bytes.length; length++) {
-        const before = receive(messages.slice(0, i));
         const { node, codes } = receive([...messages.slice(0, i), bytes.subarray(0, length)]);
         const taken = codes.length === 0;
         expect(codes.length).toBeLessThan(2);
