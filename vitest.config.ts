@@ -17,14 +17,14 @@ import { SOAK } from './property-tests/runs.js';
 /** Files that take half a minute or more. They start first, so that all workers end at about the same time. */
 const LONGEST = [
   'property-tests/simulator',
-  'test/node/storage/kill',
   'test/cli/rolling-restart',
   'test/node/memory/full-heap',
   'test/node/memory/spill',
   'upgrade.test',
   'test/node/clients/long-operations',
   'test/examples/replay',
-  'test/node/restarts',
+  'test/cli/commands',
+  'test/package/projects',
   'test/chaos/',
   'test/types.test',
   'property-tests/sim-command',

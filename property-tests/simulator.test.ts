@@ -53,7 +53,8 @@ describe('a simulated cluster', () => {
 describe('a failing world', () => {
   it.each<Partial<Worlds>>([
     { breakage: 'ignore-base', lines: 0 },
-    { breakage: 'ignore-base', lines: 0, previous: PREVIOUS },
+    // sim-command.test.ts also reproduces a world with two releases.
+    ...extent([], [{ breakage: 'ignore-base', lines: 0, previous: PREVIOUS }]),
   ])('names the command that reproduces its failure: %o', async (worlds) => {
     const [message, command] = ((await firstFailure(1000, worlds)) ?? '').split('\n');
     expect(message).toContain('failed');
