@@ -152,6 +152,8 @@ export class Replica {
   readonly onReservedChange: Set<(cell: number) => void> = new Set();
   /** The keys that imports have written in part (export/key-import.ts). */
   readonly keysInImport: Set<string> = new Set();
+  /** For each gauge, the sum of the shares of this node's client sessions, unless it is 0. */
+  readonly sessionShares: Map<string, number> = new Map();
   /** Called with the cell of each key of users that becomes visible. */
   onKeyCreated: ((cell: number) => void) | undefined;
   /**

@@ -17,6 +17,19 @@ describe("a client's share of a gauge", () => {
     expect(await two.gauge('calls').value()).toBe(5);
   });
 
+  it('stays when the program of the node sets or deletes the gauge, and ends without a remainder', async () => {
+    const node = await aNode();
+    const db = await aClient(urlOf(node));
+    const gauge = node.store.gauge('calls');
+    await db.gauge('calls').add(3);
+    gauge.set(10);
+    expect(gauge.value()).toBe(13);
+    node.store.delete('calls');
+    expect(gauge.value()).toBe(3);
+    await db.close();
+    await vi.waitFor(() => expect(node.store.keys()).toEqual([]));
+  });
+
   it('cannot be deleted by another client', async () => {
     const node = await aNode();
     const owner = await aClient(urlOf(node));

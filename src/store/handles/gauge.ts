@@ -1,7 +1,7 @@
 /**
  * Gauge: a current number, such as open connections. Each node contributes a *share*, and the value is the sum of the
- * shares of all running nodes (crdt/gauge.ts). `add` and `set` change this node's share, which includes the shares of
- * its client sessions.
+ * shares of all running nodes (crdt/gauge.ts). The share of a node is its own part plus the shares of its client
+ * sessions. `add`, `set` and a deletion change only the own part, because each session subtracts its share when it ends.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkSafeInteger } from '../../base/argument.js';
@@ -20,13 +20,13 @@ export class Gauge extends Handle {
     this.#write(this.share() + checkSafeInteger('n', n));
   }
 
-  /** Sets this node's share to `n`. */
+  /** Sets this node's own part to `n`. The shares of its client sessions stay. */
   set(n: number, options?: NoOptions): void {
     refuseOptions(options);
-    this.#write(checkSafeInteger('n', n));
+    this.#write(this.#ofSessions() + checkSafeInteger('n', n));
   }
 
-  /** This node's own share. */
+  /** This node's share, including those of its client sessions. */
   share(options?: NoOptions): number {
     refuseOptions(options);
     return type.share(this.access.replica.slots, this.head, this.access.replica.self);
@@ -34,13 +34,25 @@ export class Gauge extends Handle {
 
   /** Creates the share of a client session. It counts within this node's share, and can be removed as a whole. */
   newShare(): GaugeShare {
-    return new GaugeShare(this);
+    return new GaugeShare((n) => this.#addForSession(n));
   }
 
   /** The sum of the shares of all nodes that are up in this replica's view. */
   value(options?: NoOptions): number {
     refuseOptions(options);
     return type.value(this.access.replica.slots, this.head);
+  }
+
+  #ofSessions(): number {
+    return this.access.replica.sessionShares.get(this.key) ?? 0;
+  }
+
+  #addForSession(n: number): void {
+    const { sessionShares } = this.access.replica;
+    const sum = this.#ofSessions() + n;
+    this.add(n);
+    if (sum === 0) sessionShares.delete(this.key);
+    else sessionShares.set(this.key, sum);
   }
 
   #write(share: number): void {
@@ -53,11 +65,11 @@ export class Gauge extends Handle {
 
 /** The share of one client session, which counts within the share of its node. */
 export class GaugeShare {
-  readonly #gauge: Gauge;
+  readonly #addToGauge: (n: number) => void;
   #share = 0;
 
-  constructor(gauge: Gauge) {
-    this.#gauge = gauge;
+  constructor(addToGauge: (n: number) => void) {
+    this.#addToGauge = addToGauge;
   }
 
   /** Errors: as `Gauge.add`. */
@@ -67,7 +79,7 @@ export class GaugeShare {
 
   /** Errors: as `Gauge.add`. */
   set(n: number): void {
-    if (checkSafeInteger('n', n) !== this.#share) this.#gauge.add(n - this.#share);
+    if (checkSafeInteger('n', n) !== this.#share) this.#addToGauge(n - this.#share);
     this.#share = n;
   }
 

@@ -32,6 +32,16 @@ it.each<[name: string, steps: readonly (readonly [request: string, reply: Reply]
     ],
   ],
   [
+    'a gauge that is deleted while a client has a share',
+    [
+      ['MG.GAUGE.INCR calls 3', 3],
+      ['DEL calls', 1],
+      ['MG.GAUGE.GET calls', 3],
+      ['RESET', 'RESET'],
+      ['MG.GAUGE.GET calls', 0],
+    ],
+  ],
+  [
     'a presence',
     [
       ['MG.PRESENCE.JOIN agents Ann', 1],
