@@ -11,7 +11,8 @@
  *   4. The node therefore reports to Ann's client that its state was removed. The client answers with state 6.
  *
  * A client that this node does not know may have been seen through an earlier process or another node, so the node also
- * requests its first state again.
+ * requests its first state again. Such a client may also know states from before the room existed, so the first of them
+ * causes step 4 as well. The other nodes carry out step 4 for their own editors.
  *
  * A provider, the Yjs library that connects an editor, echoes everything that it receives. So an update can contain
  * clients of other editors, and the node must decide to which editor each client belongs. A client belongs to the first
@@ -27,7 +28,7 @@ import * as encoding from 'lib0/encoding';
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 import { toValue } from '../../base/value.js';
-import type { Presence, PresenceShare } from '../../store/handles/presence.js';
+import type { Member, Presence, PresenceShare } from '../../store/handles/presence.js';
 import type { Engine } from '../../store/engine.js';
 import type { Timers } from '../timers.js';
 
@@ -48,6 +49,13 @@ const CLIENTS_PER_STEP = 16;
 const MAX_NEW_LENGTH = 1 << 18;
 /** Delay of the request for all states. Editors often return together, and one request serves them all. */
 const REQUEST_DELAY_MS = 100;
+/**
+ * Added to the number of each state in that request. A node passes on a state of another node under a higher number if
+ * its editors know the original one, and the next state must exceed that too.
+ */
+const CLOCK_LEAP = 8;
+/** Begins the member by which a node requests all states from the others. It comes before all clients in a listing. */
+const REQUEST = '!';
 /** The state of a removed client. */
 const REMOVED = 'null';
 /** The clock of a client of which no state is known. */
@@ -91,6 +99,10 @@ export class RoomAwareness {
   #olderRemovedClocks = new Map<number, number>();
   readonly #published = new WeakMap<object, Published>();
   #cancelRequest: (() => void) | undefined;
+  /** The client and the state number that caused the last request for all states; undefined before the first one. */
+  #lastRequest: string | undefined;
+  /** The last request of each other node. */
+  #remoteRequests = new Map<string, unknown>();
   readonly #presence: Presence | undefined;
   readonly #share: PresenceShare | undefined;
   readonly #unwatch: () => void = () => undefined;
@@ -148,9 +160,10 @@ export class RoomAwareness {
     if (!isNew && !isFirst) return false;
     // A client that was seen before has reconnected. It ignores the numbers that it knows from before, so all other
     // clients must publish their states again.
-    if (last !== UNSEEN) this.#requestAllAgain();
+    const mayBeOlderThanRoom = state.clock > 0 && this.#lastRequest === undefined;
+    if (last !== UNSEEN || mayBeOlderThanRoom) this.#requestAllAgain(`${client}/${state.clock}`);
     // The client is new here, but has published states before. Editors at other nodes may know this number.
-    else if (state.clock > 0) this.#requestAgain(editor, client, state);
+    if (last === UNSEEN && state.clock > 0) this.#requestAgain(editor, client, state);
     if (known !== undefined) this.#set(client, { ...known, editor });
     return true;
   }
@@ -187,6 +200,7 @@ export class RoomAwareness {
     this.#cancelRequest?.();
     this.#unwatch();
     for (const client of this.#shared) this.#shareWithNodes(client, undefined);
+    if (this.#lastRequest !== undefined) this.#tryToShare(REQUEST, undefined);
   }
 
   #clientsOf(editor: object): number[] {
@@ -268,49 +282,63 @@ export class RoomAwareness {
     this.#options.send(editor, encodeStates([[client, { clock, json: REMOVED }]]));
   }
 
-  /** Makes all clients publish their states again, after a short delay. */
-  #requestAllAgain(): void {
+  /** Makes the clients of all nodes publish their states again, after a short delay. */
+  #requestAllAgain(request: string): void {
+    this.#lastRequest = request;
     this.#cancelRequest ??= this.#options.timers.after(REQUEST_DELAY_MS, () => {
       this.#cancelRequest = undefined;
-      const remote: number[] = [];
-      for (const [client, state] of this.#states) {
-        if (state.editor !== undefined) this.#requestAgain(state.editor, client, state);
-        else {
-          // This node raises the number itself, because the editor is connected to another node.
-          this.#states.set(client, { ...state, clock: state.clock + 1 });
-          remote.push(client);
-        }
-      }
-      this.#broadcast(remote);
+      this.#requestOwnAgain();
+      this.#tryToShare(REQUEST, this.#lastRequest);
     });
+  }
+
+  /** Makes the clients of this node publish their states again. */
+  #requestOwnAgain(): void {
+    for (const [client, { editor, clock, json }] of this.#states)
+      if (editor !== undefined) this.#requestAgain(editor, client, { clock: clock + CLOCK_LEAP, json });
   }
 
   /** Shares a client with other nodes as long as an editor here publishes it. */
   #shareWithNodes(client: number, state: KnownState | undefined): void {
-    const member = `${client}@${this.#options.store.replica.node}`;
+    const mayShare = state?.editor !== undefined && (this.#shared.has(client) || this.#shared.size < MAX_SHARED);
+    if (mayShare && this.#tryToShare(client, { clock: state.clock, json: state.json })) this.#shared.add(client);
+    // Also if the new state is too large to be shared, because the previous one is outdated.
+    else if (this.#shared.delete(client)) this.#tryToShare(client, undefined);
+  }
+
+  /**
+   * Writes the member `name@node` of the presence, or removes it. Returns false if the store refuses that: `meta` is too
+   * large, or the node is leaving, and its members disappear with it.
+   */
+  #tryToShare(name: number | string, meta: ClientState | string | undefined): boolean {
+    const member = `${name}@${this.#options.store.replica.node}`;
     try {
-      if (state?.editor !== undefined && (this.#shared.has(client) || this.#shared.size < MAX_SHARED)) {
-        this.#share?.join(member, { clock: state.clock, json: state.json });
-        this.#shared.add(client);
-        return;
-      }
+      if (meta === undefined) this.#share?.leave(member);
+      else this.#share?.join(member, meta);
+      return true;
     } catch (error) {
-      // The state is too large to be shared. The previous one is removed below, because it is outdated.
       if (!(error instanceof MerganserError)) throw error;
+      return false;
     }
-    if (!this.#shared.delete(client)) return;
-    try {
-      this.#share?.leave(member);
-    } catch (error) {
-      // Ignored: a leaving node accepts no writes any more, and its members of the presence disappear with it.
-      if (!(error instanceof MerganserError)) throw error;
-    }
+  }
+
+  /** Answers the new requests of other nodes for all states. */
+  #answerRequests(members: readonly Member[]): void {
+    const before = this.#remoteRequests;
+    const requests = members.filter(({ member }) => member.startsWith(REQUEST));
+    this.#remoteRequests = new Map(requests.map(({ member, meta }) => [member, meta]));
+    if (requests.some(({ member, meta }) => typeof meta === 'string' && before.get(member) !== meta))
+      this.#requestOwnAgain();
   }
 
   /** Applies the states of other nodes. */
   #applyRemote(): void {
+    const members = (this.#presence?.members({ limit: 2 * MAX_SHARED }) ?? []).filter(
+      ({ node }) => node !== this.#options.store.replica.node,
+    );
+    this.#answerRequests(members);
     const before = this.#remote;
-    this.#remote = this.#statesOfOtherNodes();
+    this.#remote = newestStatesIn(members);
     const changed: number[] = [];
     for (const [client, state] of this.#remote) {
       const known = this.#states.get(client);
@@ -330,18 +358,16 @@ export class RoomAwareness {
     }
     this.#broadcast(changed);
   }
+}
 
-  /** The newest state of each client of other nodes. */
-  #statesOfOtherNodes(): Map<number, ClientState> {
-    const newest = new Map<number, ClientState>();
-    for (const { member, meta, node } of this.#presence?.members({ limit: 2 * MAX_SHARED }) ?? []) {
-      // The member is `client@node`, see `#shareWithNodes`.
-      const client = Number.parseInt(member, 10);
-      if (node === this.#options.store.replica.node || !isClientState(meta)) continue;
-      if ((newest.get(client)?.clock ?? UNSEEN) < meta.clock) newest.set(client, meta);
-    }
-    return newest;
+/** The newest state of each client among the members of the presence. */
+function newestStatesIn(members: readonly Member[]): Map<number, ClientState> {
+  const newest = new Map<number, ClientState>();
+  for (const { member, meta } of members) {
+    const client = Number.parseInt(member, 10);
+    if (isClientState(meta) && (newest.get(client)?.clock ?? UNSEEN) < meta.clock) newest.set(client, meta);
   }
+  return newest;
 }
 
 function isPauseAfter(clients: number): boolean {

@@ -140,6 +140,30 @@ describe('an editor whose connection breaks', () => {
   });
 });
 
+describe('an editor that returns at a node without its room', () => {
+  it('sees the editors of other nodes at once, also after earlier interruptions', async () => {
+    const [east, west, north] = await aCluster('east', 'west', 'north');
+    const wire = await Wire.to(urlOf(east!));
+    const [ann, bob] = [anEditor(wire.url, 'page'), anEditor(urlOf(west!), 'page')];
+    for (const { provider } of [ann, bob]) clearInterval(provider.awareness._checkInterval);
+    call(ann, 'Ann');
+    call(bob, 'Bob');
+    await Promise.all([knows(bob, ann, 'Ann'), knows(ann, bob, 'Bob')]);
+    for (let i = 0; i < 2; i++) {
+      wire.cut();
+      await knows(ann, bob, undefined);
+      await knows(ann, bob, 'Bob');
+    }
+    ann.provider.disconnect();
+    await Promise.all([knows(bob, ann, undefined), knows(ann, bob, undefined)]);
+    await north!.waitFor(east!.store.token());
+    ann.provider.serverUrl = `${urlOf(north!).replace('http', 'ws')}/doc`;
+    ann.provider.connect();
+    await Promise.all([knows(bob, ann, 'Ann'), knows(ann, bob, 'Bob')]);
+    expect(ann.provider.awareness.getStates().size).toBe(2);
+  });
+});
+
 describe('a silent editor', () => {
   it('is disconnected, unless it answers pings', async () => {
     const { rooms, url } = await someRooms();
