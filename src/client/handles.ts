@@ -61,19 +61,21 @@ export class CounterHandle extends Handle {
 }
 
 export class MapHandle extends Handle {
+  // These methods are not `async`, which would keep their refusal within a transaction from ending it.
+
   /** Field names, sorted. */
-  async fields(options?: CallOptions): Promise<string[]> {
-    return (await this.calls.read<string[]>(Op.map.fields, options)).sort();
+  fields(options?: CallOptions): Promise<string[]> {
+    return this.calls.read<string[]>(Op.map.fields, options).then((names) => names.sort());
   }
 
   /** Field names and values, sorted by name. */
-  async entries(options?: CallOptions): Promise<[string, FieldValue][]> {
-    return sortByName(await this.calls.read(Op.map.entries, options));
+  entries(options?: CallOptions): Promise<[string, FieldValue][]> {
+    return this.calls.read<[string, FieldValue][]>(Op.map.entries, options).then(sortByName);
   }
 
   /** All fields as a plain object. */
-  async value(options?: CallOptions): Promise<Fields> {
-    return Object.fromEntries(await this.entries(options));
+  value(options?: CallOptions): Promise<Fields> {
+    return this.entries(options).then(Object.fromEntries<FieldValue>);
   }
 
   /** Delivers `value` now and after every change. */

@@ -103,6 +103,16 @@ describe('a transaction through the SDK', () => {
     expect(await db.keys()).toEqual([]);
   });
 
+  it.each(['fields', 'entries', 'value'])('sends nothing if its function reads a map with %s', async (method) => {
+    const { db } = await connected();
+    const done = db.transaction((tx) => {
+      tx.counter('calls').increment();
+      (tx.map('case') as unknown as Record<string, () => void>)[method]!();
+    });
+    await expect(done).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
+    expect(await db.keys()).toEqual([]);
+  });
+
   it('causes no unhandled rejection if its function writes after an await', async () => {
     const { db } = await connected();
     const late = db.transaction((tx) => Promise.resolve().then(() => tx.counter('calls').increment()) as never);
