@@ -2,6 +2,7 @@
  * All errors that a user, a peer or the environment can cause: each has a code from this table, with its cause and
  * remedy. A test compares the table with `docs/errors.md`.
  */
+import { IN_PAGE } from './in-page.js';
 
 /** Each code with its cause and remedy. */
 export const ERRORS = {
@@ -158,14 +159,18 @@ export class MerganserError extends Error {
   readonly mayBeDone: boolean;
 
   constructor(code: ErrorCode, message: string, mayBeDone = false) {
+    // V8 records ten calls by default, and a write passes through more than that within the store.
+    const limit: unknown = IN_PAGE ? undefined : Reflect.get(Error, 'stackTraceLimit');
+    if (!IN_PAGE && typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', 2 * limit);
     super(message);
+    if (!IN_PAGE && typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', limit);
     this.code = code;
     this.mayBeDone = mayBeDone;
   }
 
   /**
    * Returns a copy whose stack begins here. This brings the caller's line into the stack of an error that was created
-   * in an event handler, or deeper than the ten calls that V8 records.
+   * in an event handler, or deeper than the calls that V8 records.
    */
   withNewStack(): MerganserError {
     return new MerganserError(this.code, this.message, this.mayBeDone);

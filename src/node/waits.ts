@@ -85,6 +85,8 @@ const UNFINISHED: ComparisonResult = {
 };
 /** Number of missing writes that an error names. */
 const MAX_MISSING = 5;
+/** The codes of the errors that waits create themselves. */
+const OWN_CODES: ReadonlySet<string> = new Set(['TIMEOUT', 'LOST_WRITES', 'SHUTTING_DOWN']);
 
 interface Waiting {
   /** Called after each step of the driver. Returns whether the wait is over. An exception rejects the wait. */
@@ -284,8 +286,13 @@ export class Waits {
       };
       this.#waiting.add(waiting);
       const unfollowSignal = signal && onAbort(signal, () => waiting.fail(signal.reason));
-    });
+    }).catch(throwFromCaller);
   }
+}
+
+/** The errors of a wait arise in a timer or in the driver. A new stack leads to the `await` of the application. */
+function throwFromCaller(error: unknown): never {
+  throw error instanceof MerganserError && OWN_CODES.has(error.code) ? error.withNewStack() : error;
 }
 
 function stoppingError(): MerganserError {

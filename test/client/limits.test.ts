@@ -261,6 +261,8 @@ describe('the stack of an error', () => {
     const [us] = await aCluster('us', 'eu');
     const db = await aClient(urlOf(us!));
     await db.counter('c').increment();
+    const stranger = await aNode({ region: 'ap' });
+    stranger.store.counter('c').increment();
     // Vitest shows more lines than Node.js does by default.
     const { stackTraceLimit } = Error;
     atTheEnd(() => void (Error.stackTraceLimit = stackTraceLimit));
@@ -287,6 +289,11 @@ describe('the stack of an error', () => {
       theCaller(() => db.collection('c').add({ at: 1 }, { durabel: 1 } as never)),
       theCaller(() => db.collection('c').find({ at: new Date() })),
       theCaller(() => db.collection('c').count({}, { consistent: true } as never)),
+      theCaller(() => db.collection('c').get('a', { consistent: true } as never)),
+      theCaller(async () => us!.store.counter('c').increment(Number.MAX_SAFE_INTEGER, { ttl: 60_000 })),
+      theCaller(async () => us!.store.list('l').append('x'.repeat(2 << 20), { ttl: 60_000 })),
+      theCaller(async () => us!.store.collection('c').find({ at: { in: [new Date()] } })),
+      theCaller(() => us!.waitFor(stranger.store.token(), { timeoutMs: 1 })),
       theCaller(() => connect(`${urlOf(us!)}/status`)),
       theCaller(() => createNode({ listen: new URL(urlOf(us!)).host })),
     ]);
