@@ -25,6 +25,8 @@ export interface Address {
   readonly key: string | undefined;
   readonly element: string | undefined;
   readonly parameters: Parameters;
+  /** The query as it was sent. Only there does `?has=` differ from `?has`. */
+  readonly query: string;
 }
 
 /** Whether a request concerns data. @param url the path and query of the request */
@@ -43,7 +45,8 @@ export function addressIn(url: string): Address {
       'BAD_ARGUMENT',
       'the path has too many parts; it is /v1/TYPE/KEY or /v1/TYPE/KEY/ELEMENT, and a slash within a key is written as %2F',
     );
-  return { resource, key, element, parameters: queryAt === -1 ? new Map() : parametersIn(url.slice(queryAt + 1)) };
+  const query = queryAt === -1 ? '' : url.slice(queryAt + 1);
+  return { resource, key, element, parameters: query === '' ? new Map() : parametersIn(query), query };
 }
 
 /** The decoded parts of a path after `/v1/`. A loop, because `split` takes twice as long. Errors: BAD_ARGUMENT. */

@@ -84,9 +84,12 @@ export function readCommand(address: Address): Command {
   const unnamed = parameters.get(name);
   parameters.delete(name);
   const method = reads[name] as Method;
+  // An element or member can be the empty text. For other operands, `?METHOD=` is the same as `?METHOD`.
+  const takesName = element === undefined && (method.takes === 'element' || method.takes === 'names');
+  const isOmitted = unnamed === '' && !(takesName && hasEmptyName(address, name, method));
   const operands = operandsOf(method, {
     element,
-    unnamed: unnamed === '' ? undefined : unnamed,
+    unnamed: isOmitted ? undefined : unnamed,
     named: parameters,
     convert: (text, kind) => parameterOf(text as string, kind),
   });
@@ -96,6 +99,11 @@ export function readCommand(address: Address): Command {
   const defaults = DEFAULT_OPERANDS[`${type.type} ${name}`] ?? [];
   const withDefaults = operands.map((operand, i) => operand ?? defaults[i]);
   return commandOf(type, address, method, withDefaults);
+}
+
+/** Whether the query has `METHOD=`, and does not give the first operand under its own name. */
+function hasEmptyName({ query, parameters }: Address, name: string, method: Method): boolean {
+  return query.split('&').includes(`${name}=`) && !parameters.has(namesOf(method)[0] as string);
 }
 
 /**

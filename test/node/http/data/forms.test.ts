@@ -28,6 +28,19 @@ it('a request that cannot be read is answered with the reason', async () => {
   }
 });
 
+it('an empty text after the name of a read is the empty element', async () => {
+  const { node, http } = await aServer();
+  node.store.set('tags').add('');
+  for (const member of ['', 'ann']) node.store.presence('agents').join(member);
+  expect((await http('GET /v1/sets/tags?has=')).json).toBe(true);
+  expect((await http('GET /v1/sets/tags/?has=')).json).toBe(true);
+  expect((await http('GET /v1/sets/tags?has')).status).toBe(400);
+  expect((await http('GET /v1/presences/agents?members&limit=1')).json).toMatchObject([{ member: '' }]);
+  expect((await http('GET /v1/presences/agents?members=&limit=1')).json).toMatchObject([{ member: 'ann' }]);
+  expect((await http('GET /v1/presences/agents?members=&after=&limit=1')).json).toMatchObject([{ member: 'ann' }]);
+  expect((await http('GET /v1/logs/calls?since=')).status).toBe(200);
+});
+
 it('a request can have the cookies of many other programs on localhost', async () => {
   const { node } = await aServer();
   const cookies = Array.from({ length: 12 }, (_, i) => `session${i}=${'x'.repeat(4000)}`).join('; ');
