@@ -206,7 +206,7 @@ export class Listener {
     const refusal = hostRefusal ?? this.#origins.embeddingRefusal(headers);
     if (refusal !== undefined) this.#refuseRequest(response, refusal);
     else if (answerS3 === undefined) this.#answer(request, response);
-    else answerS3(request, response, { bucket, refusal: this.#origins.refusal(headers.origin, headers.host) });
+    else answerS3(request, response, { bucket, refusal: this.#originRefusal(request) });
   }
 
   /** Answers health checks until `serve` is called. @param reason why the node is not ready */
@@ -230,10 +230,7 @@ export class Listener {
     const answerStranger = responder(publicApp(handlers));
     this.#answer = (request, response) => {
       const { socket } = request;
-      if (isDataUrl(request.url ?? '')) {
-        const { origin, host } = request.headers;
-        return handlers.data(request, response, this.#origins.refusal(origin, host));
-      }
+      if (isDataUrl(request.url ?? '')) return handlers.data(request, response, this.#originRefusal(request));
       const refusal = operatorRefusal(handlers.access, request);
       if (refusal === undefined) {
         // Uploads and downloads can take hours. They end when their credentials expire or are revoked.
@@ -297,6 +294,13 @@ export class Listener {
     const { origin, host } = response.req.headers;
     if (origin !== undefined && this.#origins.refusal(origin, host) === undefined) allowPage(response, origin);
     sendProblem(response, 'NOT_READY', 503, reason);
+  }
+
+  /** Returns the error for a page that may not send requests, and logs it, because browsers hide it from the page. */
+  #originRefusal({ headers }: IncomingMessage): MerganserError | undefined {
+    const refusal = this.#origins.refusal(headers.origin, headers.host);
+    if (refusal !== undefined) this.#refusals.note(refusal);
+    return refusal;
   }
 
   #refuseRequest(response: ServerResponse, refusal: MerganserError): void {

@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { MAX_OPERAND_BYTES } from '../../../../src/base/limits.js';
+import { silentLog } from '../../../../src/node/log.js';
 import { DelayedLink, type MerganserNode } from '../../../../src/node/index.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../../nodes.js';
@@ -415,6 +416,13 @@ describe('data over HTTP', () => {
       'ORIGIN_REFUSED',
     );
     expect((await http('GET /v1/registers/a', undefined, { host: 'attacker.example' })).status).toBe(403);
+  });
+
+  it('logs a refused origin, because browsers hide the answer from the page', async () => {
+    const warn = vi.fn<(...line: unknown[]) => void>();
+    const http = httpTo(urlOf(await aNode({ log: { ...silentLog, warn } })));
+    await http('OPTIONS /v1/registers/a', undefined, { origin: 'https://other.example' });
+    expect(JSON.stringify(warn.mock.calls)).toContain('--allow-origin https://other.example');
   });
 
   it('requires a token with the permission for the key', async () => {
