@@ -111,11 +111,16 @@ export function usePresence(
  */
 function markNonJson(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   // A signal ends a subscription, so only components with the same signal may share one.
-  if (value instanceof AbortSignal) return `(signal ${numberOf(value)})`;
+  // It may come from another realm or a polyfill, as in the client.
+  if (name === 'signal' && isSignal(value)) return `(signal ${numberOf(value)})`;
   // The value before `toJSON`.
   const given = this[name];
   const isJson = given === value && value !== undefined && (typeof value !== 'number' || Number.isFinite(value));
   return isJson ? value : { [`(${typeof given})`]: String(value) };
+}
+
+function isSignal(value: unknown): value is AbortSignal {
+  return typeof (value as Partial<AbortSignal> | null | undefined)?.addEventListener === 'function';
 }
 
 const SIGNALS = new WeakMap<AbortSignal, number>();

@@ -233,6 +233,8 @@ it("a component's signal does not end the subscription of another component", as
     import { createClient } from 'merganser/client';
     import { useValue } from 'merganser/react';
     const db = createClient('${node.url}');
+    // The signals come from another realm.
+    const { AbortController } = document.body.appendChild(document.createElement('iframe')).contentWindow;
     const [first, second] = [(globalThis.first = new AbortController()), new AbortController()];
     const Count = ({ signal }) => <p>{useValue(db.counter('signalled'), { signal })}</p>;
     createRoot(document.getElementById('root')).render(<><Count signal={first.signal} /><Count signal={second.signal} /></>);`);
