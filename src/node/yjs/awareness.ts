@@ -77,6 +77,8 @@ interface Published {
 interface KnownState extends ClientState {
   /** The connected editor that publishes the client; undefined if it is connected to another node. */
   readonly editor: object | undefined;
+  /** The number under which the last request for all states reported the client as removed. */
+  readonly requestedClock?: number;
 }
 
 export interface AwarenessOptions {
@@ -143,8 +145,10 @@ export class RoomAwareness {
       if (isPauseAfter(i)) yield;
       const known = this.#states.get(client);
       if (known?.editor !== editor && !this.#tryAssign(client, editor, state, isFirst)) continue;
+      // An editor that publishes the client of another browser tab echoes the request. That is no removal.
+      if (state.json === REMOVED && state.clock === known?.requestedClock) continue;
       if (state.clock > this.#lastClock(client)) {
-        this.#set(client, { ...state, editor });
+        this.#set(client, { ...known, ...state, editor });
         changed.add(client);
       } else if (state.json !== known?.json) this.#requestAgain(editor, client, state);
     }
@@ -294,8 +298,12 @@ export class RoomAwareness {
 
   /** Makes the clients of this node publish their states again. */
   #requestOwnAgain(): void {
-    for (const [client, { editor, clock, json }] of this.#states)
-      if (editor !== undefined) this.#requestAgain(editor, client, { clock: clock + CLOCK_LEAP, json });
+    for (const [client, state] of this.#states) {
+      if (state.editor === undefined) continue;
+      const clock = state.clock + CLOCK_LEAP;
+      this.#states.set(client, { ...state, requestedClock: clock });
+      this.#requestAgain(state.editor, client, { ...state, clock });
+    }
   }
 
   /** Shares a client with other nodes as long as an editor here publishes it. */

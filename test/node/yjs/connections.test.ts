@@ -164,6 +164,30 @@ describe('an editor that returns at a node without its room', () => {
   });
 });
 
+describe('a browser tab that publishes its state through another tab', () => {
+  it('stays visible after a request for all states, and causes no further request', async () => {
+    const { timers, url } = await someRooms();
+    const [ann, bob, tab] = [anEditor(url, 'page'), anEditor(url, 'page'), anEditor(url, 'page')];
+    tab.provider.disconnect();
+    await catchesUp(ann, bob, 'connected');
+    for (const { provider } of [ann, tab]) {
+      provider.disableBc = false;
+      provider.connectBc();
+    }
+    call(tab, 'Tab');
+    await knows(bob, tab, 'Tab');
+    const gone: number[] = [];
+    bob.provider.awareness.on('change', ({ removed }: { removed: number[] }) => gone.push(...removed));
+    timers.pass(100);
+    await catchesUp(ann, bob, 'requested');
+    await catchesUp(bob, ann, 'answered');
+    expect(gone).not.toContain(tab.doc.clientID);
+    expect(timers.size).toBe(0);
+    tab.provider.awareness.setLocalState(null);
+    await knows(bob, tab, undefined);
+  });
+});
+
 describe('a silent editor', () => {
   it('is disconnected, unless it answers pings', async () => {
     const { rooms, url } = await someRooms();
