@@ -141,7 +141,8 @@ export class WriteRequest {
    */
   #sessionIdOf(key: string): string {
     const { method, url } = this.#request;
-    const { parameters, ...path } = addressIn(url as string);
+    const { resource, key: name, element, parameters } = addressIn(url as string);
+    const path = { resource, key: name, element };
     parameters.delete('durable');
     const query = [...parameters].sort(([a], [b]) => compareText(a, b));
     const hash = createHash('sha256').update(JSON.stringify([key, method, path, query, this.#permissions.owner]));
