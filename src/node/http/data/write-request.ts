@@ -139,13 +139,13 @@ export class WriteRequest {
    * Requests of one client for the same write have the same session, also after its token was rotated. `durable` and the
    * order of the parameters do not change the write.
    */
-  #sessionIdOf(key: string): string {
+  #sessionIdOf(idempotencyKey: string): string {
     const { method, url } = this.#request;
-    const { resource, key: name, element, parameters } = addressIn(url as string);
-    const path = { resource, key: name, element };
+    const { resource, key, element, parameters } = addressIn(url as string);
     parameters.delete('durable');
     const query = [...parameters].sort(([a], [b]) => compareText(a, b));
-    const hash = createHash('sha256').update(JSON.stringify([key, method, path, query, this.#permissions.owner]));
+    const identity = [idempotencyKey, method, { resource, key, element }, query, this.#permissions.owner];
+    const hash = createHash('sha256').update(JSON.stringify(identity));
     return `http/${hash.update(this.#body).digest('base64url')}`;
   }
 

@@ -35,6 +35,17 @@ describe('a request that is repeated with its Idempotency-Key', () => {
     expect(us.store.counter('orders').value()).toBe(1);
   });
 
+  it('is another request if its type, key, element or a parameter differs', async () => {
+    const [us, , toUs] = await twoRegions();
+    for (const address of ['a/x', 'a/y', 'b/x', 'a/x?ttl=600000'])
+      expect((await toUs(`PUT /v1/maps/${address}`, '1', once)).status).toBe(204);
+    expect([us.store.map('a').get('x'), us.store.map('a').get('y'), us.store.map('b').get('x')]).toEqual([1, 1, 1]);
+    expect(us.store.ttl('a')).toBeLessThanOrEqual(600_000);
+
+    expect((await toUs('PUT /v1/registers/c', 'true', once)).status).toBe(204);
+    expect((await toUs('PUT /v1/flags/c', 'true', once)).json).toMatchObject({ code: 'TYPE_CONFLICT' });
+  });
+
   it('counts once, also at another node', async () => {
     const [us, eu, toUs, toEu] = await twoRegions();
     const line = 'POST /v1/counters/orders';
