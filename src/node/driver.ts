@@ -51,6 +51,8 @@ export interface DriverOptions {
   readonly onEvent: (event: ReplicatorEvent) => void;
   /** Passes an operator's order to evict a member on to the peer at a link. */
   readonly relayEviction: (order: Extract<Output, { readonly kind: 'evict' }>) => void;
+  /** Fetches the eviction orders of the seed at a link, and carries them out. */
+  readonly fetchEvictions: (link: number) => void;
   /** Receives errors of the store's background work, which must not end the process: other nodes can cause them. */
   readonly onError: (error: unknown) => void;
   /** The last part of each step, after the store has notified its watchers. */
@@ -377,6 +379,7 @@ export class Driver implements TransportEvents {
       if (output.kind === 'send') this.#options.transport.send(output.link, output.bytes);
       else if (output.kind === 'close') this.#options.transport.close(output.link, output.code, output.message);
       else if (output.kind === 'evict') this.#options.relayEviction(output);
+      else if (output.kind === 'fetch-evictions') this.#options.fetchEvictions(output.link);
       else this.#options.onEvent(output);
     }
   }

@@ -24,7 +24,7 @@ import type { NodeLog } from './log.js';
 import { transferBudget } from './memory/budgets.js';
 import type { ConnectionMemory } from './memory/connection-memory.js';
 import type { ResolvedOptions } from './node-options.js';
-import { deliverEviction, type EvictOrder } from './peers/eviction-relay.js';
+import { deliverEviction, type EvictOrder, OrderRequests } from './peers/eviction-relay.js';
 import type { WebSocketTransport } from './peers/websocket-transport.js';
 import type { S3Requests } from './s3/s3-requests.js';
 import type { RedisClients } from './redis/redis-clients.js';
@@ -70,6 +70,7 @@ export class Endpoints implements Transport {
   #data: DataRequests | undefined;
   #redis: RedisClients | undefined;
   #transport: WebSocketTransport | undefined;
+  readonly #orderRequests = new OrderRequests();
 
   constructor(host: EndpointsHost) {
     this.#host = host;
@@ -247,6 +248,17 @@ export class Endpoints implements Transport {
     this.#host.log.debug({ addresses: urls, node, incarnation, isTaken }, 'forwarded an eviction');
   }
 
+  /** Carries out the eviction orders of the seed at a link. After a failure, the seed's next report repeats this. */
+  async fetchEvictions(link: number): Promise<void> {
+    const { access, driver, log } = this.#host;
+    const seed = this.dialledUrl(link);
+    if (seed === undefined) return;
+    const orders = await this.#orderRequests
+      .fetch(seed, access)
+      .catch((error: Error) => log.debug({ seed, trouble: error.message }, 'cannot fetch the evictions of a seed'));
+    if (orders !== undefined) driver.changeMembership(({ evictions }, now) => evictions.carryOutAll(orders, now));
+  }
+
   /** Records that the data of the peer at this link has arrived. */
   noteSynced(link: number): void {
     this.#transport?.noteSynced(link);
@@ -297,6 +309,7 @@ export class Endpoints implements Transport {
 
   /** Closes all connections to peers. */
   async disconnectPeers(): Promise<void> {
+    this.#orderRequests.cancelAll();
     await this.#transport?.stop(CLOSE_TIMEOUT_MS);
   }
 

@@ -367,6 +367,7 @@ export class NodeParts {
         handleEvent({ membership: replicator.membership, endpoints, internalErrors, log, ended }, event);
       },
       relayEviction: (order) => this.internalErrors.watch(this.endpoints.relayEviction(order)),
+      fetchEvictions: (link) => this.internalErrors.watch(this.endpoints.fetchEvictions(link)),
       onError: (error) => this.internalErrors.reportTask(error),
       finishStep: () => this.#finishStep(),
     });

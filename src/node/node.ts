@@ -390,6 +390,7 @@ export class MerganserNode {
       evict: (node, force) => admin.evict(node, force),
       carryOutEviction: (order) =>
         driver.changeMembership(({ evictions }, now) => evictions.carryOut(order, now, order.by)),
+      evictionOrders: () => this.#parts.replicator.membership.evictions.orders,
       leave: (force) => this.#leaveOnRequest(force),
       drain: () => this.#exit.drain(HAND_OVER_MS),
       waits: {

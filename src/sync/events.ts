@@ -8,7 +8,7 @@
 import type { ErrorCode } from '../base/error.js';
 import type { IncarnationId } from './membership/member-table.js';
 
-export type Output = SendOutput | CloseOutput | EvictOutput | EventOutput;
+export type Output = SendOutput | CloseOutput | EvictOutput | FetchEvictionsOutput | EventOutput;
 
 interface SendOutput {
   readonly kind: 'send';
@@ -39,6 +39,12 @@ export interface EvictOutput {
   readonly key: string;
   /** This process, which passes the order on. */
   readonly by: IncarnationId;
+}
+
+/** Request the eviction orders from the administration API of the seed at a link, for `Evictions.carryOutAll`. */
+interface FetchEvictionsOutput {
+  readonly kind: 'fetch-evictions';
+  readonly link: number;
 }
 
 interface EventOutput {

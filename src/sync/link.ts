@@ -11,7 +11,7 @@ import type { Hello } from './wire/handshake.js';
 interface Origin {
   /** Whether this node opened the link. */
   readonly dialled: boolean;
-  /** Whether an operator configured the peer's address (a seed). Only such a peer may pass on an operator's orders. */
+  /** Whether an operator configured the peer's address (a seed). This node requests eviction orders only there. */
   readonly isTrusted: boolean;
   /** The names of the nodes that the peer's certificate is for; undefined: it is for every node. */
   readonly certifiedNodes: ReadonlySet<string> | undefined;

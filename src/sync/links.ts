@@ -118,6 +118,11 @@ export class Links {
     this.#outputs.push({ kind: 'evict', ...order });
   }
 
+  /** Requests the eviction orders from the peer's administration. */
+  fetchEvictions(link: Link): void {
+    this.#outputs.push({ kind: 'fetch-evictions', link: link.id });
+  }
+
   /** Returns the links that have ended since the last call. */
   takeClosed(): readonly ClosedLink[] {
     const closed = this.#closed;

@@ -36,6 +36,7 @@ function driverOf(db: Engine, onError: (error: unknown) => void = () => {}): Dri
     transport: { send: () => {}, close: () => {} },
     onEvent: () => {},
     relayEviction: () => {},
+    fetchEvictions: () => {},
     onError,
     finishStep: () => {},
   });

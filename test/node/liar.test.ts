@@ -3,13 +3,14 @@
  * that the operator sees, or what it says means nothing; the state is what it was, and the honest one is served as before.
  */
 import { once } from 'node:events';
+import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { deflateRawSync } from 'node:zlib';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { MAX_DOT, MAX_PEER_MESSAGE_BYTES } from '../../src/base/limits.js';
-import type { MerganserNode } from '../../src/node/index.js';
+import { createNode, type MerganserNode } from '../../src/node/index.js';
 import { newIdentity } from '../../src/node/peers/identity.js';
 import { withMark, type MemberRow } from '../../src/sync/membership/member-table.js';
 import { readTable } from '../../src/sync/membership/table-message.js';
@@ -234,6 +235,44 @@ describe('what a peer says of members', () => {
   it('that it is the later process of a node that runs, is refused', async () => {
     expect(await refusal(greeting({ node: 'honest', incarnation: Date.now() }))).toBe('DUPLICATE_NODE');
   });
+});
+
+it('a seed evicts no node with its member table, whatever its administration answers but an order', async () => {
+  const by = { node: 'victim', incarnation: victim.incarnation };
+  const answers: ((response: ServerResponse) => unknown)[] = [
+    (response) => response.end(JSON.stringify({ by, evicted: [] })),
+    (response) => response.end(JSON.stringify({ by, evicted: [null, { node: 'honest' }] })),
+    (response) => response.end('null'),
+    (response) => response.writeHead(403).end(),
+    (response) => response.destroy(),
+    (response) => response.write(' '.repeat(3 << 20)),
+  ];
+  let requests = 0;
+  // The seed passes all messages on to the victim, and adds its own.
+  const seed = createServer((_, response) => (answers[requests++] ?? (() => response.end()))(response));
+  const diallers = new WebSocketServer({ server: seed }).on('connection', (dialler) => {
+    const onward = new WebSocket(`${urlOf(victim).replace('http', 'ws')}/peer`).on('error', () => undefined);
+    atTheEnd(() => onward.terminate());
+    dialler.pause();
+    onward.once('open', () => dialler.resume());
+    onward.on('message', (bytes: Buffer) => dialler.send(bytes));
+    dialler.on('message', (bytes: Buffer) => onward.send(bytes));
+  });
+  atTheEnd(() => void seed.close());
+  await once(seed.listen(0, '127.0.0.1'), 'listening');
+  const join = [`ws://127.0.0.1:${(seed.address() as AddressInfo).port}`];
+  const third = await createNode({ node: 'third', region: 'ap', join });
+  atTheEnd(() => third.close());
+  const rows = await (await Liar.to(victim, greeting())).rows();
+  const lie = table(...rows.map((one) => withMark(one, 'evicted')));
+  await vi.waitFor(() => {
+    for (const dialler of diallers.clients) dialler.send(lie);
+    const members = [victim, honest, third].flatMap((node) => node.members());
+    // A node sends its next request only after it has processed the previous answer.
+    if (requests <= answers.length && members.every(({ state }) => state !== 'evicted')) throw new Error('not yet');
+  });
+  for (const node of [victim, honest, third]) expect(node.members().map(({ state }) => state)).not.toContain('evicted');
+  await goesOn();
 });
 
 describe('frames', () => {

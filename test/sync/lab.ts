@@ -41,6 +41,8 @@ export class Lab {
   onMessage: (to: LabNode, bytes: Uint8Array) => void = () => undefined;
   readonly #nodes: LabNode[] = [];
   readonly #wires: Wire[] = [];
+  /** The node that was dialled on each link, also after the link has ended. */
+  readonly #dialled = new Map<number, LabNode>();
   #links = 0;
   #started = 0;
 
@@ -75,6 +77,7 @@ export class Lab {
     const [link, peer] = [++this.#links, ++this.#links];
     this.#wires.push({ from: a, to: b, link, peer, waiting: [], held: false });
     this.#wires.push({ from: b, to: a, link: peer, peer: link, waiting: [], held: false });
+    this.#dialled.set(link, b);
     a.replicator.open(link, true, this.now, isConfigured, undefined, address);
     b.replicator.open(peer, false, this.now);
     return [link, peer];
@@ -144,6 +147,7 @@ export class Lab {
         if (output.kind === 'close') this.#close(node, output);
         else if (output.kind === 'event') node.events.push(output);
         else if (output.kind === 'evict') this.#deliverEviction(node, output);
+        else if (output.kind === 'fetch-evictions') this.#fetchEvictions(node, output.link);
         else this.#send(node, output.link, output.bytes);
       }
     }
@@ -165,6 +169,11 @@ export class Lab {
   #deliverEviction(from: LabNode, order: Extract<Output, { kind: 'evict' }>): void {
     const wire = this.#wires.find((one) => one.from === from && one.link === order.link);
     if (wire?.held === false) wire.to.replicator.membership.evictions.carryOut(order, this.now, order.by);
+  }
+
+  #fetchEvictions(node: LabNode, link: number): void {
+    const orders = this.#dialled.get(link)?.replicator.membership.evictions.orders;
+    if (orders !== undefined) node.replicator.membership.evictions.carryOutAll(orders, this.now);
   }
 
   #arrive({ to, peer, waiting }: Wire): void {

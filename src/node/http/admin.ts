@@ -11,10 +11,11 @@ import { Hono, type MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import type { MerganserError } from '../../base/error.js';
 import type { Objects } from '../../objects/objects.js';
+import type { EvictionOrders } from '../../sync/membership/evictions.js';
 import type { MemberStatus } from '../cluster.js';
 import { type Recipient, recipientRefusal } from '../access/recipient.js';
 import type { SlowCommands } from '../clients/slow-commands.js';
-import type { EvictOrder } from '../peers/eviction-relay.js';
+import { type EvictOrder, isIncarnation } from '../peers/eviction-relay.js';
 import type { Verification } from '../waits.js';
 import { invitationApp, type InvitationSource } from './invitation-routes.js';
 import { omitFromAudit } from './audit.js';
@@ -33,6 +34,8 @@ export interface AdminSource extends InvitationSource {
   evict(node: string, force: boolean): MemberStatus;
   /** Carries out an eviction that an operator has ordered at another node. Returns whether it changed anything. */
   carryOutEviction(order: EvictOrder): boolean;
+  /** The evictions that this node has carried out. */
+  evictionOrders(): EvictionOrders;
   /** Resolves once the node has left, just before it closes. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
   leave(force: boolean): Promise<void>;
   /** Resolves once the node has handed over its data and clients. Errors: TIMEOUT, SHUTTING_DOWN. */
@@ -88,12 +91,13 @@ export function adminApp(source: AdminSource): Hono {
     const node = fields['node'] as string;
     const isForwarded = incarnation !== undefined || key !== undefined || by !== undefined;
     if (!isForwarded) return answerWithProblems(() => c.json(source.evict(node, force === true)));
-    if (typeof incarnation !== 'number' || typeof key !== 'string' || !isProcess(by))
+    if (typeof incarnation !== 'number' || typeof key !== 'string' || !isIncarnation(by))
       return problem('BAD_ARGUMENT', 400, 'a forwarded eviction needs incarnation, key, by.node and by.incarnation');
     // Nodes repeat an order that is not carried out, so only one that changes something is logged.
     if (!source.carryOutEviction({ node, incarnation, key, by })) omitFromAudit(c);
     return c.json({ node, incarnation });
   });
+  app.get('/evictions', withFields({}), (c) => c.json(source.evictionOrders()));
   app.post('/verify', withFields({ repair: 'boolean?' }), async (c) => {
     const { repair } = await readJsonBody(c);
     return c.json(await source.verify(repair === true));
@@ -155,10 +159,4 @@ function checkRecipient(source: AdminSource): MiddlewareHandler {
     const refusal = recipientRefusal(Object(recipient) as Recipient, source.status(), socket);
     return refusal === undefined ? next() : problem('BAD_ARGUMENT', 400, refusal);
   };
-}
-
-/** Whether a value names one run of a node. */
-function isProcess(value: unknown): value is EvictOrder['by'] {
-  const { node, incarnation } = (value ?? {}) as Readonly<Record<string, unknown>>;
-  return typeof node === 'string' && typeof incarnation === 'number';
 }

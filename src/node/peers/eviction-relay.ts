@@ -1,13 +1,14 @@
 /**
- * Forwards an operator's eviction order to the other nodes. It is sent to their administration interface, as if the
- * operator had sent it there. Nodes do not accept such an order over a link, because an order needs the permissions of
- * an administrator.
+ * Exchanges the eviction orders of operators with the administration interface of other nodes. Nodes do not accept such
+ * an order over a link, because an order needs the permissions of an administrator (sync/membership/evictions.ts).
  */
+import { MAX_MEMBERS } from '../../base/limits.js';
+import type { EvictionOrders } from '../../sync/membership/evictions.js';
+import type { IncarnationId, ProcessId } from '../../sync/membership/member-table.js';
 import type { AccessControl } from '../access/access-control.js';
 import { administratorHeader } from '../access/administrator-proof.js';
 import { httpUrlAt } from '../config.js';
 import { requestNode } from '../http/node-request.js';
-import type { IncarnationId, ProcessId } from '../../sync/membership/member-table.js';
 
 export interface EvictOrder extends ProcessId {
   /** The process that forwards the order. */
@@ -15,6 +16,8 @@ export interface EvictOrder extends ProcessId {
 }
 
 const TIMEOUT_MS = 5_000;
+/** More than the longest list of orders that a node can have. */
+const MAX_ORDERS_BYTES = MAX_MEMBERS * 2048;
 
 /**
  * Tries the addresses of a node in turn until one accepts the order. Returns whether one did. If not, the order is sent
@@ -27,17 +30,8 @@ export async function deliverEviction(
 ): Promise<boolean> {
   for (const address of new Set(addresses)) {
     try {
-      const url = httpUrlAt(address, '/v1/admin/evict');
-      const content = { method: 'POST', body: JSON.stringify(order) };
-      const request = {
-        ...content,
-        headers: { 'content-type': 'application/json' },
-        signal: AbortSignal.timeout(TIMEOUT_MS),
-        // Without the port, because a proxy may change it, and every node may receive the order.
-        authorise: (channel: string) =>
-          access.secret && administratorHeader(access.secret, { ...content, target: url.pathname, channel }),
-      };
-      const response = await requestNode(url, request, () => access.peerTls);
+      const content = { method: 'POST', body: JSON.stringify(order), signal: AbortSignal.timeout(TIMEOUT_MS) };
+      const response = await administer(httpUrlAt(address, '/v1/admin/evict'), content, access);
       // The body is not needed, and may have any length.
       await response.body?.cancel();
       if (response.ok) return true;
@@ -46,4 +40,74 @@ export async function deliverEviction(
     }
   }
   return false;
+}
+
+/** Requests the orders that seeds have carried out, with one request to each seed at a time. */
+export class OrderRequests {
+  readonly #running = new Map<string, AbortController>();
+
+  /**
+   * Returns undefined if a request to this seed is running already. Errors: those of the connection; any answer but a
+   * list of orders.
+   */
+  async fetch(seed: string, access: AccessControl): Promise<EvictionOrders | undefined> {
+    if (this.#running.has(seed)) return undefined;
+    const request = new AbortController();
+    const timer = setTimeout(() => request.abort(), TIMEOUT_MS);
+    this.#running.set(seed, request);
+    try {
+      const content = { method: 'GET', signal: request.signal };
+      return await readOrders(await administer(httpUrlAt(seed, '/v1/admin/evictions'), content, access));
+    } finally {
+      this.#running.delete(seed);
+      clearTimeout(timer);
+      // Closes the connection if the answer was not read to its end.
+      request.abort();
+    }
+  }
+
+  cancelAll(): void {
+    for (const request of this.#running.values()) request.abort();
+  }
+}
+
+/** Whether a value names one run of a node. */
+export function isIncarnation(value: unknown): value is IncarnationId {
+  const { node, incarnation } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  return typeof node === 'string' && typeof incarnation === 'number';
+}
+
+async function readOrders({ ok, status, body }: Response): Promise<EvictionOrders> {
+  if (!ok || body === null) throw new Error(`the seed has answered with the status ${status}`);
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of body as AsyncIterable<Uint8Array>) {
+    length += chunk.length;
+    if (length > MAX_ORDERS_BYTES) throw new Error(`the answer has more than ${MAX_ORDERS_BYTES} bytes`);
+    chunks.push(chunk);
+  }
+  const { by, evicted } = Object(JSON.parse(Buffer.concat(chunks).toString())) as Readonly<Record<string, unknown>>;
+  if (!isIncarnation(by) || !Array.isArray(evicted) || !evicted.every(isProcess))
+    throw new Error('the answer is no list of evictions');
+  return { by, evicted };
+}
+
+function isProcess(value: unknown): value is ProcessId {
+  return isIncarnation(value) && 'key' in value && typeof value.key === 'string';
+}
+
+/** Sends a request with the permissions of an administrator. */
+function administer(
+  url: URL,
+  content: { readonly method: string; readonly body?: string; readonly signal: AbortSignal },
+  access: AccessControl,
+): Promise<Response> {
+  const request = {
+    ...content,
+    headers: { 'content-type': 'application/json' },
+    // Without the port, because a proxy may change it, and every node may receive the request.
+    authorise: (channel: string) =>
+      access.secret && administratorHeader(access.secret, { ...content, target: url.pathname, channel }),
+  };
+  return requestNode(url, request, () => access.peerTls);
 }

@@ -12,9 +12,12 @@
  *   3. `carryOut`, at this node and at each peer, marks the row of the process as evicted. membership.ts then removes
  *      the member and closes its link. If the evicted process itself learns of the mark, it refuses all writes.
  *
- * The order travels over HTTP, with the permissions of an administrator, because otherwise any faulty peer could evict
- * all members. Over a link, a node believes an eviction only if the peer is a seed that an operator has configured. If
- * the member table of a peer shows that it has missed an eviction, this node repeats step 2.
+ * The order travels over HTTP, with the permissions of an administrator, and never over a link: otherwise one faulty
+ * member table could evict all members. The marks in a table only show that one side has missed an order:
+ *
+ *   - If the peer lacks it, this node repeats step 2.
+ *   - If this node lacks it and the peer is a seed, `fetchOrders` requests the orders from the seed's administration
+ *     API. Nodes without a listener, or behind a NAT, receive orders only in this way.
  *
  * The table drops the rows of ended processes after a while (forgetting.ts), so `#history` remembers the evicted ones.
  * A new node may have met an evicted process first, and would replicate with it for ever without the order. This node
@@ -48,6 +51,13 @@ const CROWDED_SPEEDUP = 100;
 /** How long temporary members have to answer after the return of a member with a permanent name. */
 const ANSWER_MS = 60_000;
 
+/** The evictions that a node has carried out. */
+export interface EvictionOrders {
+  /** The process that lists them. */
+  readonly by: IncarnationId;
+  readonly evicted: readonly ProcessId[];
+}
+
 export class Evictions {
   readonly #table: MemberTable;
   readonly #members: Members;
@@ -57,8 +67,8 @@ export class Evictions {
   readonly #temporaryMs: number;
   /** The last order to evict this process that was ignored, because this node had evicted its sender. */
   #ignoredOrder: { readonly by: IncarnationId; readonly at: number } | undefined;
-  /** The last `MAX_MEMBERS` evicted processes, oldest first, also those that the table has dropped. */
-  readonly #history = new Set<string>();
+  /** The last `MAX_MEMBERS` evicted processes by their labels, oldest first, also those that the table has dropped. */
+  readonly #history = new Map<string, ProcessId>();
   /** The last time at which a member with a permanent name was down. */
   #permanentDownAt = Number.NEGATIVE_INFINITY;
 
@@ -128,10 +138,32 @@ export class Evictions {
   }
 
   /** Must be called for each row that enters the table as evicted. */
-  remember(process: ProcessId): void {
-    this.#history.add(labelOf(process));
-    const [oldest] = this.#history;
+  remember({ node, incarnation, key }: ProcessId): void {
+    const process = { node, incarnation, key };
+    this.#history.set(labelOf(process), process);
+    const [oldest] = this.#history.keys();
     if (this.#history.size > MAX_MEMBERS) this.#history.delete(oldest as string);
+  }
+
+  /** The orders that this node has carried out, for a node that has it as a seed. */
+  get orders(): EvictionOrders {
+    return { by: this.#self, evicted: [...this.#history.values()] };
+  }
+
+  /** Whether a peer's row reports the eviction of a process that is still a member here. */
+  isMissing(received: MemberRow): boolean {
+    const known = received.state === 'evicted' ? this.#table.get(received.node) : undefined;
+    return known !== undefined && isSameProcess(known, received) && !hasLeftOrWasEvicted(known);
+  }
+
+  /** Requests the orders of a peer that has reported an eviction, if an operator has configured its address. */
+  fetchOrders(link: Link): void {
+    if (link.isTrusted) this.#links.fetchEvictions(link);
+  }
+
+  /** Carries out the orders that the administration API of a seed has listed. */
+  carryOutAll({ by, evicted }: EvictionOrders, now: number): void {
+    for (const process of evicted) this.carryOut(process, now, by);
   }
 
   /** Processes a peer's row of a process that this node has forgotten. Passes its eviction on, if it remembers one. */
@@ -142,10 +174,13 @@ export class Evictions {
   /** Passes an eviction on to the administration API of a peer. */
   relay(link: Link, { node, incarnation, key }: ProcessId): void {
     if (link.process === undefined) return;
-    const { current } = this.#own;
-    const by = { node: current.node, incarnation: current.incarnation };
     const addresses = this.#table.get(link.process.node)?.addresses ?? [];
-    this.#links.relayEviction({ link: link.id, addresses, node, incarnation, key, by });
+    this.#links.relayEviction({ link: link.id, addresses, node, incarnation, key, by: this.#self });
+  }
+
+  get #self(): IncarnationId {
+    const { node, incarnation } = this.#own.current;
+    return { node, incarnation };
   }
 
   /**

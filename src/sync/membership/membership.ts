@@ -25,12 +25,9 @@
  *   - a running process keeps its name (name-ownership.ts);
  *   - a *newcomer*, a member that became known recently, can add unknown nodes only until the table is half full. If
  *     the table is full, further rows are skipped, and the link stays open;
- *   - only an operator can evict a node, except a temporary one that stays down (evictions.ts);
+ *   - no message evicts a node. Only an operator does, or this node if a temporary member stays down (evictions.ts);
  *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to
  *     this process (rejection.ts).
- *
- * The exception is a *trusted* link: one to a seed, an address that an operator has configured. Evictions that such a
- * peer reports are believed at once.
  */
 import { INITIAL_ACTOR } from '../../base/actor.js';
 import type { ReusedActor } from '../../base/node-states.js';
@@ -289,6 +286,7 @@ export class Membership {
       const isAccepted = this.table.get(row.node) !== undefined || (acceptsUnknown && this.table.room > 0);
       if (isAccepted) this.#acceptRow(row, link, now, forgottenByPeer);
     }
+    if (message.rows.some((row) => this.evictions.isMissing(row))) this.evictions.fetchOrders(link);
     this.gossip.noteReceived(link, message);
   }
 
@@ -315,10 +313,8 @@ export class Membership {
           this.#rejection.noteRefusal(code, message, now);
         break;
       case 'EVICTED':
-        // A trusted peer is believed at once, unless it was evicted itself. The refusal of any other peer counts only
-        // if all peers refuse this process.
-        if (link.isTrusted && !this.evictions.isEvicted(link.process)) this.evictions.carryOut(this.own, now);
-        else this.#rejection.noteRefusal(code, message, now);
+        this.evictions.fetchOrders(link);
+        this.#rejection.noteRefusal(code, message, now);
         break;
       case 'PEER_LEFT':
         this.#noteStopped(link.member, message, now);
@@ -379,9 +375,8 @@ export class Membership {
   #acceptRow(received: MemberRow, from: Link, now: number, forgottenByPeer = 0): void {
     const known = this.table.get(received.node);
     this.#verifySignature(received, known);
-    // The state `evicted` is a mark that other nodes add to a row, without a signature. Only a trusted peer may do so.
-    const isUntrustedEviction = received.state === 'evicted' && !from.isTrusted;
-    const row = isUntrustedEviction ? withoutMark(received) : received;
+    // The state `evicted` is a mark without a signature, so it proves no order of an operator.
+    const row = received.state === 'evicted' ? withoutMark(received) : received;
     if (row.node === this.own.node) return this.#receiveOwnRow(row, from, now);
     this.#forgetting.revokeIfContradicted(row, known, now);
     if (known !== undefined && isSameProcess(row, known)) {
@@ -410,8 +405,7 @@ export class Membership {
     const { own } = this;
     if (isSameProcess(row, own)) {
       const isCurrentSuspicion = row.state === 'suspect' && row.version === own.version;
-      if (row.state === 'evicted') this.table.put(withMark(own, 'evicted'), now);
-      else if (isCurrentSuspicion) this.#ownRow.refuteSuspicion(now);
+      if (isCurrentSuspicion) this.#ownRow.refuteSuspicion(now);
       return;
     }
     // The row is that of another process with this name. If it is not older, this process tries to become the newest.

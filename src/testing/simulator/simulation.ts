@@ -393,11 +393,17 @@ export class Simulation implements World {
   }
 
   #handleOutputs(process: Process): void {
+    const seeds: Process[] = [];
     for (const output of process.replicator.outputs()) {
       if (output.kind === 'event') this.#handleEvent(process, output);
       else if (output.kind === 'evict') this.#deliverEviction(process, output);
+      else if (output.kind === 'fetch-evictions') seeds.push(...this.#reachableAdministration(process, output.link));
       else if (output.kind === 'close') this.#closeLink(process, output);
       else this.#send(process, output);
+    }
+    for (const seed of seeds) {
+      process.replicator.membership.evictions.carryOutAll(seed.replicator.membership.evictions.orders, this.now);
+      this.#handleOutputs(process);
     }
   }
 
@@ -426,14 +432,20 @@ export class Simulation implements World {
     this.network.send(end, output.bytes, this.now + this.random.between(1, this.#isHealing ? 5 : 40));
   }
 
-  /** Delivers an operator's order through the administration interface, which is reachable if the node is. */
+  /** Delivers an operator's order through the administration interface. */
   #deliverEviction(from: Process, { link, node, incarnation, key, by }: OutputOf<'evict'>): void {
+    for (const to of this.#reachableAdministration(from, link)) {
+      to.replicator.membership.evictions.carryOut({ node, incarnation, key }, this.now, by);
+      this.#handleOutputs(to);
+    }
+  }
+
+  /** The peer at a link if its administration interface is reachable, as it is whenever the node is; else nothing. */
+  #reachableAdministration(from: Process, link: number): Process[] {
     const end = this.network.end(from, link);
-    if (end === undefined) return;
+    if (end === undefined) return [];
     const to = this.network.other(end).process;
-    if (!to.isRunning(this.now) || this.network.isCut(from.index, to.index)) return;
-    to.replicator.membership.evictions.carryOut({ node, incarnation, key }, this.now, by);
-    this.#handleOutputs(to);
+    return to.isRunning(this.now) && !this.network.isCut(from.index, to.index) ? [to] : [];
   }
 
   /** Delivers a few due messages of each connection, in a random order of the connections. */

@@ -45,6 +45,16 @@ describe('a node with a secret', () => {
     await vi.waitFor(() => expect(ended).toHaveBeenCalledWith(expect.objectContaining({ reason: 'evicted' })));
   });
 
+  it('gives its eviction orders to a node without a listener, and not to a stranger', async () => {
+    const us = await aClosedNode({ region: 'us', tls: false });
+    const ended = vi.fn<NonNullable<NodeOptions['ended']>>();
+    const eu = await createNode({ region: 'eu', node: 'eu', join: [urlOf(us)], secret: SECRET, tls: false, ended });
+    atTheEnd(() => eu.close());
+    us.evict('eu', { force: true });
+    await vi.waitFor(() => expect(ended).toHaveBeenCalledWith(expect.objectContaining({ reason: 'evicted' })));
+    expect((await fetch(`${urlOf(us)}/v1/admin/evictions`)).status).toBe(401);
+  });
+
   it('refuses nodes with another one or none, and does not serve without the data of such a seed', async () => {
     const us = await aClosedNode({ region: 'us' });
     for (const options of [{ secret: newSecret() }, {}])

@@ -50,6 +50,22 @@ describe('a member table from a faulty peer', () => {
     expect(outcome(scene)).toEqual([]);
   });
 
+  it.each(['table', 'goodbye'])('evicts no node if that peer is a seed, and sends the claim in a %s', (claim) => {
+    const scene = new Scene();
+    const { lab, victim } = scene;
+    const seed = lab.start('seed');
+    const [link] = lab.link(victim, seed);
+    lab.run(100);
+    const rows = [...victim.replicator.membership.table.all()].map((one) => withMark(one, 'evicted'));
+    const goodbye = wire.writeGoodbye({ code: 'EVICTED', message: 'by an operator', newestIncarnation: 0 });
+    victim.replicator.receive(link, claim === 'table' ? table(...rows) : goodbye, lab.now);
+    lab.run(6000);
+    for (const { replicator, store } of [victim, scene.honest, seed]) {
+      expect(store.isFenced).toBe(false);
+      expect(replicator.membership.table.endedCount).toBe(0);
+    }
+  });
+
   it('marks no running node as down', () => {
     const scene = new Scene();
     const rows = [...scene.victim.replicator.membership.table.all()].map((one) => withMark(one, 'suspect'));
