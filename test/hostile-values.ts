@@ -1,6 +1,6 @@
-/** What a caller may hand in where something else is expected: a program with a mistake in it, or a stranger. */
+/** Invalid arguments, as a faulty program or an attacker may pass them. */
 
-/** What it throws goes to whoever has it called. */
+/** Its exception reaches the caller of the method that uses it. */
 export function THROWS(): never {
   throw new Error('code of the caller ran');
 }
@@ -13,7 +13,7 @@ function circle(): unknown {
 
 const { proxy, revoke } = Proxy.revocable({}, {});
 revoke();
-/** Whoever looks at it, if only at its prototype, is thrown at. */
+/** Throws on every access, even one to its prototype. */
 export const REVOKED: object = proxy;
 
 export const HOSTILE: Readonly<Record<string, unknown>> = {

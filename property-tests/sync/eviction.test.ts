@@ -18,7 +18,7 @@ interface Write {
   readonly key: string;
   readonly node: string;
   readonly dot: number;
-  /** What its author had seen. */
+  /** The writes that its author had seen. */
   readonly seen: Seen;
   /** Undefined for a deletion. */
   readonly value: string | undefined;

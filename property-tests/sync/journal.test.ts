@@ -89,7 +89,7 @@ class World {
     }
     const complete = Math.max(...[...last.digests.keys()].filter((length) => length <= kept));
     if (this.#store.digest() !== last.digests.get(complete)) this.wrong.push(`incarnation ${incarnation}`);
-    // A checkpoint that is not complete says nothing, so the next file begins with one.
+    // An incomplete checkpoint is ignored, so the next file begins with one.
     const isEmpty = this.#files.length === 1 && complete === 0;
     if (isEmpty) this.#files.pop();
     this.#writer = this.#open(isEmpty ? undefined : this.#store.replica.vv);

@@ -64,7 +64,7 @@ describe('a value that may be too much', () => {
 });
 
 describe('bytes of a message', () => {
-  it('are copied for whoever reads them, so that neither keeps or changes the other', () => {
+  it('are copied when they are read, so that the result and the message share no memory', () => {
     const w = new Writer();
     const value = { list: [Uint8Array.of(1, 2, 3)], n: 1 };
     w.bytes(Uint8Array.of(4, 5));

@@ -47,7 +47,7 @@ it('a value is skipped to its end, and refused at each earlier one', () => {
   }
 });
 
-it('what must not be stored is refused', () => {
+it('values that must not be stored are refused', () => {
   const proto = encoded({ __prot0__: 1 });
   proto[proto.indexOf('0'.charCodeAt(0))] = 'o'.charCodeAt(0);
   const brokenText = encoded('é').fill(0xff, 2);

@@ -1,4 +1,4 @@
-/** What ends a server process, and what does not. */
+/** Tests which events end a server process. */
 import { type ChildProcess, type ChildProcessWithoutNullStreams, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
@@ -45,7 +45,7 @@ async function isAlive(url: string): Promise<boolean> {
 }
 
 describe('a server', { timeout: 120_000 }, () => {
-  it.each([[], ['--json-logs']])('goes on when the readers of its output are gone: %j', async (...flags) => {
+  it.each([[], ['--json-logs']])('keeps running when the readers of its output are gone: %j', async (...flags) => {
     const server = await aServer(...flags);
     server.child.stdout?.destroy();
     server.child.stderr?.destroy();
@@ -89,7 +89,7 @@ describe('a server', { timeout: 120_000 }, () => {
     });
   });
 
-  it('logs a rejected promise without a handler, and goes on', async () => {
+  it('logs a rejected promise without a handler, and keeps running', async () => {
     const port = await freePort(new Set());
     const fault = `data:text/javascript,process.on('SIGUSR2', () => Promise.reject(new Error('no handler')))`;
     const start = ['--import', fault, COMMAND, 'start', '--listen', `127.0.0.1:${port}`, '--json-logs'];

@@ -16,7 +16,7 @@ import { DATABASE, isPlain, type Method, SUBJECTS, type Verdict } from './method
 import { engineOf } from '../../src/store/engine.js';
 
 const NOT_ASKED = ['constructor', 'start', 'status', 'close', 'handle'];
-/** What returns a promise; all but these, which return a handle, or what ends something. */
+/** All methods return a promise, except these, which return a handle or a function that cancels. */
 const PROMISING = new RegExp(`^(?!subscribe|on$|open$|collection$|(${TYPE_NAMES.join('|')})$)`);
 
 /** Returns the names of an object's methods. */

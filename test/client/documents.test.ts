@@ -313,7 +313,7 @@ describe('a collection of the SDK', () => {
     await expect(calls.count(query)).rejects.toThrow('at most 64 conditions');
   });
 
-  it('says of each of many changes whether there was a document', async () => {
+  it('reports for each of many changes whether the document existed', async () => {
     const calls = callsOf(await aClient(urlOf(await aNode())));
     const ids = Array.from({ length: 2500 }, (_, i) => `${i}`);
     await Promise.all(ids.filter((_, i) => i % 2 === 0).map((id) => calls.set(id, { state: 'up', at: 1 })));

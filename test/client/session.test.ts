@@ -13,7 +13,7 @@ const DURABLE = { durable: 1 };
 
 class Client {
   readonly session: Session;
-  /** What the present node has received. */
+  /** The messages that the current node has received. */
   items: string[] = [];
   /** The `acked` of the last batch. */
   acked = 0;

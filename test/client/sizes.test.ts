@@ -1,4 +1,4 @@
-/** What is too large for a message, in either direction, fails alone. */
+/** A request or an answer that is too large for a message fails without affecting the others. */
 import { describe, expect, it } from 'vitest';
 import { joinBytes } from '../../src/base/byte-array.js';
 import { MAX_OPERAND_BYTES, MAX_ERROR_BYTES } from '../../src/base/limits.js';
@@ -50,7 +50,7 @@ describe('an operation that is too large for a message', () => {
     await expect(db.doc('k').apply(BYTES)).rejects.toThrow(/send smaller updates, or connect a Yjs provider/);
   });
 
-  it('leaves room in a message for what is as large as it may be, whatever stands before it', async () => {
+  it('leaves room in a message for a value of the maximum size, regardless of the preceding calls', async () => {
     const { db, lost } = await aWatchedClient();
     const small = Array.from({ length: 4 }, (_, i) => db.register(`r${i}`).set('x'.repeat(255_000)));
     const large = [db.keys('x'.repeat(MAX_OPERAND_BYTES)), db.register('k').set('x'.repeat(1_048_000))];
@@ -59,7 +59,7 @@ describe('an operation that is too large for a message', () => {
   });
 });
 
-describe('an error that says much', () => {
+describe('an error with a very long message', () => {
   it('is read by a client', async () => {
     const { db, lost } = await aWatchedClient();
     const shares = Array.from({ length: 2_000 }, () => 0.5);

@@ -7,7 +7,7 @@ import { operation } from '../node/raw-client.js';
 
 const WELCOME = { node: 'n', region: 'r', incarnation: 1, done: 0, isKnown: false, failures: [] };
 
-/** A session on a wire that keeps what is sent: per message the values that it writes. */
+/** A session whose connection records the written values of each message. */
 function session(): { session: Session; connect: () => void; sent: unknown[][] } {
   const sent: unknown[][] = [];
   const nothing = (): void => {};
@@ -81,7 +81,7 @@ describe('a write that waits for other regions', () => {
   });
 });
 
-describe('what is asked in one turn', () => {
+describe('the calls of one turn', () => {
   it('leaves in one message, however much waited for the connection', async () => {
     const { session: waiting, connect, sent } = session();
     for (let n = 0; n < 200; n += 1) {

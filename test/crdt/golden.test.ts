@@ -20,7 +20,7 @@ interface Golden {
   readonly top: Readonly<Record<string, number>>;
   /** The type whose state it is, where the key's is a collection of others. */
   readonly of?: string;
-  /** What made it, where that is not the type's first program. */
+  /** The program that produced the bytes, if it is not the type's first one. */
   readonly program?: Program;
   /** The value shown to readers. */
   readonly value: unknown;

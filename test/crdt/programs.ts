@@ -5,7 +5,7 @@ import * as bounded from '../../src/crdt/bounded.js';
 import * as escrow from '../../src/crdt/escrow.js';
 import type { Engine } from '../../src/store/engine.js';
 
-/** What two nodes do, one after the other without hearing of each other; all operations of the type are in it. */
+/** Concurrent operations of two nodes. A program uses every operation of its type. */
 export type Program = readonly [a: (store: Engine) => void, b: (store: Engine) => void];
 
 export const PROGRAMS: Readonly<Record<string, Program>> = {
@@ -152,7 +152,7 @@ export const TAKEN_OVER: Program = [
   },
 ];
 
-/** What a node says of its rights to a bounded counter, and from then on nothing else. */
+/** Changes the node's row of a bounded counter directly. */
 function say(store: Engine, change: (row: escrow.Row, other: number) => escrow.Row): void {
   const { replica } = store;
   const { actors, cells, slots, vv, self } = replica;

@@ -20,7 +20,7 @@ afterEach(() => {
   for (const driver of drivers.splice(0)) driver.stop();
 });
 
-/** A driver with nobody linked. */
+/** A driver without peers. */
 function driverOf(db: Engine, onError: (error: unknown) => void = () => {}): Driver {
   const driver = new Driver({
     store: db,

@@ -1,6 +1,7 @@
 /**
- * A peer that lies, over real sockets, to a node that has an honest peer beside it. Whatever it says, the connection ends with a code
- * that the operator sees, or what it says means nothing; the state is what it was, and the honest one is served as before.
+ * A faulty peer, the liar, sends false messages over real sockets to a node, the victim, which also has an honest peer.
+ * Each message either has no effect, or ends the connection with a code that the operator sees. The data stays the same,
+ * and the victim keeps replicating with the honest peer.
  */
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
@@ -61,11 +62,11 @@ beforeEach(async () => {
   victim.store.increment('calls', 5);
   victim.store.set('agents').add('ann');
   honest.store.set('agents').add('bob');
-  await goesOn();
+  await checkReplication();
 });
 
-/** The two hear of each other's writes and hold the same. */
-async function goesOn(): Promise<void> {
+/** Checks that the victim and the honest node still replicate each other's writes. */
+async function checkReplication(): Promise<void> {
   written++;
   honest.store.increment('from honest');
   victim.store.increment('from victim');
@@ -76,9 +77,9 @@ async function goesOn(): Promise<void> {
   });
 }
 
-/** One connection of somebody who says what a test wants said. */
+/** A connection on which a test sends its own messages as a peer. */
 class Liar {
-  readonly heard: Uint8Array[] = [];
+  readonly received: Uint8Array[] = [];
   readonly socket: WebSocket;
   readonly closed: Promise<unknown>;
   #hasProved = false;
@@ -87,7 +88,7 @@ class Liar {
     this.socket = socket;
     this.closed = once(socket, 'close');
     socket.on('error', () => undefined);
-    socket.on('message', (bytes: Buffer) => this.heard.push(bytes));
+    socket.on('message', (bytes: Buffer) => this.received.push(bytes));
   }
 
   static async to(node: MerganserNode, greet?: Uint8Array): Promise<Liar> {
@@ -95,18 +96,18 @@ class Liar {
     const liar = new Liar(socket);
     atTheEnd(() => socket.terminate());
     await once(socket, 'open');
-    if (greet !== undefined) await liar.say(greet);
+    if (greet !== undefined) await liar.send(greet);
     return liar;
   }
 
-  /** It also proves who it is, after its first HELLO. */
-  async say(...messages: readonly Uint8Array[]): Promise<void> {
+  /** Sends the messages, and a PROOF after the first HELLO. */
+  async send(...messages: readonly Uint8Array[]): Promise<void> {
     for (const bytes of messages) {
       this.socket.send(bytes);
       if (this.#hasProved || !isHello(bytes)) continue;
       this.#hasProved = true;
       const theirs = await vi.waitFor(() => {
-        const [first] = this.heard;
+        const [first] = this.received;
         if (first === undefined) throw new Error('there is no HELLO');
         return first;
       });
@@ -114,10 +115,10 @@ class Liar {
     }
   }
 
-  /** The table of members as the node has told it. */
+  /** The member table that the node has sent. */
   async rows(): Promise<readonly MemberRow[]> {
     return vi.waitFor(() => {
-      const said = this.heard.map((bytes) => unpack(bytes, new Deflation(true)));
+      const said = this.received.map((bytes) => unpack(bytes, new Deflation(true)));
       const told = said.find(([kind]) => kind === wire.TABLE);
       if (told === undefined) throw new Error('there is no table');
       const r = new Reader(told);
@@ -126,30 +127,30 @@ class Liar {
     });
   }
 
-  /** The code with which the node said goodbye. */
+  /** The code in the node's GOODBYE. */
   async ending(): Promise<string | undefined> {
     await this.closed;
-    const goodbye = this.heard.find((bytes) => bytes[0] === wire.GOODBYE);
+    const goodbye = this.received.find((bytes) => bytes[0] === wire.GOODBYE);
     if (goodbye === undefined) return undefined;
     const r = new Reader(goodbye);
     r.byte();
     return wire.readGoodbye(r).code;
   }
 
-  /** The node has taken everything that was said so far, and keeps the connection. */
-  async heardOut(): Promise<void> {
-    const id = this.heard.length + 1000;
+  /** Resolves once the node has processed all earlier messages without closing the connection. */
+  async processed(): Promise<void> {
+    const id = this.received.length + 1000;
     this.socket.send(message(wire.BARRIER, 0, id));
     const answer = Buffer.from(message(wire.BARRIER, 1, id));
     await vi.waitFor(() => {
       if (this.socket.readyState !== WebSocket.OPEN) throw new Error('the connection is gone');
-      const isHeard = this.heard.some((bytes) => answer.equals(bytes.subarray(0, answer.length)));
-      if (!isHeard) throw new Error('there is no answer');
+      const hasAnswered = this.received.some((bytes) => answer.equals(bytes.subarray(0, answer.length)));
+      if (!hasAnswered) throw new Error('there is no answer');
     });
   }
 }
 
-/** As the liar says it of itself, now and in this cluster. */
+/** The liar's HELLO, with the present time and the victim's cluster. */
 function greeting(said: Parameters<typeof hello>[0] = {}): Uint8Array {
   return hello({ cluster: victim.cluster, wall: Date.now(), key: identity.key, ...said });
 }
@@ -158,64 +159,65 @@ function state(node: MerganserNode): unknown {
   return [engineOf(node.store).vv(), engineOf(node.store).digest(), node.store.keys()];
 }
 
-/** It says all that and is thrown out, and the operator sees why. Returns the code. */
+/** Sends the messages, and checks that the victim disconnects and reports the reason. Returns the code. */
 async function refusal(...messages: readonly Uint8Array[]): Promise<string | undefined> {
   const before = state(victim);
   const liar = await Liar.to(victim);
-  await liar.say(...messages);
+  await liar.send(...messages);
   const code = await liar.ending();
   expect(state(victim)).toEqual(before);
   expect(warnings).toContain(code);
   const { problems } = (await (await fetch(`${urlOf(victim)}/status`)).json()) as { problems: string[] };
   const said = problems.filter((problem) => problem.includes(`refused a connection of another node: ${code}: `));
-  // Once it has said who it is, so does the node.
-  const name = liar.heard.some((bytes) => bytes[0] === wire.ACK) ? 'liar: ' : '';
+  // The report names the peer once it was admitted.
+  const name = liar.received.some((bytes) => bytes[0] === wire.ACK) ? 'liar: ' : '';
   expect(said).toEqual([expect.stringMatching(`${code}: ${name}.* \\(from .*127\\.0\\.0\\.1\\)$`)]);
-  await goesOn();
+  await checkReplication();
   return code;
 }
 
-/** What it says is made when the nodes are there. */
+/** The messages come from a function, because they depend on the running nodes. */
 type Lie = [what: string, code: string, say: () => Uint8Array[]];
 
 describe('a HELLO', () => {
   it.each<Lie>([
     ['of another cluster', 'WRONG_CLUSTER', () => [greeting({ cluster: 'other' })]],
     ['of a node of the same name', 'DUPLICATE_NODE', () => [greeting({ node: 'victim', incarnation: 7 })]],
-    ['of another time', 'CLOCK_SKEW', () => [greeting({ wall: Date.now() + 3_600_000 })]],
-    ['of a far version', 'UNSUPPORTED_VERSION', () => [greeting({ protocol: 99, oldestProtocol: 98 })]],
+    ['with a wrong clock', 'CLOCK_SKEW', () => [greeting({ wall: Date.now() + 3_600_000 })]],
     [
-      'with dots of the node that it never gave out',
+      'with an unsupported protocol version',
+      'UNSUPPORTED_VERSION',
+      () => [greeting({ protocol: 99, oldestProtocol: 98 })],
+    ],
+    [
+      'with dots that the victim has never issued',
       MALFORMED,
       () => [greeting({ vv: [{ node: 'victim', incarnation: victim.incarnation, n: 1e6 }] })],
     ],
-    ['that is none', MALFORMED, () => [Uint8Array.of(wire.FRAME, 1, 2, 3)]],
-    ['and then another', MALFORMED, () => [greeting(), greeting({ node: 'other' })]],
+    ['that is missing', MALFORMED, () => [Uint8Array.of(wire.FRAME, 1, 2, 3)]],
+    ['that is followed by a different one', MALFORMED, () => [greeting(), greeting({ node: 'other' })]],
   ])('%s', async (_, code, say) => {
     expect(await refusal(...say())).toBe(code);
   });
 
-  it('of a life of the honest one that is over', async () => {
+  it('of an ended incarnation of the honest node is refused', async () => {
     const liar = await Liar.to(victim, greeting({ node: 'honest', incarnation: 7 }));
     expect(await liar.ending()).toBe('STALE_INCARNATION');
     expect(warnings).toContain('STALE_INCARNATION');
-    await goesOn();
+    await checkReplication();
   });
 });
 
-describe('what a peer says of members', () => {
+describe('a false claim of a peer about members', () => {
   it.each<[string, (liar: Liar) => Promise<Uint8Array>]>([
     ['that all are evicted', async (liar) => table(...(await liar.rows()).map((one) => withMark(one, 'evicted')))],
-    [
-      'that another one was started again',
-      async () => table(row({ node: 'honest', incarnation: Date.now() }, identity)),
-    ],
+    ['that another node has restarted', async () => table(row({ node: 'honest', incarnation: Date.now() }, identity))],
     [
       'that the node itself was evicted',
       async () => wire.writeGoodbye({ code: 'EVICTED', message: 'by an operator', newestIncarnation: 0 }),
     ],
     [
-      'that the node itself was started again',
+      'that the node itself has restarted',
       async () =>
         wire.writeGoodbye({ code: 'STALE_INCARNATION', message: 'a later one', newestIncarnation: Date.now() + 1000 }),
     ],
@@ -227,8 +229,8 @@ describe('what a peer says of members', () => {
     const before = honestOnes();
     const liar = await Liar.to(victim, greeting());
     await liar.rows();
-    await liar.say(await lie(liar));
-    await goesOn();
+    await liar.send(await lie(liar));
+    await checkReplication();
     expect(honestOnes()).toEqual(before);
   });
 
@@ -272,20 +274,20 @@ it('a seed evicts no node with its member table, whatever its administration ans
     if (requests <= answers.length && members.every(({ state }) => state !== 'evicted')) throw new Error('not yet');
   });
   for (const node of [victim, honest, third]) expect(node.members().map(({ state }) => state)).not.toContain('evicted');
-  await goesOn();
+  await checkReplication();
 });
 
 describe('frames', () => {
   it.each<Lie>([
-    ['with dots of the node that it never gave out', MALFORMED, () => [frame([{ actor: VICTIM, top: 1e6 }])]],
+    ['with dots that the victim has never issued', MALFORMED, () => [frame([{ actor: VICTIM, top: 1e6 }])]],
     [
-      'with a dot of another above what they cover',
+      'with a cell whose dot their version vector does not cover',
       MALFORMED,
       () => [frame([{ actor: LIAR, top: 1 }], counter(NOBODY, 1, 1))],
     ],
     ['of fewer bytes than they announce', MALFORMED, () => [message(wire.FRAME, 0, 0, 0, 0, 0, null, 2 ** 40)]],
-    ['of a type that there is not', 'UNKNOWN_TYPE', () => [frame([{ actor: LIAR, top: 1 }], [9, 77, 0, 'x'])]],
-    ['acknowledged that were never sent', MALFORMED, () => [message(wire.ACK, null, 0, 0, 500, 0)]],
+    ['with an unknown data type', 'UNKNOWN_TYPE', () => [frame([{ actor: LIAR, top: 1 }], [9, 77, 0, 'x'])]],
+    ['that are acknowledged but were never sent', MALFORMED, () => [message(wire.ACK, null, 0, 0, 500, 0)]],
     ['with a huge dot of another node', MALFORMED, () => [frame([{ actor: HONEST, top: MAX_DOT }])]],
     [
       'that remove everything at once',
@@ -296,23 +298,23 @@ describe('frames', () => {
     expect(await refusal(greeting(), ...say())).toBe(code);
   });
 
-  it('of long ago, in the words of the honest one, change nothing', async () => {
+  it('of the honest node that a liar replays later change nothing', async () => {
     const ear = await Liar.to(honest, greeting({ node: 'ear' }));
-    await vi.waitFor(() => expect(ear.heard.some((bytes) => bytes[0] === wire.FRAME)).toBe(true));
-    const old = ear.heard.filter((bytes) => bytes[0] === wire.FRAME);
+    await vi.waitFor(() => expect(ear.received.some((bytes) => bytes[0] === wire.FRAME)).toBe(true));
+    const old = ear.received.filter((bytes) => bytes[0] === wire.FRAME);
     honest.store.set('agents').delete('bob');
-    await goesOn();
+    await checkReplication();
     expect(victim.store.set('agents').has('bob')).toBe(false);
     const liar = await Liar.to(victim, greeting());
     const before = state(victim);
     for (const bytes of [...old, ...old]) liar.socket.send(bytes);
-    await liar.heardOut();
+    await liar.processed();
     expect(state(victim)).toEqual(before);
-    await goesOn();
+    await checkReplication();
   });
 });
 
-describe('a frame in pieces', () => {
+describe('a bulk transfer or a fragmented frame', () => {
   const begin = (): Uint8Array =>
     writeBegin({ epoch: 0, seq: 0, full: false, id: 1, keptChunks: 0, expectedCells: 1000 }, defined);
 
@@ -325,9 +327,9 @@ describe('a frame in pieces', () => {
   }
 
   it.each<Lie>([
-    ['without end', 'MESSAGE_TOO_LARGE', () => [begin(), ...Array.from({ length: 200 }, (_, i) => chunk(i))]],
+    ['that never ends', 'MESSAGE_TOO_LARGE', () => [begin(), ...Array.from({ length: 200 }, (_, i) => chunk(i))]],
     [
-      'that ends below them',
+      'whose COMMIT does not cover its chunks',
       MALFORMED,
       () => [
         begin(),
@@ -336,7 +338,7 @@ describe('a frame in pieces', () => {
       ],
     ],
     [
-      'of gigabytes',
+      'that announces gigabytes',
       'MESSAGE_TOO_LARGE',
       () => [writeFragment({ epoch: 0, messageId: 0, index: 0, length: 2 ** 40, bytes: Uint8Array.of(1) })],
     ],
@@ -355,11 +357,15 @@ describe('a message', () => {
   }
 
   it.each<Lie>([
-    ['that is a bomb', MALFORMED, () => [deflated(1000, deflateRawSync(new Uint8Array(1 << 26)))]],
+    [
+      'that decompresses to far more than it announces',
+      MALFORMED,
+      () => [deflated(1000, deflateRawSync(new Uint8Array(1 << 26)))],
+    ],
     ['that names gigabytes', 'MESSAGE_TOO_LARGE', () => [deflated(2 ** 40, new Uint8Array(9))]],
     ['compressed twice', MALFORMED, () => [deflated(2, deflateRawSync(Uint8Array.of(wire.DEFLATED, 0)))]],
     ['that was never compressed', MALFORMED, () => [deflated(100, new Uint8Array(50).fill(255))]],
-    ['larger than any may be', 'MESSAGE_TOO_LARGE', () => [new Uint8Array(MAX_PEER_MESSAGE_BYTES + 1)]],
+    ['above the size limit', 'MESSAGE_TOO_LARGE', () => [new Uint8Array(MAX_PEER_MESSAGE_BYTES + 1)]],
     [
       'with more members than there can be',
       'TOO_MANY_MEMBERS',
@@ -375,7 +381,7 @@ describe('a message', () => {
     // A joining node treats none of its peers as a newcomer.
     const joining = await aNode({ node: 'joining', eager: true, returnMs: 60_000 });
     const liar = await Liar.to(joining, greeting());
-    await liar.say(table(...rows(1022)));
+    await liar.send(table(...rows(1022)));
     await vi.waitFor(() =>
       expect(joining.status().problems).toContainEqual(expect.stringMatching(/^TOO_MANY_MEMBERS/)),
     );
@@ -404,13 +410,13 @@ describe('a message', () => {
     // The victim has a link to the liar, so only the honest node dials the address.
     const addresses = [`ws://127.0.0.1:${(relay.address() as AddressInfo).port}/peer`];
     const liar = await Liar.to(victim, greeting());
-    await liar.say(table(row({ node: 'liar', version: 2, addresses }, identity)));
+    await liar.send(table(row({ node: 'liar', version: 2, addresses }, identity)));
     await vi.waitFor(() => expect(answers).not.toEqual([]));
     expect(answers[0]).toBe(wire.GOODBYE);
-    await goesOn();
+    await checkReplication();
   });
 
-  it('of chance', async () => {
+  it('of random bytes is refused as malformed', async () => {
     const random = Random.seeded(7);
     const kinds = [wire.FRAME, wire.NACK, wire.BEGIN, wire.CHUNK, wire.COMMIT, wire.FRAGMENT, wire.DIGEST, 99];
     const codes = new Set<string | undefined>();
@@ -423,6 +429,6 @@ describe('a message', () => {
       codes.add(await liar.ending());
     }
     expect([...codes]).toEqual([MALFORMED]);
-    await goesOn();
+    await checkReplication();
   });
 });

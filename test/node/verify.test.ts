@@ -17,7 +17,7 @@ describe('verify', () => {
     const bad = new Corruption(engineOf(eu!.store));
     bad.dropState(bad.cell('counter', 'k7'));
     bad.dropState(bad.cell('set', 's', 'x'));
-    // What has no state is forgotten soon. A bucket from which something is forgotten at that moment is left out, and not mended.
+    // Ghosts are dropped soon. A comparison skips a bucket that loses a ghost meanwhile, and does not repair it.
     await vi.waitFor(() => expect(engineOf(eu!.store).replica.ghosts.count).toBe(0));
     await vi.waitFor(async () => {
       const found = await us?.verify();

@@ -12,7 +12,7 @@ import { tagOf } from '../../src/protocol/key-target.js';
 
 const CODES = Object.values(Op).flatMap((codes) => Object.values<number>(codes));
 
-/** The method that the table names, and with what it is called. */
+/** The method that the table names, and its arguments. */
 function called(operation: Operation, like: object = {}): [method: string, ...operands: unknown[]] {
   const handle = new Proxy(
     {},
@@ -66,7 +66,7 @@ describe('the table of methods', () => {
     expect(CODES.filter((code) => code < 1 || code > 207 || (code >= 64 && code <= 69))).toEqual([]);
   });
 
-  it('knows reads, writes and shares apart, and what is neither', () => {
+  it('distinguishes reads, writes, shares and unknown codes', () => {
     expect(
       [Op.counter.increment, Op.gauge.add, Op.store.keys, 0, 31, 63, 69, 255].map((code) => [
         isWrite(code),

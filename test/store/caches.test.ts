@@ -1,4 +1,4 @@
-/** Keys that an operator declares to be caches: what a replica may forget, and what it must not. */
+/** Tests which values a replica may evict from keys that an operator has declared as caches. */
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/store/engine.js';
 import { Lab, type LabNode } from '../sync/lab.js';
@@ -48,7 +48,7 @@ describe('a cache', () => {
     expect(db.replica.caches?.size).toBe(1);
   });
 
-  it('gives up first what is not read', () => {
+  it('evicts unread values first', () => {
     const db = aCache();
     for (let i = 0; i < 1000; i++) {
       db.register(`cache:${i}`).set(i);

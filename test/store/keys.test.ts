@@ -18,7 +18,7 @@ function paged(db: Engine, prefix: string, limit: number): string[] {
   }
 }
 
-/** Forgets what was deleted, so that its cells are used for new keys. */
+/** Drops the ghosts, so that their cells are used for new keys. */
 function forget({ replica }: Engine): void {
   replica.ghosts.collect(replica.vv, replica.vv);
 }

@@ -41,7 +41,7 @@ describe('a session token', () => {
     expect(b.store.counter('k').value()).toBe(1);
   });
 
-  it('makes nobody known: an actor that only a token names takes no number', () => {
+  it('assigns no number to an actor that only a token names', () => {
     const store = new Engine({ node: 'b', incarnation: 1, clock: () => 0 });
     expect(store.coverageOf(written().token()).check()).toBe('not yet');
     expect(store.replica.actors.size).toBe(1);

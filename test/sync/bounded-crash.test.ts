@@ -5,7 +5,7 @@ import type { Lab, LabNode } from './lab.js';
 import { mesh, most, trunkAt } from './trunk.js';
 
 describe('a bounded counter after a crash', () => {
-  /** It is started again, and serves once it knows whether it goes on with what it had given out. */
+  /** Restarts the node, which serves once it has decided whether to reuse its actor. */
   function startAgain(lab: Lab, name: string, others: readonly LabNode[], incarnation = 2): LabNode {
     const node = lab.start(name, { incarnation, joining: true });
     for (const other of others) lab.link(node, other);
@@ -190,7 +190,7 @@ describe('a bounded counter after a crash', () => {
   });
 
   it('can grant rights again whose publication no surviving node has received', () => {
-    // The limit that the docs name: ap was away for long, and all who were there died at once.
+    // The documented limit: ap was away for long, and all other nodes crashed at once.
     const { promised, value } = promisedByTwoLives(20_000);
     expect(promised).toBeGreaterThan(1000);
     expect(value).toBeGreaterThanOrEqual(0);

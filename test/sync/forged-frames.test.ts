@@ -101,7 +101,7 @@ it('a huge dot of an earlier process of a joining node does not keep that node f
   expect([again.store.dot, honest.store.counter('calls').value()]).toEqual([1, 6]);
 });
 
-describe('a peer that never says who it is', () => {
+describe('a peer that never proves its identity', () => {
   it.each<[string, Partial<wire.Goodbye>]>([
     ['another process runs under its name', { code: 'DUPLICATE_NODE' }],
     ['it was evicted', { code: 'EVICTED' }],

@@ -177,7 +177,7 @@ describe('an isolated region', () => {
 });
 
 describe('scarce rights', () => {
-  // Each takes what it gets and brings it back a little later, in turns, and wants more than there is.
+  // The nodes take turns. Each requests more than exists, and returns its rights a little later.
   it.each([
     ['us', 0, 'eu', 100],
     ['us', 50, 'eu', 50],

@@ -1,6 +1,6 @@
 /**
- * A peer that lies. Whatever it says, the link ends with a code or what it says means nothing; the state is what an honest peer
- * would have left, and honest peers are served as before.
+ * Tests false messages of a peer. Each one either has no effect, or ends the link with a code. The data stays as an
+ * honest peer would have left it, and replication with honest peers continues.
  */
 import { describe, expect, it, vi } from 'vitest';
 import { MAX_ACTORS, MAX_DOT } from '../../src/base/limits.js';
@@ -35,7 +35,7 @@ import {
 const MALFORMED = 'MALFORMED_MESSAGE';
 const victimDots = 2;
 
-/** It has the honest one's actor, by these lives: (incarnation, since). */
+/** Claims the honest node's actor, with these issuers: (incarnation, since). */
 function lived(...lives: readonly (readonly [number, number])[]): Parameters<typeof hello>[0] {
   const actor = { node: 'honest', incarnation: 1, n: 20 };
   return { vv: [{ ...actor, issuers: lives.map(([incarnation, since]) => ({ incarnation, since })) }] };
@@ -183,7 +183,7 @@ describe('an unlimited number of keys', () => {
     expect(told(frame([{ actor: LIAR, top: 1 }], keys(9)))).toEqual([]);
     expect(told(frame([{ actor: LIAR, top: 2 }], keys(12)))).toEqual(['TOO_MANY_KEYS']);
     expect([victim.store.size, victim.store.vv()]).toEqual([9, { 'liar@1': 1 }]);
-    // What is there already takes no room.
+    // Existing keys need no further room.
     expect(told(frame([{ actor: LIAR, top: 2 }], keys(9)))).toEqual([]);
     expect(victim.store.vv()).toEqual({ 'liar@1': 2 });
   });

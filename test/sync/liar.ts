@@ -47,12 +47,12 @@ export function hello({ vv = [], ...rest }: ClaimedHello = {}): Uint8Array {
   return bytes;
 }
 
-/** Whether `hello` has made it. */
+/** Whether the message comes from `hello`. */
 export function isHello(bytes: Uint8Array): boolean {
   return hellos.has(bytes);
 }
 
-/** What follows a HELLO: the liar proves that it is itself to whoever has sent `theirs`. */
+/** The liar's PROOF, in answer to the peer's HELLO `theirs`. */
 export function proof(greeting: Uint8Array, theirs: Uint8Array, by: Identity = identity): Uint8Array {
   const r = new Reader(theirs);
   r.byte();
@@ -64,10 +64,10 @@ export function proof(greeting: Uint8Array, theirs: Uint8Array, by: Identity = i
   });
 }
 
-/** The liar's numbers for actors: itself, the victim, the honest one, one that never was. */
+/** The liar's numbers for actors: itself, the victim, the honest node, and an invented one. */
 export const [LIAR, VICTIM, HONEST, NOBODY] = [0, 1, 2, 3];
 
-/** Which life of each the liar speaks of. */
+/** The incarnations that the liar's messages name. */
 export const lives: Record<'liar' | 'victim' | 'honest' | 'nobody', number> = {
   liar: 1,
   victim: 1,
@@ -135,7 +135,7 @@ export function counter(actor: number, below: number, value: number): (number | 
   return [2 * 4 + 1, 1, 0, 'x', 2, actor * 2, below, value];
 }
 
-/** A row that is signed, by the liar unless told. */
+/** A signed row; by default, the liar signs it. */
 export function row(of: Partial<MemberRow>, by: Identity = identity): MemberRow {
   const rest = {
     region: 'r',

@@ -56,7 +56,7 @@ describe('two nodes', () => {
     expect(a.replicator.countRegionsCovering(a.store.dot)).toBe(1);
   });
 
-  // Found by the simulator: what a NACK says was not kept, so a write was never known to be there.
+  // Found by the simulator: the version vector of a NACK was ignored, so a write never counted as acknowledged.
   it('start again from the version vector of a peer that refuses a frame', () => {
     const { lab, a, b } = pair();
     lab.hold(a, b, true);
@@ -196,7 +196,7 @@ describe('three nodes', () => {
     expect(a.events.some(({ event, node }) => event === 'restarted' && node === 'c')).toBe(true);
   });
 
-  // Found by the simulator: the value of a gauge changed and nobody was told.
+  // Found by the simulator: the value of a gauge changed, and no watcher was notified.
   it('notify watchers of a gauge when an incarnation ends, even if a third node reports that', () => {
     const { lab, a, b, c } = three();
     c.store.gauge('busy').set(3);

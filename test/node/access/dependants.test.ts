@@ -17,7 +17,7 @@ import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from '../redis/raw-client.js';
 import { administer, aClosedNode, aToken, SECRET } from './credentials.js';
 
-/** What was opened. The promise resolves when the node has ended it. */
+/** An open connection or request. The promise resolves when the node has ended it. */
 interface Opened {
   readonly ended: Promise<unknown>;
 }

@@ -41,7 +41,7 @@ it('an invitation cannot be accepted with the key of a man in the middle', () =>
   expect(invitations.accept((holder as string[]).join('.'), ACCESS)).toMatch(/^[\w-]+$/);
 });
 
-it('whoever sees the messages learns no secret, and nobody else can answer', () => {
+it('an eavesdropper learns no secret, and only the inviting node can answer', () => {
   const invitations = new Invitations(() => 0);
   const code = invitations.create(1000);
   const holder = new InvitationCode(code);

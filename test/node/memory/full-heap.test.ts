@@ -18,7 +18,7 @@ type Region = (typeof REGIONS)[number];
 /** Heap limits in megabytes. */
 const HEAPS: Readonly<Record<Region, number>> = { us: 64, eu: 44, ap: 52 };
 
-/** What is filled, and with which data: short log entries are in the JavaScript heap, values of registers are not. */
+/** The kind of memory that is filled, and the data for it: short log entries are in the JavaScript heap, values of registers are not. */
 const LIMITS = [
   {
     limit: 'JavaScript heap',

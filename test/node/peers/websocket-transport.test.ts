@@ -14,7 +14,7 @@ import { TimedLoop } from '../timed-loop.js';
 const MESSAGES = 50;
 
 /**
- * A transport, what it took in which turn of the event loop, and its end.
+ * A transport, the messages that it has received in each turn of the event loop, and its end.
  * @param messageMs the time that each message takes by the transport's clock
  */
 function aTransport(messageMs: number): {
@@ -43,7 +43,7 @@ function aTransport(messageMs: number): {
   return { transport, taken, turns, ended };
 }
 
-/** Many messages and the end, in one piece for whoever reads. */
+/** Many messages and the end of the connection, which the reader receives in one piece. */
 function sayAllAtOnce(socket: WebSocket): void {
   const { _socket } = socket as unknown as { readonly _socket: { cork(): void; uncork(): void } };
   _socket.cork();
@@ -91,8 +91,8 @@ describe.each([
   });
 });
 
-describe('a dialler that gave way to another connection', () => {
-  it('rests until that one ends, whoever dialled it', async () => {
+describe('a dialler whose connection was closed as a duplicate', () => {
+  it('pauses until the other connection ends, regardless of the side that dialled it', async () => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
     atTheEnd(() => server.close());
     await once(server, 'listening');
@@ -203,7 +203,7 @@ describe('a transport that is stopped', () => {
     const letIn = await knocks;
     await transport.stop(100);
     letIn(true);
-    // As soon as nobody is connected.
+    // As soon as no peer is connected.
     const closed = new Promise((resolve) => {
       server.close(() => resolve('closed'));
     });

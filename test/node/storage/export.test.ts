@@ -257,7 +257,7 @@ function importUntilKilled(db: Engine, lines: readonly string[], replaces: boole
   let left = steps;
   for (const line of lines) {
     for (const adding = keys.add(JSON.parse(line) as PlainKey); adding.next().done !== true; left--) {
-      // What is written to the disk and sent to other nodes.
+      // The changes that are written to the disk and sent to other nodes.
       if (db.replica.unmergedCells === 0) replicate(db, restarted);
       if (left === 0) return restarted;
     }

@@ -325,7 +325,7 @@ describe('a journal on a disk that fails', () => {
     expect([await saved, journal.status.problem]).toEqual([true, undefined]);
   });
 
-  it('goes on in memory if the disk can be read but not written at the start', async () => {
+  it('continues in memory if the disk can be read but not written at the start', async () => {
     const disk = new FailingDisk(Random.seeded(1));
     const first = await Machine.start(disk);
     first.store.increment('calls', 3);
@@ -417,7 +417,7 @@ describe('reading a data folder', () => {
     expect(cells.bytes - first.store.replica.cells.bytes).toBeLessThan(100_000);
   });
 
-  it('lets the event loop serve others meanwhile, and tells how far it is', async () => {
+  it('lets the event loop serve others meanwhile, and reports its progress', async () => {
     const disk = new FailingDisk(Random.seeded(1));
     const first = await Machine.start(disk);
     fill(first);

@@ -138,7 +138,7 @@ describe('bounded counters on disk', () => {
 });
 
 describe('a node with a data folder', () => {
-  it('keeps its data over a restart, and tells where it is', async () => {
+  it('keeps its data over a restart, and reports its folder', async () => {
     const data = await aFolder();
     const first = await aNode({ data, node: 'us' });
     first.store.increment('calls', 3);
@@ -218,7 +218,7 @@ describe('a node with a data folder', () => {
     await aNode({ data });
   });
 
-  it('says in time that a write cannot be durable on disk without one', async () => {
+  it('refuses durability on disk at once if it has no disk', async () => {
     const node = await aNode();
     const db = await aClient(urlOf(node));
     await expect(db.counter('calls').increment(1, { durable: 'disk' })).rejects.toMatchObject({

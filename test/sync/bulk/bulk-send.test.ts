@@ -396,7 +396,7 @@ function updateWith(text: string): Uint8Array {
 }
 
 describe('a faulty peer in a bulk transfer', () => {
-  /** What the receiver does about these messages, which come from a peer that it knows. */
+  /** The receiver's reaction to these messages of a known peer. */
   function told(...messages: readonly Uint8Array[]): { codes: string[]; size: number; sent: number[] } {
     const lab = new Lab();
     const node = lab.start('b');

@@ -96,7 +96,7 @@ describe('a cluster', () => {
     expect(a.store.gauge('calls').value()).toBe(5);
   });
 
-  it('refuses the old process of an evicted member that nobody remembers', () => {
+  it('refuses the old process of an evicted member that all members have forgotten', () => {
     const cluster = new Cluster();
     const { lab, a, b } = cluster;
     const old = cluster.join('old');
@@ -287,7 +287,7 @@ describe('a cluster', () => {
     expect(states(a)).toContain('new alive');
   });
 
-  it('takes back what it has forgotten once one of its members knows all nodes', () => {
+  it('revokes its agreement to forget once one of its members knows all nodes', () => {
     const lab = new Lab();
     const away = new Cluster(lab, ['c', 'd'], 100, false);
     away.churn();
@@ -307,7 +307,7 @@ describe('a cluster', () => {
     expect(away.b.replicator.membership.own.complete).toBe(true);
   });
 
-  it('knows of nodes that joined later that everyone who has written is known', () => {
+  it('lets nodes that join later become complete', () => {
     const cluster = new Cluster();
     const writer = cluster.join('writer');
     writer.store.counter('calls').increment(2);
@@ -327,7 +327,7 @@ describe('a cluster', () => {
 });
 
 describe('a temporary member that does not answer', () => {
-  it('is evicted in time, unless a lasting member is away that may hear it', () => {
+  it('is evicted in time, unless a permanent member is down that may have a link to it', () => {
     const lab = new Lab();
     const a = lab.start('a', { temporaryMs: 20_000 });
     const temporary = lab.start('temporary', { temporary: true });

@@ -1,4 +1,4 @@
-/** A peer that lies about members. The nodes that it lies about are there as before, and so is all that they hold. */
+/** Tests false claims of a peer about other members. These members keep running, and keep their data. */
 import { describe, expect, it } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
 import { excludedUpTo } from '../../../src/sync/membership/forgetting.js';
@@ -30,7 +30,7 @@ function rowOf({ replicator }: LabNode, node: string): MemberRow {
   return replicator.membership.table.get(node) as MemberRow;
 }
 
-/** The codes with which the liar is thrown out, after a while in which the honest ones go on. */
+/** Checks that the honest nodes keep replicating. Returns the codes with which the liar was disconnected. */
 function outcome(scene: Scene, ms = 6000): string[] {
   const before = scene.state;
   scene.lab.run(ms);
@@ -317,7 +317,7 @@ describe('a frame', () => {
   it('closes the connection if it claims that a running process was replaced', () => {
     const scene = new Scene();
     connect(scene.lab, scene.victim, LINK);
-    // One definition: the actor of the honest one, of which a later process has given out all but the first dot.
+    // One definition: the actor of the honest node, of which a later process has issued all but the first dot.
     const taken = [0, 1, 1, 0, 0, 'honest', 1, 2, 0, 0, 8, 1];
     scene.receive(undefined, message(wire.FRAME, 0, 0, 0, 0, 0, ...taken, 1, LIAR, 9, 9));
     expect(outcome(scene)).toEqual(['DUPLICATE_NODE']);

@@ -310,7 +310,7 @@ describe('a lost write', () => {
 });
 
 describe('a crash during actor reuse', () => {
-  /** Run until it has said with which actor it would go on. */
+  /** Runs until the node has announced which actor it will reuse. */
   function said(trio: Trio): LabNode {
     const node = trio.start('b');
     for (let i = 0; i < 100 && node.replicator.membership.own.reuses === undefined; i++) trio.lab.run(10);
