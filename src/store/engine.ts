@@ -178,6 +178,11 @@ export class Engine extends Store {
     this.#access.guard.checkMemory();
   }
 
+  /** See `WriteGuard.withCheckedMemory`. */
+  withCheckedMemory<T>(work: () => T): T {
+    return this.#access.guard.withCheckedMemory(work);
+  }
+
   /** See `WriteGuard.withLastMemory`. */
   withLastMemory(work: () => void): void {
     this.#access.guard.withLastMemory(work);

@@ -175,14 +175,20 @@ export class WriteGuard {
   }
 
   /** Runs writes whose memory was checked before, so that they cannot fail halfway. */
-  withReservedMemory(work: () => void): void {
+  withReservedMemory<T>(work: () => T): T {
     const admitted = this.#admittedWrites;
     this.#admittedWrites = Number.POSITIVE_INFINITY;
     try {
-      work();
+      return work();
     } finally {
       this.#admittedWrites = admitted;
     }
+  }
+
+  /** Admits all writes of `work` or none. They count as one, so they may take a few megabytes. Errors: OUT_OF_MEMORY. */
+  withCheckedMemory<T>(work: () => T): T {
+    this.checkMemory();
+    return this.withReservedMemory(work);
   }
 
   // Changes of cells.

@@ -24,6 +24,7 @@ import { SETS } from './commands/sets.js';
 import { SORT } from './commands/sort.js';
 import { SORTED_SET_ALGEBRA } from './commands/sorted-set-algebra.js';
 import { SORTED_SETS } from './commands/sorted-sets.js';
+import { STREAM_CLAIMS } from './commands/stream-claims.js';
 import { STREAM_GROUPS } from './commands/stream-groups.js';
 import { STREAM_INFO } from './commands/stream-info.js';
 import { STREAMS } from './commands/streams.js';
@@ -39,7 +40,7 @@ export const FAMILIES: Readonly<Record<string, Commands>> = {
   lists: LISTS,
   sets: SETS,
   'sorted sets': { ...SORTED_SETS, ...SORTED_SET_ALGEBRA },
-  streams: { ...STREAMS, ...STREAM_GROUPS, ...STREAM_INFO },
+  streams: { ...STREAMS, ...STREAM_GROUPS, ...STREAM_CLAIMS, ...STREAM_INFO },
   positions: GEO,
   'estimates (HyperLogLog)': HYPERLOGLOGS,
   'gauges, presences, bounded counters and windows': LIVE_TYPES,

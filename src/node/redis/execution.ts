@@ -8,7 +8,7 @@ import { auditCommand, auditSteps } from './audit.js';
 import { acceptsCount, type Blocked, changesData, type Command, type Context, hasOneKey } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
 import { expiredKeyRemoval } from './expired-keys.js';
-import { checkMaxMemory } from './full-memory.js';
+import { checkMaxMemory, runAsOneWrite } from './full-memory.js';
 import { withLimitedMemory } from './large-reads.js';
 import { checkLength, executeInParts, splittingIfLong } from './long-requests.js';
 import { isLackOfRoom, RedisError, textOfError } from './redis-error.js';
@@ -73,7 +73,7 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
   const { command } = named;
   const noteChanges = observeChanges(context, named, request);
   const noteDuration = isUntimed(context, command) ? undefined : startTiming(context, named, request);
-  const rest = command.run(context, request);
+  const rest = runAsOneWrite(context, named.name, command, request);
   if (rest === undefined) {
     auditCommand(context, named);
     noteChanges?.();

@@ -2,6 +2,7 @@
  * Keeps transactions and scripts from losing data while the node refuses writes for lack of memory. Removals are still
  * accepted then. Example: `DEL list` followed by `RPUSH list …` would delete the list and fail to write it again.
  *
+ * - A command that adds several items, such as `RPUSH list a b c`, is refused before the first one, or not at all.
  * - A transaction is refused as a whole, unless it only reads and removes.
  * - The commands of a script are not known in advance. Once it has removed something, it may complete its writes in the
  *   room that the node keeps for the writes of other nodes.
@@ -10,7 +11,7 @@
  */
 import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
-import type { Context } from './command.js';
+import { changesData, type Command, type Context } from './command.js';
 import { RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
 
@@ -32,6 +33,19 @@ const METADATA_WRITES: ReadonlySet<string> = new Set(
     'xreadgroup xclaim xautoclaim xgroup|destroy xgroup|delconsumer xgroup|setid',
   ].flatMap((names) => names.split(' ')),
 );
+
+/** Calls `Command.run`. A request with items that needs no splitting is short enough to count as one write. */
+export function runAsOneWrite(
+  context: Context,
+  name: string,
+  command: Command,
+  request: Request,
+): ReturnType<Command['run']> {
+  const addsItems = command.splitting !== undefined && changesData(command) && !REMOVALS.has(name);
+  return addsItems
+    ? context.store.withCheckedMemory(() => command.run(context, request))
+    : command.run(context, request);
+}
 
 /** Errors: EXECABORT if memory is full, and the transaction may need some. */
 export function checkMemoryFor(context: Context, queue: readonly Request[]): void {

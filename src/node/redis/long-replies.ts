@@ -16,11 +16,11 @@ export const BYTES_AT_ONCE: number = 64 << 10;
 
 /** An upper bound for the bytes of an item besides its text: its header, and a score. */
 const ITEM_BYTES = 50;
-/** Room for writing the largest value: the writer reserves three bytes per character, however many it uses. */
+/** A pop leaves this much room for the replies that follow it in a transaction. */
 const SPARE_BYTES: number = 3 * MAX_VALUE_BYTES;
 
-/** A reply that is written in parts. */
-class ReplyParts {
+/** A reply that is written in parts, or a piece of one. */
+export class ReplyParts {
   readonly #reply: ReplyWriter;
   readonly #parts: Buffer[] = [];
   #bytes = 0;
@@ -29,14 +29,19 @@ class ReplyParts {
     this.#reply = reply;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /**
    * Calls `write`, and moves its output from the writer to the kept parts. Errors: those of `write`, such as ERR if the
    * reply becomes too large.
+   * @param otherBytes the length of other pieces of the same reply
    */
-  add<T>(write: () => T): T {
+  add<T>(write: () => T, otherBytes = 0): T {
     const reply = this.#reply;
     const before = reply.size;
-    const keptBytes = this.#bytes;
+    const keptBytes = this.#bytes + otherBytes;
     // The earlier parts count towards the limit for the size of the reply.
     reply.keptBytes += keptBytes;
     try {
@@ -49,6 +54,24 @@ class ReplyParts {
     } finally {
       reply.keptBytes -= keptBytes;
     }
+  }
+
+  /** Like `add`, for each step of `writing`. */
+  *addInSteps(writing: Steps<void>, otherBytes = 0): Steps<void> {
+    try {
+      for (;;) {
+        const step = this.add(() => writing.next(), otherBytes);
+        if (step.done === true) return;
+        yield step.value;
+      }
+    } finally {
+      writing.return();
+    }
+  }
+
+  /** Appends another piece of the reply. */
+  append(piece: ReplyParts): void {
+    for (const part of piece.#parts) this.keep(part);
   }
 
   keep(part: Buffer): void {
@@ -72,20 +95,31 @@ class ReplyParts {
 /** Runs steps that write one reply. The steps can pause anywhere within the reply. */
 export function* writeInParts(reply: ReplyWriter, writing: Steps<void>): Steps<void> {
   const before = reply.size;
-  let step = writing.next();
+  const step = writing.next();
   // A reply without a pause needs no copy.
   if (step.done === true) return;
   const parts = new ReplyParts(reply);
   parts.keep(reply.cut(before));
   try {
-    while (step.done !== true) {
-      yield step.value;
-      step = parts.add(() => writing.next());
-    }
+    yield step.value;
+    yield* parts.addInSteps(writing);
   } finally {
     writing.return();
   }
   yield* parts.endInSteps();
+}
+
+/** The same steps, whose reply is never too long (`ReplyWriter.withoutLimit`). */
+export function* withoutLimit(reply: ReplyWriter, writing: Steps<void>): Steps<void> {
+  try {
+    for (;;) {
+      const step = reply.withoutLimit(() => writing.next());
+      if (step.done === true) return;
+      yield step.value;
+    }
+  } finally {
+    writing.return();
+  }
 }
 
 /**
@@ -183,7 +217,8 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<voi
     const end = Math.min(items.length, from + ITEMS_AT_ONCE);
     for (let size = 0; to < end && size < BYTES_AT_ONCE; to++) size += sizeOf(items[to] as T);
     const part = items.slice(from, to).filter(isThere);
-    parts.add(() => part.forEach(write));
+    // The writer would ask for three bytes per character, however many it uses.
+    parts.add(() => reply.withoutLimit(() => part.forEach(write)));
     part.forEach(remove);
     count += part.length;
     yield;

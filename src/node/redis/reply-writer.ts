@@ -41,6 +41,7 @@ export class ReplyWriter {
   keptBytes = 0;
   /** Bytes that were cut out since the last reset of this counter (large-reads.ts). */
   cutBytes = 0;
+  #hasLimit = true;
   #block: Buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
   /** The replies that were not taken yet are the bytes of `#block` in [#start, #end). */
   #start = 0;
@@ -286,8 +287,18 @@ export class ReplyWriter {
 
   /** Errors: ERR if the reply would become too large with this many further bytes. */
   checkRoom(bytes: number): void {
-    if (this.keptBytes + this.size + bytes > MAX_REPLY_BYTES)
+    if (this.keptBytes + this.size + bytes > MAX_REPLY_BYTES && this.#hasLimit)
       throw new LongReplyError(`ERR the reply would have more than ${MAX_REPLY_BYTES} bytes; request less at once`);
+  }
+
+  /** Calls `write`, which may exceed the limit. For data that a command has already taken, in an amount that it limits. */
+  withoutLimit<T>(write: () => T): T {
+    this.#hasLimit = false;
+    try {
+      return write();
+    } finally {
+      this.#hasLimit = true;
+    }
   }
 
   /** Like `#reserve`, but checks the limit for a reply. An error reply skips it, so it always fits. Errors: ERR. */

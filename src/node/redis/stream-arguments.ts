@@ -14,7 +14,7 @@ import type { StreamEntry } from '../../store/handles/stream-cells.js';
 import type { Stream } from '../../store/handles/stream.js';
 import type { Context } from './command.js';
 import { finishWithinMemory } from './large-reads.js';
-import { BYTES_AT_ONCE, writeInParts, writeItems } from './long-replies.js';
+import { BYTES_AT_ONCE, withoutLimit, writeInParts, writeItems } from './long-replies.js';
 import { checkKeyCount, checkOpenedKeys } from './long-requests.js';
 import { bytesOfName } from './names.js';
 import { RedisError, syntaxError } from './redis-error.js';
@@ -252,17 +252,15 @@ export interface Found {
   readonly key: string;
   /** The value is undefined for an entry that was removed. */
   readonly entries: readonly StreamEntry[];
-  /** Records a delivery once all entries are written, because a command that has written is not refused for memory. */
-  readonly noteDelivery?: () => Steps<void>;
+  /** Whether a group has recorded these entries as delivered. The reply must then reach the client. */
+  readonly isDelivered?: true;
   /** Is called when the reply is complete, and can no longer fail. */
   readonly noteSent?: () => void;
 }
 
 /** Reads entries and replies with them, or with null if there are none. For reads that do not block. */
 export function* replyFound(context: Context, read: Steps<Found[]>): Steps<void> {
-  const found = yield* read;
-  if (found.length === 0) context.reply.nullArray();
-  else yield* sendFound(context, found);
+  yield* sendFound(context, yield* read);
 }
 
 /** One attempt of a blocking read (`Blocked.attempt`). It finds the entries without a pause, as others may want them. */
@@ -278,7 +276,14 @@ function* sendFound(context: Context, found: readonly Found[]): Steps<void> {
   for (const { noteSent } of found) noteSent?.();
 }
 
-function* writeFound({ reply }: Context, found: readonly Found[]): Steps<void> {
+/** Writes the reply to a read. Must run within `writeInParts`. */
+export function writeFound({ reply }: Context, found: readonly Found[]): Steps<void> {
+  const writing = writeStreams(reply, found);
+  return found.some(({ isDelivered }) => isDelivered) ? withoutLimit(reply, writing) : writing;
+}
+
+function* writeStreams(reply: ReplyWriter, found: readonly Found[]): Steps<void> {
+  if (found.length === 0) return reply.nullArray();
   // Version 3 has a map, version 2 a list of pairs.
   if (reply.respVersion === 3) reply.map(found.length);
   else reply.array(found.length);
@@ -287,5 +292,4 @@ function* writeFound({ reply }: Context, found: readonly Found[]): Steps<void> {
     reply.bulk(bytesOfName(key));
     yield* writeEntries(reply, entries);
   }
-  for (const { noteDelivery } of found) yield* noteDelivery?.() ?? [];
 }

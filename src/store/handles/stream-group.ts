@@ -137,7 +137,10 @@ export class StreamGroup<T = unknown> extends StreamCells {
     return finish(this.readInSteps(consumer, limit)).map(({ id, value }) => ({ id, value: copyForCaller(value) as T }));
   }
 
-  /** @param needsAck whether the entries must be acknowledged */
+  /**
+   * If a later step is refused, or the group is gone by then, the result has the entries that were delivered so far.
+   * @param needsAck whether the entries must be acknowledged
+   */
   *readInSteps(
     consumer: string,
     limit: number,
@@ -146,11 +149,15 @@ export class StreamGroup<T = unknown> extends StreamCells {
   ): Steps<StreamEntry<LazyValue>[]> {
     const entries: StreamEntry<LazyValue>[] = [];
     checkWhole('limit', limit, 0);
-    while (entries.length < limit) {
-      const { delivered, isAtEnd } = this.#readNext(consumer, limit - entries.length, needsAck, reserve);
-      entries.push(...delivered);
-      if (isAtEnd || entries.length === limit) break;
-      yield;
+    try {
+      while (entries.length < limit) {
+        const { delivered, isAtEnd } = this.#readNext(consumer, limit - entries.length, needsAck, reserve);
+        entries.push(...delivered);
+        if (isAtEnd || entries.length === limit) break;
+        yield;
+      }
+    } catch (error) {
+      if (entries.length === 0 || !(error instanceof MerganserError)) throw error;
     }
     return entries;
   }
@@ -358,12 +365,14 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const newest = added.at(-1);
     if (newest !== undefined) {
       const deliveredAt = clock.wall;
-      // The progress is written last. If an earlier write fails for lack of memory, the entries are delivered again.
-      if (needsAck) for (const { id } of added) this.assign(id, consumer, deliveredAt);
-      this.setConsumer(consumer, deliveredAt, deliveredAt);
       const last = laterOf(newest.id, progress.last);
       const cursor = writeCursor(delivered, this.key, actors);
-      this.writeValue(this.#groupCellName, toStorable([since, start, last, progress.read ?? null, cursor]));
+      this.access.guard.withCheckedMemory(() => {
+        // The progress is written last. If an earlier write fails, the entries are delivered again.
+        if (needsAck) for (const { id } of added) this.assign(id, consumer, deliveredAt);
+        this.setConsumer(consumer, deliveredAt, deliveredAt);
+        this.writeValue(this.#groupCellName, toStorable([since, start, last, progress.read ?? null, cursor]));
+      });
     }
     if (this.access.guard.isInTransaction) this.access.replica.onRollback.push(() => (bookmark.rank = 0));
     bookmark.rank = rank;

@@ -1,13 +1,12 @@
 /**
  * Commands for the consumer groups of streams. A group delivers each entry to one of its consumers. The entry is then
- * *pending* until the consumer acknowledges it. Another consumer can *claim* an entry that has been pending for too
- * long. stream-info.ts describes groups and their consumers.
+ * *pending* until the consumer acknowledges it. stream-claims.ts lets another consumer take it over, and
+ * stream-info.ts describes groups and their consumers.
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../../base/limits.js';
 import { forEachInSteps, LATER, listInSteps, type Batches, type Steps } from '../../../base/steps.js';
 import { type LazyValue, toStorable } from '../../../base/value.js';
 import { entryBytes } from '../../../crdt/log-codec.js';
-import { FIRST_ID } from '../../../crdt/stream-id.js';
 import type { StreamEntry } from '../../../store/handles/stream-cells.js';
 import type { PendingEntry, StreamGroup } from '../../../store/handles/stream-group.js';
 import type { Stream } from '../../../store/handles/stream.js';
@@ -23,10 +22,10 @@ import {
   withSubcommands,
 } from '../command.js';
 import { withoutRefusal } from '../large-reads.js';
-import { ITEMS_AT_ONCE, replyInParts, writeInParts, writeItems } from '../long-replies.js';
+import { replyInParts, ReplyParts, writeInParts } from '../long-replies.js';
 import { bytesOfName, compareAsBytes } from '../names.js';
+import { untilRefused } from '../partial-changes.js';
 import { blockOnKeys } from '../pops.js';
-import { checkArgumentCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import type { Request } from '../request.js';
@@ -38,25 +37,16 @@ import {
   parseIdOrEnd,
   type ReadOptions,
   readOptions,
-  replyEntry,
-  replyFound,
   replyIfFound,
   upperBound,
+  writeFound,
 } from '../stream-arguments.js';
 import { checkType } from '../types.js';
 
 const GROUPS = 'all regions have the group; the one that was created last replaces the other';
 const READS = 'both may receive the same entry, but no entry is lost, however late it arrives';
-const CLAIMS = 'both may receive the same entry; the last one is its consumer';
 const ACKNOWLEDGED = 'acknowledged everywhere; a delivery in another region at the same time stays pending';
 
-const COUNT_RANGE = 'ERR COUNT must be > 0';
-/** The most entries that XAUTOCLAIM claims at once. */
-const MAX_CLAIMED = 1_000_000;
-/** Pending entries that XAUTOCLAIM examines for each that it may claim. */
-const EXAMINED_PER_CLAIM = 10;
-/** The entries that XAUTOCLAIM claims without the option COUNT. */
-const DEFAULT_CLAIMED = 100;
 /** In XREADGROUP, this takes the place of an ID to ask for entries that no consumer has received. */
 const UNDELIVERED = '>';
 
@@ -83,26 +73,10 @@ export const STREAM_GROUPS: Commands = {
     },
   },
   xpending: { arity: atLeast(3), keys: ONE_KEY, effects: ['read'], run: xpending },
-  xclaim: {
-    arity: atLeast(6),
-    keys: ONE_KEY,
-    effects: ['read', 'write'],
-    handsOutData: true,
-    mergeNote: CLAIMS,
-    run: xclaim,
-  },
-  xautoclaim: {
-    arity: atLeast(6),
-    keys: ONE_KEY,
-    effects: ['read', 'write'],
-    handsOutData: true,
-    mergeNote: CLAIMS,
-    run: xautoclaim,
-  },
 };
 
 /** The group that KEY GROUP names, in the arguments 1 and 2. Errors: NOGROUP. */
-function groupIn(context: Context, request: Request): StreamGroup {
+export function groupIn(context: Context, request: Request): StreamGroup {
   const group = existingGroup(context, request.key(1), request.name(2));
   if (group !== undefined) return group;
   throw new RedisError(`NOGROUP No such key '${request.text(1)}' or consumer group '${request.text(2)}'`);
@@ -205,10 +179,16 @@ function entriesRead(request: Request, i: number, end: number): number | undefin
 // XREADGROUP
 
 /**
- * A read delivers no further entries after this many bytes. Delivered entries cannot be taken back, so their reply must
- * stay within its limit, even if JSON makes the values six times as long.
+ * A command hands out no further entries after this many bytes. Entries that XREADGROUP has delivered cannot be taken
+ * back, so this limit takes the place of the one for a reply.
  */
-const MAX_DELIVERED_BYTES = 8 << 20;
+export const MAX_DELIVERED_BYTES: number = 8 << 20;
+
+/** A request of XREADGROUP. */
+interface GroupRead extends ReadOptions {
+  readonly group: string;
+  readonly consumer: string;
+}
 
 /** XREADGROUP GROUP group consumer [COUNT n] [BLOCK ms] [NOACK] STREAMS KEY … ID … */
 function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
@@ -224,13 +204,16 @@ function xreadgroup(context: Context, request: Request): Steps<void> | Blocked {
     );
   }
   const ids = options.ids.map((id) => (id === UNDELIVERED ? id : parseId(id)));
-  const read = (): Steps<Found[]> => readGroups(context, group, consumer, { ...options, ids });
-  for (const each of keys.map((key) => groupForRead(context, key, group))) each.noteConsumer(consumer);
+  const read: GroupRead = { ...options, ids, group, consumer };
+  const groups = keys.map((key) => groupForRead(context, key, group));
+  // Earlier replies of a transaction may have left no room.
+  context.reply.checkRoom(0);
   // A request for pending entries has a reply at once, even an empty one.
   const canBlock = timeoutMs !== undefined && ids.every((id) => id === UNDELIVERED);
-  if (!canBlock) return replyFound(context, read());
+  if (!canBlock) return writeInParts(context.reply, readAtOnce(context, read));
+  for (const each of groups) each.noteConsumer(consumer);
   // Replaces the usual attempt, which skips deleted keys. A client whose group is gone must receive an error instead.
-  const attempt = (): boolean | Steps<void> => replyIfFound(context, read());
+  const attempt = (): boolean | Steps<void> => replyIfFound(context, deliverNew(context, read));
   const wait = { type: 'stream', keys, endsWithKey: true } as const;
   return { ...blockOnKeys(context, 'stream', keys, timeoutMs, attempt), attempt, wait };
 }
@@ -243,8 +226,34 @@ function groupForRead(context: Context, key: string, name: string): StreamGroup 
   throw new RedisError(`NOGROUP No such key ${which} in XREADGROUP with GROUP option`);
 }
 
-/** Reads each stream for a consumer: new entries for `UNDELIVERED`, and its own pending entries for an ID. */
-function* readGroups(context: Context, name: string, consumer: string, options: ReadOptions): Steps<Found[]> {
+/**
+ * Reads each stream for a consumer: new entries for `UNDELIVERED`, and its own pending entries for an ID. Everything that
+ * can fail precedes the first change. Must run within `writeInParts`.
+ */
+function* readAtOnce(context: Context, read: GroupRead): Steps<void> {
+  const { store, reply } = context;
+  const { keys, ids, consumer } = read;
+  const repeated: Found[] = [];
+  for (const [i, key] of keys.entries()) {
+    if (ids[i] === UNDELIVERED) continue;
+    const group = groupForRead(context, key, read.group);
+    repeated.push({ key, entries: yield* historyOf(store.stream(key), group, consumer, ids[i] as string, read.limit) });
+  }
+  // A reply with new entries has no limit, so a trial shows whether the pending ones fit.
+  const isMixed = repeated.length > 0 && repeated.length < keys.length;
+  if (isMixed) yield* new ReplyParts(reply).addInSteps(writeFound(context, repeated));
+  const delivered = yield* deliverNew(context, read);
+  const found = [...repeated, ...delivered];
+  if (isMixed) {
+    const positions = new Map(keys.map((key, i) => [key, i]));
+    found.sort((a, b) => (positions.get(a.key) as number) - (positions.get(b.key) as number));
+  }
+  yield* writeFound(context, found);
+  yield* untilRefused(store, noteRead(context, read, repeated, delivered), delivered.length > 0);
+}
+
+/** Delivers the new entries of the streams for which the request has `UNDELIVERED`. */
+function* deliverNew(context: Context, read: GroupRead): Steps<Found[]> {
   const found: Found[] = [];
   let room = MAX_DELIVERED_BYTES;
   const reserve = (value: LazyValue): boolean => {
@@ -252,18 +261,30 @@ function* readGroups(context: Context, name: string, consumer: string, options: 
     room -= entryBytes(toStorable(value));
     return true;
   };
-  for (const [i, key] of options.keys.entries()) {
-    const group = groupForRead(context, key, name);
-    const id = options.ids[i] as string;
-    if (id === UNDELIVERED) {
-      const entries = yield* group.readInSteps(consumer, options.limit, !options.needsNoAcknowledgement, reserve);
-      if (entries.length > 0) found.push({ key, entries });
-    } else {
-      const entries = yield* historyOf(context.store.stream(key), group, consumer, id, options.limit);
-      found.push({ key, entries, noteDelivery: () => deliverAgain(group, consumer, entries) });
+  function* deliver(): Steps<void> {
+    for (const [i, key] of read.keys.entries()) {
+      if (read.ids[i] !== UNDELIVERED) continue;
+      const group = groupForRead(context, key, read.group);
+      const entries = yield* group.readInSteps(read.consumer, read.limit, !read.needsNoAcknowledgement, reserve);
+      if (entries.length > 0) found.push({ key, entries, isDelivered: true });
     }
   }
+  yield* untilRefused(context.store, deliver());
   return found;
+}
+
+/** Records that the consumer has asked for entries, and that it has received its pending ones again. */
+function* noteRead(
+  context: Context,
+  { keys, group, consumer }: GroupRead,
+  repeated: readonly Found[],
+  delivered: readonly Found[],
+): Steps<void> {
+  // A delivery has recorded the consumer already.
+  const noted = new Set(delivered.map(({ key }) => key));
+  for (const key of keys) if (!noted.has(key)) groupForRead(context, key, group).noteConsumer(consumer);
+  for (const { key, entries } of repeated)
+    yield* deliverAgain(context.store.stream(key).group(group), consumer, entries);
 }
 
 /** The pending entries of a consumer after an ID. */
@@ -296,12 +317,12 @@ function deliverAgain(group: StreamGroup, consumer: string, entries: readonly St
 }
 
 /** A client can set the number of deliveries to the largest one. */
-function oneMoreDelivery({ deliveries }: PendingEntry): number {
+export function oneMoreDelivery({ deliveries }: PendingEntry): number {
   return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER);
 }
 
 /** The first `limit` of these pending entries for which `isWanted` is true. */
-function* firstPending(
+export function* firstPending(
   all: Batches<PendingEntry>,
   isWanted: (entry: PendingEntry) => boolean,
   limit: number,
@@ -364,150 +385,10 @@ function* summarize(group: StreamGroup, reply: ReplyWriter): Steps<void> {
   return undefined;
 }
 
-/** Which pending entries XCLAIM or XAUTOCLAIM takes, and what it records for them. */
-interface Claim {
-  readonly consumer: string;
-  /** Only entries whose last delivery was at least so long ago, in milliseconds. */
-  readonly minIdle: number;
-  readonly deliveredAt: number;
-  /** The number of deliveries to record; if undefined, one more than before. */
-  readonly deliveries?: number | undefined;
-  /** The option JUSTID: the reply has only the IDs, and the claim does not count as a delivery. */
-  readonly isJustId: boolean;
-}
-
 /**
  * Milliseconds since the last delivery. A delivery further in the future than the clocks of two nodes can differ comes
  * from a wrong clock. It counts as long ago; otherwise no other consumer could claim the entry until that time.
  */
-function idleTime({ deliveredAt }: PendingEntry, now: number): number {
+export function idleTime({ deliveredAt }: PendingEntry, now: number): number {
   return deliveredAt > now + 2 * DEFAULT_MAX_SKEW_MS ? Number.POSITIVE_INFINITY : Math.max(0, now - deliveredAt);
-}
-
-/**
- * Gives a pending entry to another consumer, if it has been idle long enough. Returns whether the entry was claimed.
- */
-function claim(group: StreamGroup, entry: PendingEntry, now: number, { consumer, minIdle, ...terms }: Claim): boolean {
-  if (idleTime(entry, now) < minIdle) return false;
-  const deliveries = terms.deliveries ?? (terms.isJustId ? entry.deliveries : oneMoreDelivery(entry));
-  group.assign(entry.id, consumer, terms.deliveredAt, deliveries);
-  return true;
-}
-
-/** Reads the options of XCLAIM from argument `from` on. Errors: ERR. */
-function claimOptions(
-  request: Request,
-  from: number,
-  now: number,
-): Pick<Claim, 'deliveredAt' | 'deliveries' | 'isJustId'> & { readonly isForced: boolean } {
-  let [deliveredAt, isJustId, isForced] = [now, false, false];
-  let deliveries: number | undefined;
-  for (let i = from; i < request.count; i++) {
-    const word = request.word(i);
-    if (word === 'justid') isJustId = true;
-    else if (word === 'force') isForced = true;
-    else if (i + 1 === request.count) throw new RedisError(`ERR Unrecognized XCLAIM option '${request.text(i)}'`);
-    else if (word === 'idle') deliveredAt = now - request.integer(++i, 'ERR Invalid IDLE option argument for XCLAIM');
-    else if (word === 'time') deliveredAt = request.integer(++i, 'ERR Invalid TIME option argument for XCLAIM');
-    else if (word === 'retrycount')
-      deliveries = request.integer(++i, 'ERR Invalid RETRYCOUNT option argument for XCLAIM');
-    // LASTID is checked, but has no effect.
-    else if (word === 'lastid') parseId(request.text(++i));
-    else throw new RedisError(`ERR Unrecognized XCLAIM option '${request.text(i)}'`);
-  }
-  return { deliveredAt: Math.min(now, Math.max(0, deliveredAt)), deliveries, isJustId, isForced };
-}
-
-/** XCLAIM KEY GROUP CONSUMER MIN-IDLE ID … [IDLE ms] [TIME ms] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID ID] */
-function* xclaim(context: Context, request: Request): Steps<void> {
-  const { store, reply } = context;
-  checkArgumentCount(request);
-  // The IDs end at the first argument that does not begin with a digit.
-  const firstId = 5;
-  let end = firstId;
-  while (end < request.count && /^\d/.test(request.text(end))) end++;
-  const ids: string[] = [];
-  for (let i = firstId; i < end; i++) {
-    ids.push(parseId(request.text(i)));
-    if (ids.length % ITEMS_AT_ONCE === 0) yield;
-  }
-  const group = groupIn(context, request);
-  const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XCLAIM'));
-  // Without any ID, the next argument is reported as an invalid one.
-  if (ids.length === 0) parseId(request.text(end));
-  const now = store.replica.clock.wall;
-  const { isForced, ...options } = claimOptions(request, end, now);
-  const terms: Claim = { consumer: request.name(3), minIdle, ...options };
-  const stream = store.stream(request.key(1));
-  group.noteConsumer(terms.consumer);
-  const claimed: string[] = [];
-  for (const id of ids) {
-    const isRemoved = stream.getInSteps(id) === undefined;
-    // A removed entry cannot be claimed, and stops being pending.
-    if (isRemoved) group.acknowledge(id);
-    else {
-      // FORCE also claims an entry that is not pending, as if it had been idle since 1970.
-      const forced = isForced ? { id, consumer: '', deliveredAt: 0, deliveries: 0 } : undefined;
-      const entry = group.pendingEntry(id) ?? forced;
-      if (entry !== undefined && claim(group, entry, now, terms)) claimed.push(id);
-    }
-    yield;
-  }
-  yield* writeInParts(reply, terms.isJustId ? writeIds(reply, claimed) : writeClaimed(reply, claimed, stream));
-}
-
-/** XAUTOCLAIM KEY GROUP CONSUMER MIN-IDLE START [COUNT n] [JUSTID] */
-function* xautoclaim(context: Context, request: Request): Steps<void> {
-  const { store, reply } = context;
-  const minIdle = Math.max(0, request.clamped(4, 'ERR Invalid min-idle-time argument for XAUTOCLAIM'));
-  const start = lowerBound(request.text(5));
-  let [limit, isJustId] = [DEFAULT_CLAIMED, false];
-  for (let i = 6; i < request.count; i++) {
-    const word = request.word(i);
-    if (word === 'justid') isJustId = true;
-    else if (word === 'count' && i + 1 < request.count) limit = request.integer(++i, COUNT_RANGE);
-    else throw syntaxError();
-    if (limit < 1 || limit > MAX_CLAIMED) throw new RedisError(COUNT_RANGE);
-  }
-  const group = groupIn(context, request);
-  const now = store.replica.clock.wall;
-  const terms: Claim = { consumer: request.name(3), minIdle, deliveredAt: now, isJustId };
-  const stream = store.stream(request.key(1));
-  group.noteConsumer(terms.consumer);
-  const claimed: string[] = [];
-  const removed: string[] = [];
-  const isWanted = ({ id }: PendingEntry): boolean => !(start.isExcluded && id === start.id);
-  const maxExamined = limit * EXAMINED_PER_CLAIM;
-  // One more than is examined: the next call continues with it.
-  const candidates = yield* firstPending(group.pendingInSteps(start.id), isWanted, maxExamined + 1);
-  let examined = 0;
-  for (const { id } of candidates) {
-    if (examined === maxExamined || claimed.length + removed.length === limit) break;
-    examined++;
-    // Read again, because another client may have acknowledged or claimed the entry during a pause.
-    const entry = group.pendingEntry(id);
-    const isRemoved = stream.getInSteps(id) === undefined;
-    if (isRemoved && group.acknowledge(id)) removed.push(id);
-    else if (entry !== undefined && claim(group, entry, now, terms)) claimed.push(id);
-    yield;
-  }
-  const nextStart = candidates[examined]?.id ?? FIRST_ID;
-  function* write(): Steps<void> {
-    reply.array(3);
-    reply.bulk(nextStart);
-    yield* isJustId ? writeIds(reply, claimed) : writeClaimed(reply, claimed, stream);
-    yield* writeIds(reply, removed);
-  }
-  yield* writeInParts(reply, write());
-}
-
-function writeIds(reply: ReplyWriter, ids: readonly string[]): Steps<void> {
-  const begin = (): void => reply.array(ids.length);
-  return writeItems(reply, ids, begin, (id) => reply.bulk(id));
-}
-
-/** Writes the entries with these IDs. Reads each value only now, because a request can name a large one many times. */
-function writeClaimed(reply: ReplyWriter, ids: readonly string[], stream: Stream): Steps<void> {
-  const begin = (): void => reply.array(ids.length);
-  return writeItems(reply, ids, begin, (id) => replyEntry(reply, id, stream.getInSteps(id)));
 }

@@ -1,0 +1,29 @@
+/**
+ * Ends a command early, instead of with an error, once it has changed data. Nothing undoes the earlier steps of a
+ * command, so its client must learn what they have done. Example: the memory becomes full after XCLAIM has claimed three
+ * of five entries. The reply has these three, and the next command receives OOM.
+ */
+import { MerganserError } from '../../base/error.js';
+import type { Steps } from '../../base/steps.js';
+import type { Engine } from '../../store/engine.js';
+import { RedisError } from './redis-error.js';
+
+/**
+ * Runs steps until they end or are refused. Errors: a refusal before the first write.
+ * @param hasWrittenBefore whether the command has written before these steps
+ */
+export function* untilRefused(store: Engine, steps: Steps<void>, hasWrittenBefore = false): Steps<void> {
+  let hasWritten = hasWrittenBefore;
+  // Read anew after each pause, in which other clients write.
+  let { dot } = store;
+  try {
+    for (const step of steps) {
+      hasWritten ||= store.dot !== dot;
+      yield step;
+      ({ dot } = store);
+    }
+  } catch (error) {
+    const isRefusal = error instanceof MerganserError || error instanceof RedisError;
+    if (!isRefusal || !(hasWritten || store.dot !== dot)) throw error;
+  }
+}
