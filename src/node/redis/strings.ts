@@ -24,6 +24,7 @@ import { ITEMS_AT_ONCE } from './long-replies.js';
 import type { ReplyWriter } from './reply-writer.js';
 import { NOT_FLOAT, NOT_INTEGER, RedisError, wrongType } from './redis-error.js';
 import { floatIn, integerIn, MAX_INT64, MIN_INT64, type Request } from './request.js';
+import { contentOf, encodedEdit } from './string-edits.js';
 
 const LARGEST_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
 
@@ -62,9 +63,10 @@ export class Strings {
     return this.#store.type(key) === 'register' ? this.#store.register(key).getInSteps() : this.get(key);
   }
 
-  /** The value of a key as bytes; empty if the key does not exist. Errors: WRONGTYPE. */
+  /** The value of a key as bytes, which must not be changed; empty if the key does not exist. Errors: WRONGTYPE. */
   bytes(key: string): Buffer {
-    return bytesOf(this.get(key) ?? '');
+    const value = this.lazyValue(key);
+    return bytesOf(contentOf(value) ?? textOf(value) ?? '');
   }
 
   /** `set` deletes a key that is no string, so the client then needs the permission to delete. Errors: NOT_ALLOWED. */
@@ -157,8 +159,11 @@ export class Strings {
     yield* this.deleteInSteps(key);
   }
 
+  /** For an edited string. A long one is stored encoded, so that the next edit need not convert it. */
   setKeepingExpiry(key: string, value: Uint8Array): void {
-    this.set(key, value, this.expiryOf(key));
+    const isLong = value.length >= LARGE_BYTES && value.length <= MAX_VALUE_BYTES;
+    if (isLong && !this.#hasOtherType(key)) this.#store.register(key).set(encodedEdit(value), this.expiryOf(key));
+    else this.set(key, value, this.expiryOf(key));
   }
 
   /** The options with which a write keeps the expiry of a key. */

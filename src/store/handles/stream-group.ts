@@ -23,6 +23,7 @@ import { MerganserError } from '../../base/error.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { finish, forEachInSteps, listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
 import { copyForCaller, type LazyValue, toStorable, type Value } from '../../base/value.js';
+import * as registers from '../../crdt/register.js';
 import { FIRST_ID, idOfSortKey, isAfter, LAST_ID, sortKeyOf } from '../../crdt/stream-id.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
@@ -185,6 +186,31 @@ export class StreamGroup<T = unknown> extends StreamCells {
       const { cells: names } = this.access.replica;
       return this.#pendingOf(names.name(cell).slice(this.#pendingPrefix.length), copyForCaller(this.valueIn(cell)));
     });
+  }
+
+  /** The number of pending entries of each consumer that has some. Cost: reads all of them, but keeps none. */
+  *countPendingInSteps(): Steps<Map<string, number>> {
+    const { cells, slots } = this.access.replica;
+    const counts = new Map<string, number>();
+    const count = (cell: number): undefined => {
+      // Unlike `valueIn`, this leaves the cache of recent values alone.
+      const value = registers.valueOnce(slots, cells.head(cell));
+      if (value === undefined) return;
+      const [consumer] = copyForCaller(value) as unknown as StoredPending;
+      counts.set(consumer, (counts.get(consumer) ?? 0) + 1);
+    };
+    yield* listInSteps(this.listInSteps(this.cellsIn(...this.rangeOf(this.#pendingPrefix)), count));
+    return counts;
+  }
+
+  /** The smallest and the largest identifier of the pending entries; undefined if there are none. */
+  pendingBounds(): readonly [first: string, last: string] | undefined {
+    const [from, to] = this.rangeOf(this.#pendingPrefix);
+    const idAt = (rank: number): string =>
+      idOfSortKey(
+        this.access.replica.cells.name(this.cellsIn(rank, rank + 1)[0] as number).slice(this.#pendingPrefix.length),
+      );
+    return from === to ? undefined : [idAt(from), idAt(to - 1)];
   }
 
   /** A pending entry; undefined if this one is not pending. */

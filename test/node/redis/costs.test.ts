@@ -1,6 +1,9 @@
 /** Commands that are fast in Redis for a key of any size must not read all of a large key. */
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { EncodedValue } from '../../../src/base/encoded-value.js';
+import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import { scoreOf } from '../../../src/node/redis/geography.js';
+import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
 import { Cells } from '../../../src/store/cells.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';
@@ -40,10 +43,55 @@ it('short results cost few reads of a large key', async () => {
     ['GEOSEARCH places FROMLONLAT 10.4 20 BYRADIUS 80 km ASC', ['1010', '1011']],
     ['GEOSEARCH places FROMMEMBER 1010 BYBOX 10 250 km', ['960', '1010', '1060']],
     ['GEOSEARCH places FROMLONLAT 0 0 BYRADIUS 9000 km COUNT 1 ANY', [expect.any(String)]],
+    ['XPENDING stream g', [SIZE, '1-0', `1-${SIZE - 1}`, [['ann', `${SIZE}`]]]],
+    ['XINFO CONSUMERS stream g', [expect.arrayContaining(['pending', SIZE])]],
     ['XINFO GROUPS stream', [expect.arrayContaining(['pending', SIZE])]],
   ] as const) {
     names.mockClear();
     expect.soft(await call(command), command).toEqual(reply);
     expect.soft(names.mock.calls.length, command).toBeLessThan(SIZE / 10);
   }
+});
+
+it('commands for a part of a long string do not decode it, and edits leave other strings alone', async () => {
+  const node = await aNode();
+  const client = await RawClient.open(urlOf(node));
+  const decode = vi.spyOn(EncodedValue.prototype, 'decode');
+  onTestFinished(() => decode.mockRestore());
+  for (const [command, reply] of [
+    ['SETBIT bytes 800000 1', 0],
+    ['SETBIT bytes 9 1', 0],
+    ['SETRANGE text 2000 a', 2001],
+    ['APPEND text b', 2002],
+    ['BITFIELD bytes INCRBY u8 8 1 GET u8 800000', [65, 128]],
+    ['GETBIT bytes 800000', 1],
+    ['BITCOUNT bytes', 3],
+    ['STRLEN bytes', 100_001],
+    ['GETRANGE text -2 -1', 'ab'],
+  ] as const)
+    expect.soft(await client.call(...command.split(' ')), command).toEqual(reply);
+  expect(decode).not.toHaveBeenCalled();
+  expect(node.store.register('text').get()).toBe(`${'\0'.repeat(2000)}ab`);
+  expect(node.store.register('bytes').get()).toBeInstanceOf(Uint8Array);
+});
+
+it.each(['XPENDING s g', 'XINFO STREAM s FULL'])('%s pauses while it writes many consumers', async (command) => {
+  const node = await aNode();
+  const group = node.store.stream('s').group('g');
+  group.startAfter();
+  for (let i = 0; i < SIZE; i++) {
+    group.noteConsumer(`${i}`);
+    group.assign(`1-${i}`, `${i}`);
+  }
+  const client = await RawClient.open(urlOf(node));
+  onTestFinished(() => void vi.restoreAllMocks());
+  let [written, most] = [0, 0];
+  const array = Reflect.get(ReplyWriter.prototype, 'array');
+  vi.spyOn(ReplyWriter.prototype, 'array').mockImplementation(function (this: ReplyWriter, count) {
+    most = Math.max(most, ++written);
+    array.call(this, count);
+  });
+  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => (written = 0) > 0);
+  expect(await client.call(...command.split(' '))).toBeInstanceOf(Array);
+  expect(most).toBeLessThan(SIZE / 2);
 });

@@ -7,6 +7,7 @@ import { replyInParts } from '../long-replies.js';
 import { checkArgumentCount } from '../long-requests.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
+import { editableCopy } from '../string-edits.js';
 
 const LAST_WINS = 'the last write wins, for the whole string';
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
@@ -148,9 +149,7 @@ function onesIn(byte: number): number {
 
 /** A copy with room for this many bits. */
 function extended(bytes: Uint8Array, bits: number): Buffer {
-  const copy = Buffer.alloc(Math.max(bytes.length, Math.ceil(bits / 8)));
-  copy.set(bytes);
-  return copy;
+  return editableCopy(bytes, Math.ceil(bits / 8));
 }
 
 /**

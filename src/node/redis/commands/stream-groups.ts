@@ -4,7 +4,7 @@
  * stream-info.ts describes groups and their consumers.
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../../base/limits.js';
-import { forEachInSteps, LATER, listInSteps, type Batches, type Steps } from '../../../base/steps.js';
+import { forEachInSteps, LATER, sortInSteps, type Batches, type Steps } from '../../../base/steps.js';
 import { type LazyValue, toStorable } from '../../../base/value.js';
 import { entryBytes } from '../../../crdt/log-codec.js';
 import type { StreamEntry } from '../../../store/handles/stream-cells.js';
@@ -371,18 +371,24 @@ function* xpending(context: Context, request: Request): Steps<void> {
 
 /** Replies with the number of pending entries, their first and last ID, and the number that each consumer has. */
 function* summarize(group: StreamGroup, reply: ReplyWriter): Steps<void> {
-  const pending = yield* listInSteps(group.pendingInSteps());
-  const counts = new Map<string, number>();
-  for (const { consumer } of pending) counts.set(consumer, (counts.get(consumer) ?? 0) + 1);
-  reply.array(4);
-  reply.integer(pending.length);
-  reply.bulk(pending[0]?.id);
-  reply.bulk(pending.at(-1)?.id);
-  if (pending.length === 0) return reply.nullArray();
-  const byName = [...counts].sort(([a], [b]) => compareAsBytes(a, b));
-  reply.array(byName.length);
-  for (const [name, count] of byName) reply.bulks([bytesOfName(name), `${count}`]);
-  return undefined;
+  // The bounds belong to the entries that the count begins with.
+  const bounds = group.pendingBounds();
+  const counts = yield* group.countPendingInSteps();
+  let total = 0;
+  const byName: [name: string, count: number][] = [];
+  yield* forEachInSteps(counts, (entry) => {
+    total += entry[1];
+    byName.push(entry);
+  });
+  yield* sortInSteps(byName, ([a], [b]) => compareAsBytes(a, b));
+  const begin = (): void => {
+    reply.array(4);
+    reply.integer(total);
+    for (const id of total === 0 ? [undefined, undefined] : (bounds ?? [])) reply.bulk(id);
+    if (total === 0) reply.nullArray();
+    else reply.array(byName.length);
+  };
+  yield* replyInParts(reply, byName, begin, ([name, count]) => reply.bulks([bytesOfName(name), `${count}`]));
 }
 
 /**

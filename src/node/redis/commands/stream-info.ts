@@ -28,18 +28,20 @@ const XINFO: Commands = {
   ),
   groups: ofExisting(3, function* (stream, _, { reply }) {
     const groups = yield* ofEachGroup(stream, summarizeGroup);
-    reply.array(groups.length);
-    for (const { name, last, read, lag, consumerCount, pendingCount } of groups) {
+    const begin = (): void => reply.array(groups.length);
+    yield* replyInParts(reply, groups, begin, ({ name, last, read, lag, consumerCount, pendingCount }) => {
       reply.map(6);
       reply.bulk('name');
       reply.bulk(bytesOfName(name));
       reply.fields({ consumers: consumerCount, pending: pendingCount, 'last-delivered-id': last });
       replyProgress(reply, read, lag);
-    }
+    });
   }),
   consumers: ofExisting(4, function* (stream, request, context) {
     const { reply, store } = context;
-    const { consumers, pendingOf } = yield* describeGroup(stream, groupOf(context, stream, request));
+    const group = groupOf(context, stream, request);
+    const consumers = yield* listInSteps(group.consumersInSteps());
+    const counts = yield* group.countPendingInSteps();
     const now = store.replica.clock.wall;
     const begin = (): void => reply.array(consumers.length);
     yield* replyInParts(reply, consumers, begin, ({ name, seenAt, activeAt }) => {
@@ -47,7 +49,7 @@ const XINFO: Commands = {
       reply.bulk('name');
       reply.bulk(bytesOfName(name));
       reply.fields({
-        pending: pendingOf.get(name)?.length ?? 0,
+        pending: counts.get(name) ?? 0,
         idle: Math.max(0, Math.round(now - seenAt)),
         inactive: activeAt === undefined ? -1 : Math.max(0, Math.round(now - activeAt)),
       });
@@ -209,6 +211,7 @@ function* writeGroup(reply: ReplyWriter, group: GroupDescription, limit: number)
       'pel-count': own.length,
     });
     yield* writePending(reply, own.slice(0, limit), { hasConsumer: false });
+    yield;
   }
 }
 

@@ -10,6 +10,7 @@ import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { checkKeys } from '../request-keys.js';
 import { replyValues } from '../several-values.js';
+import { editableCopy } from '../string-edits.js';
 import { addFloat, BOTH_COUNT, checkValues, isString, replyValue } from '../strings.js';
 
 /** Receives the value that `getQuickly` reads. All requests reuse it, so that GET allocates nothing. */
@@ -182,7 +183,9 @@ export const STRINGS: Commands = {
     mergeNote: LAST_WINS,
     run({ strings, reply }, request) {
       const key = request.key(1);
-      const value = Buffer.concat([strings.bytes(key), request.bytesAt(2)]);
+      const before = strings.bytes(key);
+      const value = editableCopy(before, before.length + request.length(2));
+      value.set(request.bytesAt(2), before.length);
       strings.setKeepingExpiry(key, value);
       reply.integer(value.length);
     },
@@ -371,8 +374,7 @@ function setRange({ strings, reply }: Context, request: Request): void {
   const part = request.bytesAt(3);
   if (part.length === 0) return reply.integer(value.length);
   if (offset + part.length > MAX_VALUE_BYTES) throw new RedisError('ERR string exceeds maximum allowed size');
-  const changed = Buffer.alloc(Math.max(value.length, offset + part.length));
-  changed.set(value);
+  const changed = editableCopy(value, offset + part.length);
   changed.set(part, offset);
   strings.setKeepingExpiry(key, changed);
   reply.integer(changed.length);
