@@ -53,7 +53,7 @@ const SHORT_BYTES = 12;
  * Decodes up to 12 bytes of ASCII, in a third of the time that a call of the native decoder takes. Returns undefined
  * for longer texts and other characters.
  */
-function decodeShort(bytes: Uint8Array, start: number, end: number): string | undefined {
+export function decodeShort(bytes: Uint8Array, start: number, end: number): string | undefined {
   const isShort = end - start <= SHORT_BYTES;
   if (!isShort) return undefined;
   let text = '';

@@ -60,8 +60,22 @@ function shifted(position: string, by: number): string {
 }
 
 function digitsOf(n: number): string {
-  let digits = '';
-  for (let rest = n; digits.length < WIDTH; rest = Math.floor(rest / DIGITS.length))
-    digits = `${DIGITS[rest % DIGITS.length]}${digits}`;
-  return digits;
+  // Each half has 24 bits, so it can be shifted as an integer.
+  const high = Math.floor(n / 2 ** 24);
+  const low = n - high * 2 ** 24;
+  return String.fromCharCode(
+    digit(high >> 18),
+    digit(high >> 12),
+    digit(high >> 6),
+    digit(high),
+    digit(low >> 18),
+    digit(low >> 12),
+    digit(low >> 6),
+    digit(low),
+  );
+}
+
+/** The character code of the digit for the lowest six bits. */
+function digit(bits: number): number {
+  return DIGITS.charCodeAt(bits & 63);
 }

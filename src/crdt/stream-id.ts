@@ -54,22 +54,22 @@ export function isAfter(id: string, other: string): boolean {
  * @param mark a pseudo-random number below 2^32
  */
 export function newId(last: string, now: number, mark: number): string | undefined {
-  const [ms, number] = last.split('-') as [string, string];
+  const dash = last.indexOf('-');
+  const ms = last.slice(0, dash);
   const time = `${now}`;
-  // Whether the clock is ahead of the last identifier, compared as sort keys.
-  if (letterFor(time.length) + time > letterFor(ms.length) + ms) return `${time}-${mark}`;
-  return idAfter(ms, number, BigInt(mark) + 1n);
+  const isClockAhead = time.length === ms.length ? time > ms : time.length > ms.length;
+  return isClockAhead ? `${time}-${mark}` : idAfter(ms, last.slice(dash + 1), mark + 1);
 }
 
 /** The next larger identifier; undefined after the last one. */
 export function nextId(id: string): string | undefined {
   const [ms, number] = id.split('-') as [string, string];
-  return idAfter(ms, number, 1n);
+  return idAfter(ms, number, 1);
 }
 
 /** Raises the second number of an identifier. If it overflows, continues with the next millisecond. */
-function idAfter(ms: string, number: string, by: bigint): string | undefined {
-  const next = BigInt(number) + by;
+function idAfter(ms: string, number: string, by: number): string | undefined {
+  const next = BigInt(number) + BigInt(by);
   if (next <= MAX_NUMBER) return `${ms}-${next}`;
   return ms === MAX_NUMBER_TEXT ? undefined : `${BigInt(ms) + 1n}-0`;
 }

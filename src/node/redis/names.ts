@@ -18,7 +18,7 @@
 import { withoutMark } from '../../base/databases.js';
 import { compareUnescaped, EMPTY_NAME, FIRST_ESCAPE } from '../../base/escaped-bytes.js';
 import { compareText } from '../../base/text-order.js';
-import { fromUtf8, isUtf8, utf8 } from '../../base/text.js';
+import { decodeShort, fromUtf8, isUtf8, utf8 } from '../../base/text.js';
 
 /** The first UTF-16 unit of all these private characters. A text without this unit contains none of them. */
 const PRIVATE_SURROGATE = '\udbff';
@@ -34,7 +34,9 @@ export function nameOf(bytes: Buffer, start: number, end: number): string {
   let allBits = 0;
   for (let i = start; i < end; i++) allBits |= bytes[i] as number;
   const isAscii = allBits < 128;
-  const text = isAscii ? bytes.toString('latin1', start, end) : validText(bytes.subarray(start, end));
+  const text = isAscii
+    ? (decodeShort(bytes, start, end) ?? bytes.toString('latin1', start, end))
+    : validText(bytes.subarray(start, end));
   if (text === undefined) return escapedName(bytes.subarray(start, end));
   const isReserved = text.charCodeAt(0) === 0 || text === '__proto__';
   return isReserved ? escapeOf(bytes[start] as number) + text.slice(1) : text;

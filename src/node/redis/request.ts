@@ -6,6 +6,7 @@
  * The reader of a connection reuses one `Request`, so it is valid only until the next request is read; `copy` returns
  * one that stays valid.
  */
+import { decodeShort } from '../../base/text.js';
 import { isPlainName, nameOf } from './names.js';
 import { NOT_FLOAT, NOT_INTEGER, RedisError } from './redis-error.js';
 
@@ -54,7 +55,9 @@ export class Request {
   }
 
   text(i: number): string {
-    return this.bytes.toString('utf8', this.start(i), this.end(i));
+    const start = this.start(i);
+    const end = this.end(i);
+    return decodeShort(this.bytes, start, end) ?? this.bytes.toString('utf8', start, end);
   }
 
   /** An argument that names an option or a subcommand, in lower case; empty if the request has no argument `i`. */

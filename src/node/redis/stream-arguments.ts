@@ -95,7 +95,9 @@ export function countUpTo(stream: Stream, id: string): number {
 
 /** Reads FIELD VALUE … from argument `from` on, and returns the value that the store keeps for the entry. */
 export function fieldsIn(request: Request, from: number): unknown {
-  return valueOfFields([...eachFieldIn(request, from)]);
+  const fields: Field[] = [];
+  for (let i = from; i < request.count; i += 2) fields.push(fieldIn(request, i));
+  return valueOfFields(fields);
 }
 
 /** Like `fieldsIn`, for very many fields: reads them and encodes the value in steps. */
@@ -106,7 +108,11 @@ export function* encodedFieldsIn(request: Request, from: number): Steps<EncodedV
 }
 
 function* eachFieldIn(request: Request, from: number): Generator<Field> {
-  for (let i = from; i < request.count; i += 2) yield [request.name(i), storedValueOf(request.bytesAt(i + 1))];
+  for (let i = from; i < request.count; i += 2) yield fieldIn(request, i);
+}
+
+function fieldIn(request: Request, i: number): Field {
+  return [request.name(i), storedValueOf(request.bytesAt(i + 1))];
 }
 
 /**

@@ -13,6 +13,7 @@ import { LARGE_BYTES } from '../../base/encoded-items.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { finish, isSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { decodeShort } from '../../base/text.js';
 import { toStorable } from '../../base/value.js';
 import type { Move } from '../../store/moved-key.js';
 import { jsonPieces } from '../../store/export/json-text.js';
@@ -240,7 +241,7 @@ function integerOf(text: Text, error: string): bigint {
 
 /** The value that a register keeps for these bytes. */
 export function storedValueOf(bytes: Uint8Array): Text {
-  return isUtf8(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString() : bytes;
+  return decodeShort(bytes, 0, bytes.length) ?? (isUtf8(bytes) ? bytesOf(bytes).toString() : bytes);
 }
 
 /**

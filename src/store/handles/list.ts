@@ -139,9 +139,6 @@ export class List<T = unknown> extends OrderedValues {
 
   /** Adds an element that gets this index. Its identifier is a name that sorts between the names of its neighbours. */
   #insert(index: number, value: Storable): void {
-    const { cells } = this.access.replica;
-    const neighbours = Array.from(this.cellsIn(Math.max(0, index - 1), index + 1), (cell) => cells.name(cell));
-    const [before, after] = index === 0 ? [undefined, neighbours[0]] : neighbours;
-    this.writeValue(positionBetween(before, after, this.newUniqueNumber()), value);
+    this.writeValue(positionBetween(this.nameAt(index - 1), this.nameAt(index), this.newUniqueNumber()), value);
   }
 }

@@ -28,6 +28,12 @@ export abstract class OrderedValues extends ContainerHandle {
     return cells;
   }
 
+  /** The name of the cell with this index; undefined if there is none. */
+  protected nameAt(index: number): string | undefined {
+    const cell = index < 0 ? undefined : this.cellsIn(index, index + 1)[0];
+    return cell === undefined ? undefined : this.access.replica.cells.name(cell);
+  }
+
   /** The value of a cell; undefined for cell 0. */
   protected valueIn(cell: number): LazyValue | undefined {
     const { cells, slots } = this.access.replica;

@@ -153,13 +153,9 @@ export abstract class StreamCells extends OrderedValues {
 
   /** The largest identifier that the stream has had; `0-0` if it is new. */
   protected get largestId(): string {
-    const { cells } = this.access.replica;
-    const count = this.entryCount;
-    const [cell] = Array.from(this.cellsIn(count - 1, count));
+    const name = this.nameAt(this.entryCount - 1);
     const { last } = this.trace;
-    if (cell === undefined) return last;
-    const id = idOfSortKey(cells.name(cell));
-    return isAfter(id, last) ? id : last;
+    return name !== undefined && name > sortKeyOf(last) ? idOfSortKey(name) : last;
   }
 
   /** The trace, merged from the versions that regions have written concurrently. */

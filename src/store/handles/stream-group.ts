@@ -206,10 +206,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** The smallest and the largest identifier of the pending entries; undefined if there are none. */
   pendingBounds(): readonly [first: string, last: string] | undefined {
     const [from, to] = this.rangeOf(this.#pendingPrefix);
-    const idAt = (rank: number): string =>
-      idOfSortKey(
-        this.access.replica.cells.name(this.cellsIn(rank, rank + 1)[0] as number).slice(this.#pendingPrefix.length),
-      );
+    const idAt = (rank: number): string => idOfSortKey((this.nameAt(rank) as string).slice(this.#pendingPrefix.length));
     return from === to ? undefined : [idAt(from), idAt(to - 1)];
   }
 
@@ -316,9 +313,8 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const { start, last } = this.#requireProgress();
     const [late] = yield* this.lateInSteps();
     if (late === undefined) return last;
-    const before = this.countBefore(sortKeyOf(late));
-    const [cell] = Array.from(this.cellsIn(before - 1, before));
-    return cell === undefined ? start : laterOf(start, idOfSortKey(this.access.replica.cells.name(cell)));
+    const before = this.nameAt(this.countBefore(sortKeyOf(late)) - 1);
+    return before === undefined ? start : laterOf(start, idOfSortKey(before));
   }
 
   get #groupCellName(): string {

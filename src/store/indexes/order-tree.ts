@@ -148,8 +148,10 @@ export class OrderTree {
     const nodes = this.#nodes;
     let sum = 0;
     for (let node = this.#root; node !== NO_NODE;) {
-      let low = 0;
-      for (let high = nodes.size(node); low < high;) {
+      const size = nodes.size(node);
+      // Streams usually search near their end.
+      let low = size > 0 && holds(node, size - 1) ? size : 0;
+      for (let high = size - 1; low < high;) {
         const middle = (low + high) >>> 1;
         if (holds(node, middle)) low = middle + 1;
         else high = middle;
@@ -309,8 +311,11 @@ export class OrderTree {
    * a cache miss.
    */
   #countPrecedingNames(node: number, size: number, cell: number): number {
-    let low = 0;
-    for (let high = size; low < high;) {
+    // Lists and streams usually grow at an end.
+    if (this.#isBefore(node, size - 1, cell)) return size;
+    if (!this.#isBefore(node, 1, cell)) return this.#isBefore(node, 0, cell) ? 1 : 0;
+    let low = 2;
+    for (let high = size - 1; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.#isBefore(node, middle, cell)) low = middle + 1;
       else high = middle;

@@ -194,8 +194,12 @@ function addEntry(
     reply.null();
     return undefined;
   }
-  if (id === undefined && stream.history().last === LAST_ID) throw new RedisError(NO_LARGER_ID);
-  reply.shortBulk(stream.add(value, { id }));
+  try {
+    reply.shortBulk(stream.add(value, { id }));
+  } catch (error) {
+    // Checked only now, because finding the last ID takes a tenth of the command's time.
+    throw stream.history().last === LAST_ID ? new RedisError(NO_LARGER_ID) : error;
+  }
   const excess = trimming === undefined ? 0 : excessOf(stream, trimming);
   return excess === 0 ? undefined : stream.removeOldestInSteps(excess);
 }
