@@ -18,6 +18,7 @@ import { acceptInvitation, DEFAULT_ADDRESS, post, urlOf } from './request.js';
 import { DEFAULT_FILE } from './settings/settings-file.js';
 import { type Flags, settingsIn } from './settings/settings.js';
 import { type SettingTexts, writePrivately } from './settings/write-settings.js';
+import { NoAnswer, timeoutMs } from './silence.js';
 
 export interface InviteFlags {
   readonly at?: string;
@@ -86,10 +87,13 @@ async function regionFromTerminal(): Promise<string> {
  */
 async function addressesToward(address: string, configured: string | undefined): Promise<SettingTexts> {
   const { hostname, port } = urlOf(address);
+  const signal = AbortSignal.timeout(timeoutMs());
   const socket = connect({ host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port) || DEFAULT_PORT });
   try {
-    await once(socket, 'connect');
+    await once(socket, 'connect', { signal });
   } catch (error) {
+    socket.destroy();
+    if (signal.aborted) throw new NoAnswer(address, timeoutMs());
     throw new MerganserError('CONNECT_FAILED', `${address} does not answer (${(error as Error).message})`);
   }
   const host = (socket.localAddress ?? '').replace(/^::ffff:/, '');

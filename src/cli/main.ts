@@ -22,6 +22,7 @@ import type { Flags } from './settings/settings.js';
 import type { ReadyFlags } from './ready.js';
 import type { ServiceFlags } from './service.js';
 import { stopWithNpm } from './shutdown.js';
+import { DEFAULT_TIMEOUT, timeoutMs } from './silence.js';
 import type { SlowlogFlags } from './slowlog.js';
 import type { StatusFlags } from './status.js';
 import type { TokenFlags } from './token.js';
@@ -429,6 +430,24 @@ program.hook('preAction', async (_, command) => {
   stopWithNpm();
   (await import('./settings/own-node.js')).useOwnNode(command);
 });
+
+// `ready` has a `--timeout` of its own, for all its attempts together.
+const waitingCommands = allCommands.filter(
+  (command) =>
+    command.name() === 'join' || (contactingCommands.includes(command) && !['ca', 'ready'].includes(command.name())),
+);
+for (const command of waitingCommands)
+  command
+    .option(
+      '--timeout <time>',
+      `give up if the node gives no sign of life for so long; 0 never (default: ${DEFAULT_TIMEOUT})`,
+    )
+    .hook('preAction', () => {
+      const { timeout } = command.opts<{ timeout?: string }>();
+      if (timeout !== undefined) process.env.MERGANSER_TIMEOUT = timeout;
+      // Refuses a wrong time before the command has done anything.
+      timeoutMs();
+    });
 
 // After a wrong argument, each command prints the error in the usual form, and points to its own help.
 for (const command of [program, ...allCommands]) {

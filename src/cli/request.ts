@@ -7,7 +7,8 @@
  *   request         returns the answer unread, for bodies that are large or no JSON
  *   requestStream   like `request`, but returns only the body
  *
- * All of them end in `send`, which adds the credentials. Their parameter `node` is an address, such as `--at` has it.
+ * All of them end in `send`, which adds the credentials, and gives up if the node hangs (silence.ts). Their parameter
+ * `node` is an address, such as `--at` has it, and `workMs` is how long a running node may work before it answers.
  * Errors: CONNECT_FAILED, NOT_A_NODE, BAD_ARGUMENT, and any code that the node returns.
  */
 import type { Socket } from 'node:net';
@@ -19,15 +20,15 @@ import { administratorHeader } from '../node/access/administrator-proof.js';
 import { authorityCertificates } from '../node/access/authority.js';
 import { NODE_NAME } from '../node/access/certificates.js';
 import { recipientOver } from '../node/access/recipient.js';
-import { type NodeRequest, type RequestBody, requestNode } from '../node/http/node-request.js';
+import { type NodeRequest, type RequestBody, requestNode, sendToNode } from '../node/http/node-request.js';
 import { ClusterSecret, secretsOfFile, splitSecrets } from '../node/access/secret.js';
 import { DEFAULT_HOST } from '../node/config.js';
 import { isLoopback } from '../node/reachability.js';
 import type { NodeStatus } from '../node/status.js';
 import { readPrivateFile } from './settings/settings-file.js';
+import { NoAnswer, SilenceLimit, timeoutMs } from './silence.js';
 
 export const DEFAULT_ADDRESS: string = `${DEFAULT_HOST}:${DEFAULT_PORT}`;
-const TIMEOUT_MS = 5_000;
 /** The port of an address with http:// that names none. */
 const HTTP_PORT = '80';
 
@@ -39,8 +40,14 @@ export const UNREACHABLE: ReadonlySet<string> = new Set([
   'TLS_REQUIRED',
 ]);
 
+interface Content extends Omit<NodeRequest, 'authorise'> {
+  /** Whether the answer is an event stream. Once it has begun, its reader decides when it is silent for too long. */
+  readonly isLive?: boolean;
+}
+
 interface ParsedResponse {
   readonly response: Response;
+  readonly text: string;
   /** Empty if the answer has no JSON object. */
   readonly answer: Answer;
 }
@@ -60,10 +67,10 @@ interface Answer {
 export async function readStatus<Status extends NodeStatus = NodeStatus>(
   node: string,
   query = '',
-  timeoutMs: number = TIMEOUT_MS,
+  workMs = 0,
 ): Promise<Status> {
   const url = address(node, `/status${query}`);
-  const { response, answer } = await sendAndParse(url, {}, timeoutMs);
+  const { response, answer } = await sendAndParse(url, {}, workMs);
   // Checks for an incarnation, because another server may also have this path.
   if (response.ok && 'incarnation' in answer) return answer as Status;
   if (answer.code === 'NOT_READY') throw notReadyError(url, answer.detail);
@@ -79,18 +86,17 @@ export async function readStatus<Status extends NodeStatus = NodeStatus>(
 export async function readiness(node: string): Promise<string | undefined> {
   const url = address(node, '/readyz');
   try {
-    const response = await send(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-    if (response.ok) return undefined;
-    const text = (await response.text()).trim();
-    return parseAnswer(text).detail ?? text;
+    const { response, answer, text } = await sendAndParse(url, {}, 0);
+    return response.ok ? undefined : (answer.detail ?? text.trim());
   } catch (error) {
-    return connectionError(url, error as Error, TIMEOUT_MS).message;
+    if (!(error instanceof MerganserError) || error.code === 'BAD_ARGUMENT') throw error;
+    return error.message;
   }
 }
 
 /** Sends a command to a node, and returns its answer. */
-export function post<T>(node: string, path: string, body: object, timeoutMs?: number): Promise<T> {
-  return postContent(node, path, JSON.stringify(body), timeoutMs);
+export function post<T>(node: string, path: string, body: object, workMs?: number): Promise<T> {
+  return postContent(node, path, JSON.stringify(body), workMs);
 }
 
 /** Sends a command that only the node with this status carries out; others refuse it (node/access/recipient.ts). */
@@ -99,22 +105,17 @@ export function postTo(
   node: string,
   path: string,
   body: object,
-  timeoutMs?: number,
+  workMs?: number,
 ): Promise<unknown> {
   const content = (socket: Socket): string => JSON.stringify({ ...body, recipient: recipientOver(socket, status) });
-  return postContent(node, path, content, timeoutMs);
+  return postContent(node, path, content, workMs);
 }
 
-function postContent<T>(
-  node: string,
-  path: string,
-  body: NodeRequest['body'],
-  timeoutMs: number = TIMEOUT_MS,
-): Promise<T> {
+function postContent<T>(node: string, path: string, body: NodeRequest['body'], workMs = 0): Promise<T> {
   return requestJson(
     address(node, path),
     { method: 'POST', headers: { 'content-type': 'application/json' }, body },
-    timeoutMs,
+    workMs,
   );
 }
 
@@ -124,25 +125,20 @@ function postContent<T>(
  */
 export async function acceptInvitation(node: string, invitation: string): Promise<string> {
   const url = address(node, `/v1/join/${invitation}`);
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
-  let response: Response;
-  try {
-    const request = { method: 'POST', signal, authorise: () => undefined };
-    response = await requestNode(url, request, () => ({ rejectUnauthorized: false }));
-  } catch (error) {
-    throw connectionError(url, error as Error, TIMEOUT_MS);
-  }
-  return answerOrThrow<{ answer: string }>(url, response, parseAnswer(await response.text())).answer;
+  const { response, answer } = await receiveWithin(url, timeoutMs(), (signal) =>
+    requestNode(url, { method: 'POST', signal, authorise: () => undefined }, () => ({ rejectUnauthorized: false })),
+  );
+  return answerOrThrow<{ answer: string }>(url, response, answer).answer;
 }
 
 /** Requests data from the administration interface of a node. */
 export function get<T>(node: string, path: string): Promise<T> {
-  return requestJson(address(node, path), {}, TIMEOUT_MS);
+  return requestJson(address(node, path), {}, 0);
 }
 
 /** Returns the JSON of a successful answer, and throws the error of any other answer. */
-async function requestJson<T>(url: URL, request: Omit<NodeRequest, 'authorise'>, timeoutMs: number): Promise<T> {
-  const { response, answer } = await sendAndParse(url, request, timeoutMs);
+async function requestJson<T>(url: URL, request: Content, workMs: number): Promise<T> {
+  const { response, answer } = await sendAndParse(url, request, workMs);
   return answerOrThrow(url, response, answer);
 }
 
@@ -155,17 +151,23 @@ function answerOrThrow<T>(url: URL, response: Response, answer: Answer): T {
 }
 
 /** Sends a request and reads the whole answer, whatever its status. Errors: those of `connectionError`. */
-async function sendAndParse(
+function sendAndParse(url: URL, request: Content, workMs: number): Promise<ParsedResponse> {
+  return receiveWithin(url, Math.max(workMs, timeoutMs()), (signal) => send(url, { ...request, signal }, workMs));
+}
+
+/** Reads a short answer. It has a time limit as a whole, because that of another server could be endless. */
+async function receiveWithin(
   url: URL,
-  request: Omit<NodeRequest, 'authorise'>,
-  timeoutMs: number,
+  ms: number,
+  begin: (signal: AbortSignal) => Promise<Response>,
 ): Promise<ParsedResponse> {
-  const signal = AbortSignal.timeout(timeoutMs);
+  const signal = AbortSignal.timeout(ms);
   try {
-    const response = await send(url, { signal, ...request });
-    return { response, answer: parseAnswer(await response.text()) };
+    const response = await begin(signal);
+    const text = await response.text();
+    return { response, text, answer: parseAnswer(text) };
   } catch (error) {
-    throw connectionError(url, (signal.aborted ? signal.reason : error) as Error, timeoutMs);
+    throw signal.aborted ? new NoAnswer(url.origin, ms) : connectionError(url, error as Error);
   }
 }
 
@@ -177,7 +179,7 @@ function unexpectedAnswer({ origin }: URL, { status }: Response): MerganserError
 }
 
 /**
- * Returns the body of a long answer, without a time limit.
+ * Returns the body of a long answer. The request may take any time.
  * @param body if given, it is sent in a POST request
  */
 export async function requestStream(
@@ -189,40 +191,35 @@ export async function requestStream(
   return response.body as ReadableStream<Uint8Array>;
 }
 
-/**
- * Sends a request, and returns the answer of the node if it accepts the request.
- * @param timeoutMs by default there is no time limit
- */
+/** Sends a request, and returns the answer of the node if it accepts the request. */
 export async function request(
   node: string,
   path: string,
-  content: Omit<NodeRequest, 'authorise'>,
-  timeoutMs?: number,
+  content: Content,
+  workMs: number = Number.POSITIVE_INFINITY,
 ): Promise<Response> {
   const url = address(node, path);
   let response: Response;
+  let answer: Answer;
   try {
-    response = await send(url, {
-      ...(timeoutMs !== undefined && { signal: AbortSignal.timeout(timeoutMs) }),
-      ...content,
-    });
+    response = await send(url, content, workMs);
+    if (response.ok) return response;
+    answer = parseAnswer(await response.text());
   } catch (error) {
-    throw connectionError(url, error as Error, timeoutMs ?? TIMEOUT_MS);
+    throw connectionError(url, error as Error);
   }
-  if (response.ok) return response;
-  const answer = parseAnswer(await response.text());
   if (answer.code === 'NOT_READY') throw notReadyError(url, answer.detail);
   return answerOrThrow(url, response, answer);
 }
 
 /** Like `request`, but also receives the whole answer, so that a connection that breaks meanwhile is a coded error. */
 export async function requestWhole(...parameters: Parameters<typeof request>): Promise<Response> {
-  const [node, path, , timeoutMs = TIMEOUT_MS] = parameters;
+  const [node, path] = parameters;
   const response = await request(...parameters);
   try {
     return response.body === null ? response : new Response(await response.arrayBuffer(), response);
   } catch (error) {
-    throw connectionError(address(node, path), error as Error, timeoutMs);
+    throw connectionError(address(node, path), error as Error);
   }
 }
 
@@ -231,9 +228,8 @@ function notReadyError({ origin }: URL, reason: string | undefined): MerganserEr
 }
 
 /** The error for a request without an answer. */
-function connectionError({ origin }: URL, error: Error, timeoutMs: number): MerganserError {
-  if (error.name === 'TimeoutError')
-    return new MerganserError('CONNECT_FAILED', `${origin} did not answer within ${timeoutMs} ms`);
+function connectionError({ origin }: URL, error: Error): MerganserError {
+  if (error instanceof NoAnswer) return error;
   const { reason, code } = handshakeFailure(error);
   return code !== 'CONNECT_FAILED'
     ? new MerganserError(code, `${origin}: ${reason}`)
@@ -241,7 +237,7 @@ function connectionError({ origin }: URL, error: Error, timeoutMs: number): Merg
 }
 
 /** Sends a request with the credentials of the environment. Errors: BAD_CONFIG, and those of the connection. */
-function send(url: URL, request: Omit<NodeRequest, 'authorise'>): Promise<Response> {
+async function send(url: URL, { isLive, ...request }: Content, workMs: number): Promise<Response> {
   const [token, secret] = [tokenInEnvironment(), secretInEnvironment()];
   const { method } = request;
   const target = `${url.pathname}${url.search}`;
@@ -253,7 +249,18 @@ function send(url: URL, request: Omit<NodeRequest, 'authorise'>): Promise<Respon
     const port = isEncrypted ? undefined : url.port || HTTP_PORT;
     return secret && administratorHeader(secret, { method, target, channel, port, body });
   };
-  return requestNode(url, { ...request, authorise }, () => trustedAuthorities(url));
+  const limit = new SilenceLimit(url, workMs, (signal) => askForSignOfLife(url, signal));
+  const signal = AbortSignal.any([limit.signal, ...(request.signal === undefined ? [] : [request.signal])]);
+  const onSocket = (socket: Socket): void => limit.watch(socket);
+  const response = await requestNode(url, { ...request, authorise, signal, onSocket }, () => trustedAuthorities(url));
+  if (isLive === true && response.ok) limit.end();
+  return response;
+}
+
+/** Resolves once the node has answered a request that needs neither work nor credentials. */
+async function askForSignOfLife(node: URL, signal: AbortSignal): Promise<void> {
+  const url = new URL('/livez', node);
+  (await sendToNode(url, { signal, authorise: () => undefined }, () => trustedAuthorities(url))).destroy();
 }
 
 /** Which certificates of a node are accepted; by default, those that Node.js accepts. Errors: BAD_CONFIG. */

@@ -17,7 +17,7 @@ export interface VerifyFlags {
 }
 
 /** Longer than the minute after which a node ends a comparison. */
-const TIMEOUT_MS = 70_000;
+const VERIFY_MS = 70_000;
 const COLOURS = { equal: 'green', DIFFERENT: 'red', 'not comparable yet': 'yellow' } as const;
 
 const REPAIR_CONSEQUENCE =
@@ -33,7 +33,7 @@ export async function verify({
   const results: { node: string; peers: readonly Verification[] }[] = [];
   for (const url of at) {
     const { node } = await readStatus(url);
-    results.push({ node, peers: await post<Verification[]>(url, '/v1/admin/verify', { repair }, TIMEOUT_MS) });
+    results.push({ node, peers: await post<Verification[]>(url, '/v1/admin/verify', { repair }, VERIFY_MS) });
   }
   if (json) process.stdout.write(`${JSON.stringify(results, null, 2)}\n`);
   else for (const { node, peers } of results) process.stdout.write(describeResults(node, peers));

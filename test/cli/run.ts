@@ -6,6 +6,9 @@ import { atTheEnd } from '../node/nodes.js';
 
 export const COMMAND: string = fileURLToPath(new URL('../../dist/cli/merganser.js', import.meta.url));
 
+/** A node on a busy machine can be silent for longer than commands usually wait. */
+const PATIENT = { MERGANSER_TIMEOUT: '60s' };
+
 export interface Finished {
   readonly code: number;
   readonly out: string;
@@ -43,7 +46,7 @@ function execute(
   cwd: string | undefined,
 ): Promise<Finished> {
   return new Promise((resolve) => {
-    execFile(program, args, { env: { ...process.env, NO_COLOR: '1', ...env }, cwd }, (error, out, err) => {
+    execFile(program, args, { env: { ...process.env, NO_COLOR: '1', ...PATIENT, ...env }, cwd }, (error, out, err) => {
       resolve({ code: typeof error?.code === 'number' ? error.code : 0, out, err });
     });
   });

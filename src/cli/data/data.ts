@@ -41,7 +41,7 @@ export interface DataFlags {
 }
 
 /** Longer than the half minute for which a node waits for other regions. */
-const TIMEOUT_MS = 40_000;
+const WORK_MS = 40_000;
 /** The number of keys that one request lists. */
 const PAGE_KEYS = 1000;
 /** The word that stands for the content of standard input. */
@@ -232,7 +232,7 @@ function send(
     ...(json && { accept: 'application/json' }),
     ...(body !== undefined && { 'content-type': 'application/json' }),
   };
-  return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, TIMEOUT_MS);
+  return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, WORK_MS);
 }
 
 /** Adds the settings of the key and the options of a write. Errors: BAD_ARGUMENT. */

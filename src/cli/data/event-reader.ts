@@ -36,7 +36,7 @@ export async function* readEvents(
     try {
       const signals = [connection.signal, ...(signal === undefined ? [] : [signal])];
       const headers = lastId === undefined ? {} : { 'last-event-id': lastId };
-      const { body } = await request(node, livePath, { headers, signal: AbortSignal.any(signals) });
+      const { body } = await request(node, livePath, { headers, signal: AbortSignal.any(signals), isLive: true }, 0);
       isFirst = false;
       for await (const event of eventsIn(body as ReadableStream<Uint8Array>, () => timer.refresh())) {
         lastId = event.id ?? lastId;

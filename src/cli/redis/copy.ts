@@ -3,12 +3,14 @@
  * and back. After the first copy, both commands keep copying changed keys (key-copier.ts) until the operator has
  * stopped the writing clients and ends the command.
  */
+import { once as eventOf } from 'node:events';
 import { Redis, type RedisOptions } from 'ioredis';
 import { MerganserError } from '../../base/error.js';
 import { checkKnown } from '../../base/known-options.js';
 import { bar, ProgressLine } from '../progress-line.js';
 import { DEFAULT_ADDRESS, tokenInEnvironment, trustedAuthorities, urlOf } from '../request.js';
 import { onStopSignals, SAME_SIGNAL_MS } from '../shutdown.js';
+import { NoAnswer, timeoutMs } from '../silence.js';
 import { withoutSecrets } from '../without-secrets.js';
 import { isRefusal, KeyCopier, SETTING } from './key-copier.js';
 
@@ -150,11 +152,13 @@ async function connectTo([address, options]: Server): Promise<Redis> {
   const redis = address.startsWith('redis') ? new Redis(address, settings) : new Redis(settings);
   let reason = '';
   redis.on('error', (error: Error) => (reason = error.message));
+  const signal = AbortSignal.timeout(timeoutMs());
   try {
-    await redis.connect();
+    await Promise.race([redis.connect(), eventOf(signal, 'abort').then(() => signal.throwIfAborted())]);
     return redis;
   } catch (error) {
     redis.disconnect();
+    if (signal.aborted) throw new NoAnswer(address, timeoutMs());
     if (/^(?:NOAUTH|WRONGPASS)/.test(reason)) {
       const remedy = address.startsWith('redis')
         ? 'a user and a password in its address'

@@ -49,7 +49,7 @@ const MASK = '(hidden)';
 /** The option that selects the file. The file itself cannot contain it. */
 const FILE_OPTION = 'config';
 /** The variables of commands that send requests to a node. */
-const COMMAND_VARIABLES = ['token', 'ca'];
+const COMMAND_VARIABLES = ['token', 'ca', 'timeout'];
 
 /** Collects and checks all settings. Errors: BAD_CONFIG. */
 export function readSettings(flags: Flags, environment: Environment): Settings {

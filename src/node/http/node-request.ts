@@ -31,6 +31,8 @@ export interface NodeRequest {
   readonly signal?: AbortSignal;
   /** Keeps connections for further requests. Without it, each request has its own. */
   readonly agent?: Agent;
+  /** Receives the connection of the request, before it is open. */
+  readonly onSocket?: (socket: Socket) => void;
   /** Returns the `Authorization` header for a body and a connection, which `channel` identifies (access/channel.ts). */
   readonly authorise: (channel: string, body: RequestBody) => string | undefined;
 }
@@ -44,7 +46,7 @@ type TlsSource = () => ConnectionOptions | Promise<ConnectionOptions>;
 export async function requestNode(url: URL, request: NodeRequest, tls: TlsSource): Promise<Response> {
   const answer = await sendToNode(url, request, tls);
   try {
-    return responseOf(answer);
+    return responseOf(answer, request.signal);
   } catch {
     answer.destroy();
     throw new Error(`the server has answered with the status ${answer.statusCode}, as no node does`);
@@ -53,7 +55,7 @@ export async function requestNode(url: URL, request: NodeRequest, tls: TlsSource
 
 /** Like `requestNode`, with the answer as a stream of Node.js, which is faster. */
 export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSource): Promise<IncomingMessage> {
-  const { authorise, body, signal, agent = false, ...rest } = nodeRequest;
+  const { authorise, body, signal, onSocket, agent = false, ...rest } = nodeRequest;
   const isEncrypted = url.protocol === 'https:';
   const options = { ...rest, ...(isEncrypted && (await tls())), ...(signal && { signal }), agent };
   return new Promise((resolve, reject) => {
@@ -81,6 +83,7 @@ export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSou
       else pipeline(Readable.from(content), request, () => undefined);
     };
     request.once('socket', (socket) => {
+      onSocket?.(socket);
       if (request.reusedSocket) send(socket);
       else socket.once(isEncrypted ? 'secureConnect' : 'connect', () => send(socket));
     });
@@ -102,8 +105,11 @@ export function endWithPieces(message: OutgoingMessage, pieces: readonly Uint8Ar
   message.end();
 }
 
-/** The body is received only as fast as it is read. Throws for a status that `Response` does not accept. */
-function responseOf(answer: IncomingMessage): Response {
+/**
+ * The body is received only as fast as it is read, and fails with the reason of the signal. Throws for a status that
+ * `Response` does not accept.
+ */
+function responseOf(answer: IncomingMessage, signal: AbortSignal | undefined): Response {
   const headers = Object.entries(answer.headers).map(([name, value]): [string, string] => [name, String(value)]);
   const status = answer.statusCode ?? 500;
   // `Response` refuses a body with this status, even an empty one.
@@ -112,7 +118,10 @@ function responseOf(answer: IncomingMessage): Response {
   const chunks = answer[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>;
   const content = new ReadableStream<Uint8Array>({
     async pull(controller) {
-      const { value } = await chunks.next();
+      const { value } = await chunks.next().catch((error: unknown) => {
+        signal?.throwIfAborted();
+        throw error;
+      });
       if (value === undefined) controller.close();
       else controller.enqueue(value);
     },

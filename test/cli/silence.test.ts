@@ -1,0 +1,78 @@
+import { once } from 'node:events';
+import { createServer, type RequestListener, type ServerResponse } from 'node:http';
+import { type AddressInfo, createServer as createSocketServer } from 'node:net';
+import { describe, expect, it, vi } from 'vitest';
+import { keysAfter } from '../../src/cli/data/data.js';
+import { requestStream } from '../../src/cli/request.js';
+import { atTheEnd } from '../node/nodes.js';
+import { run } from './run.js';
+
+const NO_ANSWER = { code: 'CONNECT_FAILED', message: expect.stringContaining('within 5000 ms') as string };
+
+it.each([
+  'status --digest',
+  'get key',
+  'watch key --type counter',
+  'evict eu-1 --yes',
+  'save calls',
+  'export',
+  'import redis://ADDRESS',
+])('merganser %s gives up a node that accepts connections and never answers', async (line) => {
+  const server = createSocketServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
+  atTheEnd(() => void server.close());
+  await once(server, 'listening');
+  const at = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { code, err } = await run([...line.replace('ADDRESS', at).split(' '), '--at', at, '--timeout', '100ms']);
+  expect([code, err]).toEqual([2, expect.stringMatching(/^CONNECT_FAILED .* within 100 ms; .* --timeout/)]);
+});
+
+describe('a request', () => {
+  /** Starts a server, and lets only the test advance the checks of requests. */
+  async function aServer(listener: RequestListener): Promise<string> {
+    const server = createServer(listener).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    atTheEnd(() => {
+      vi.useRealTimers();
+      server.close().closeAllConnections();
+    });
+    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  }
+
+  it('continues while its answer arrives, and ends when that stalls', async () => {
+    let answer: ServerResponse | undefined;
+    const at = await aServer((request, response) => {
+      if (request.url !== '/livez') (answer = response).flushHeaders();
+    });
+    const reader = (await requestStream(at, '/v1/export')).getReader();
+    for (let part = 0; part < 20; part++) {
+      answer?.write('x');
+      expect((await reader.read()).value).toHaveLength(1);
+      vi.advanceTimersByTime(4000);
+    }
+    vi.advanceTimersByTime(1000);
+    await expect(reader.read()).rejects.toMatchObject(NO_ANSWER);
+  });
+
+  it.each(['answers', 'hangs'])('waits for a node that gives signs of life, until it %s', async (end) => {
+    let answer: ServerResponse | undefined;
+    let [isHanging, signs] = [false, 0];
+    const at = await aServer((request, response) => {
+      if (request.url !== '/livez') answer = response;
+      else if (!isHanging) {
+        // The command closes the connection when it has seen the answer.
+        response.once('close', () => signs++).flushHeaders();
+      }
+    });
+    const keys = keysAfter('', '', 10, { at });
+    await vi.waitUntil(() => answer, { interval: 0 });
+    for (let round = 1; round <= 5; round++) {
+      vi.advanceTimersByTime(3000);
+      await vi.waitUntil(() => signs === round, { interval: 0 });
+    }
+    isHanging = end === 'hangs';
+    if (isHanging) vi.advanceTimersByTime(5000);
+    else answer?.end('["key"]');
+    expect(await keys.catch((error: unknown) => error)).toMatchObject(isHanging ? NO_ANSWER : ['key']);
+  });
+});
