@@ -714,8 +714,11 @@ export class Catalog {
     const { cells } = this.#access.replica;
     // New documents usually belong to the same collection as the last one, which saves decoding their keys.
     const last = this.#collections.numbered(this.#lastFound);
-    if (last !== undefined && cells.keyStartsWith(key, last.prefix)) return last;
-    const [name = ''] = readDocumentKey(cells.name(key)) ?? [];
+    if (last !== undefined && cells.keyStartsWith(key, last.prefix) && cells.keyLength(key) > last.prefix.length)
+      return last;
+    const [name = '', id = ''] = readDocumentKey(cells.name(key)) ?? [];
+    // The key `calls:` is no document, because no method accepts an empty id.
+    if (id === '') return undefined;
     const collection = this.#collections.named(name);
     if (collection !== undefined) this.#lastFound = collection.number;
     return collection;

@@ -52,7 +52,8 @@ export function* listIds(
   if (start === undefined) return found;
   for (let last = checkName('after', after); found.length < limit;) {
     const pageSize = match === '*' ? Math.min(PAGE, limit - found.length) : PAGE;
-    const page = yield* pages(keyPrefix + start, last === '' ? '' : keyPrefix + last, pageSize);
+    // The first page begins after the key that consists of `keyPrefix` alone, which has no id.
+    const page = yield* pages(keyPrefix + start, keyPrefix + last, pageSize);
     for (const key of page) {
       const id = key.slice(keyPrefix.length);
       if (before !== undefined && compareStrings(id, before) >= 0) return found;

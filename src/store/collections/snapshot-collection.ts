@@ -149,7 +149,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     while (this.#view.present.replica.overlay !== undefined) yield LATER;
     for (const [i, key] of (yield* this.#view.changedKeys(this.#prefix)).entries()) {
       if (i % COPIES_PER_STEP === COPIES_PER_STEP - 1) yield;
-      if (found.has(key)) continue;
+      if (found.has(key) || key === this.#prefix) continue;
       const access = yield* this.#view.accessInSteps(key);
       if (access.typeOf(key) !== map.name) continue;
       const documents = new Documents(access);

@@ -32,6 +32,27 @@ function ids(entries: readonly Entry<unknown>[]): string[] {
   return entries.map(({ id }) => id);
 }
 
+it.each(['before', 'after'])('a map without an id, written %s the first query, is no document', (when) => {
+  const db = store();
+  const writeMap = (): void => db.map('calls:').set('state', 'queued');
+  if (when === 'before') writeMap();
+  const collection = calls(db);
+  collection.count();
+  if (when === 'after') writeMap();
+  const snapshot = db.snapshot().collection<Call>('calls');
+  db.map('calls:').set('at', 0);
+  for (const reader of [collection, snapshot]) {
+    expect([reader.keys('', { limit: 1 }), reader.keys('c', { limit: 1 }), reader.count()]).toEqual([
+      ['c1'],
+      ['c1'],
+      3,
+    ]);
+    expect(ids(reader.find({ state: 'queued', order: 'at' }))).toEqual(['c3', 'c1']);
+  }
+  expect(collection.take({ state: 'queued', order: 'at' })?.id).toBe('c3');
+  expect(db.map('calls:').get('at')).toBe(0);
+});
+
 describe('a long list', () => {
   const skills = (from: number): string[] => Array.from({ length: 10_000 }, (_, i) => `skill ${from + i}`);
   const call = { state: 'up', account: 'acme', at: 1 };
