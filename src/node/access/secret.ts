@@ -21,6 +21,7 @@ export type Purpose =
   | 'dialling node'
   | 'answering node'
   | 'administrator'
+  | 'eviction orders'
   | 'access token'
   | 'S3 client'
   | 'backup'

@@ -15,7 +15,7 @@ import type { EvictionOrders } from '../../sync/membership/evictions.js';
 import type { MemberStatus } from '../cluster.js';
 import { type Recipient, recipientRefusal } from '../access/recipient.js';
 import type { SlowCommands } from '../clients/slow-commands.js';
-import { type EvictOrder, isIncarnation } from '../peers/eviction-relay.js';
+import { type EvictOrder, isIncarnation, ordersAnswer } from '../peers/eviction-relay.js';
 import type { Verification } from '../waits.js';
 import { invitationApp, type InvitationSource } from './invitation-routes.js';
 import { omitFromAudit } from './audit.js';
@@ -97,7 +97,9 @@ export function adminApp(source: AdminSource): Hono {
     if (!source.carryOutEviction({ node, incarnation, key, by })) omitFromAudit(c);
     return c.json({ node, incarnation });
   });
-  app.get('/evictions', withFields({}), (c) => c.json(source.evictionOrders()));
+  app.get('/evictions', withFields({}), (c) =>
+    ordersAnswer(source.evictionOrders(), c.req.header('authorization') ?? '', source.access.secret),
+  );
   app.post('/verify', withFields({ repair: 'boolean?' }), async (c) => {
     const { repair } = await readJsonBody(c);
     return c.json(await source.verify(repair === true));

@@ -7,6 +7,7 @@ import type { EvictionOrders } from '../../sync/membership/evictions.js';
 import type { IncarnationId, ProcessId } from '../../sync/membership/member-table.js';
 import type { AccessControl } from '../access/access-control.js';
 import { administratorHeader } from '../access/administrator-proof.js';
+import { type ClusterSecret, isEqual } from '../access/secret.js';
 import { httpUrlAt } from '../config.js';
 import { requestNode } from '../http/node-request.js';
 
@@ -15,6 +16,8 @@ export interface EvictOrder extends ProcessId {
   readonly by: IncarnationId;
 }
 
+/** The header of an answer with orders that proves the secret. Nodes with a secret accept any certificate. */
+const PROOF_HEADER = 'merganser-proof';
 const TIMEOUT_MS = 5_000;
 /** More than the longest list of orders that a node can have. */
 const MAX_ORDERS_BYTES = MAX_MEMBERS * 2048;
@@ -31,7 +34,7 @@ export async function deliverEviction(
   for (const address of new Set(addresses)) {
     try {
       const content = { method: 'POST', body: JSON.stringify(order), signal: AbortSignal.timeout(TIMEOUT_MS) };
-      const response = await administer(httpUrlAt(address, '/v1/admin/evict'), content, access);
+      const { response } = await administer(httpUrlAt(address, '/v1/admin/evict'), content, access);
       // The body is not needed, and may have any length.
       await response.body?.cancel();
       if (response.ok) return true;
@@ -48,7 +51,7 @@ export class OrderRequests {
 
   /**
    * Returns undefined if a request to this seed is running already. Errors: those of the connection; any answer but a
-   * list of orders.
+   * list of orders, which must have a proof if the cluster has a secret.
    */
   async fetch(seed: string, access: AccessControl): Promise<EvictionOrders | undefined> {
     if (this.#running.has(seed)) return undefined;
@@ -57,7 +60,11 @@ export class OrderRequests {
     this.#running.set(seed, request);
     try {
       const content = { method: 'GET', signal: request.signal };
-      return await readOrders(await administer(httpUrlAt(seed, '/v1/admin/evictions'), content, access));
+      const { response, authorization } = await administer(httpUrlAt(seed, '/v1/admin/evictions'), content, access);
+      const text = await readText(response);
+      if (access.secret !== undefined && !hasProof(response, [authorization, text], access.secret))
+        throw new Error('the answer has no proof of the secret');
+      return parseOrders(text);
     } finally {
       this.#running.delete(seed);
       clearTimeout(timer);
@@ -71,13 +78,35 @@ export class OrderRequests {
   }
 }
 
+/**
+ * The answer to a request for the orders. It has a proof with each secret, which covers the request's `Authorization`
+ * header, so that it is worthless as the answer to any other request.
+ */
+export function ordersAnswer(
+  orders: EvictionOrders,
+  authorization: string,
+  secret: ClusterSecret | undefined,
+): Response {
+  const text = JSON.stringify(orders);
+  const proofs = secret?.fingerprints.map((one) => secret.prove('eviction orders', [authorization, text], one)) ?? [];
+  return new Response(text, { headers: { 'content-type': 'application/json', [PROOF_HEADER]: proofs.join(' ') } });
+}
+
+function hasProof({ headers }: Response, parts: readonly string[], secret: ClusterSecret): boolean {
+  const proofs = (headers.get(PROOF_HEADER) ?? '').split(' ');
+  return secret.fingerprints.some((one) => {
+    const expected = secret.prove('eviction orders', parts, one);
+    return proofs.some((proof) => isEqual(proof, expected));
+  });
+}
+
 /** Whether a value names one run of a node. */
 export function isIncarnation(value: unknown): value is IncarnationId {
   const { node, incarnation } = (value ?? {}) as Readonly<Record<string, unknown>>;
   return typeof node === 'string' && typeof incarnation === 'number';
 }
 
-async function readOrders({ ok, status, body }: Response): Promise<EvictionOrders> {
+async function readText({ ok, status, body }: Response): Promise<string> {
   if (!ok || body === null) throw new Error(`the seed has answered with the status ${status}`);
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -86,7 +115,11 @@ async function readOrders({ ok, status, body }: Response): Promise<EvictionOrder
     if (length > MAX_ORDERS_BYTES) throw new Error(`the answer has more than ${MAX_ORDERS_BYTES} bytes`);
     chunks.push(chunk);
   }
-  const { by, evicted } = Object(JSON.parse(Buffer.concat(chunks).toString())) as Readonly<Record<string, unknown>>;
+  return Buffer.concat(chunks).toString();
+}
+
+function parseOrders(text: string): EvictionOrders {
+  const { by, evicted } = Object(JSON.parse(text)) as Readonly<Record<string, unknown>>;
   if (!isIncarnation(by) || !Array.isArray(evicted) || !evicted.every(isProcess))
     throw new Error('the answer is no list of evictions');
   return { by, evicted };
@@ -96,18 +129,21 @@ function isProcess(value: unknown): value is ProcessId {
   return isIncarnation(value) && 'key' in value && typeof value.key === 'string';
 }
 
-/** Sends a request with the permissions of an administrator. */
-function administer(
+/** Sends a request with the permissions of an administrator. Also returns the `Authorization` header that was sent. */
+async function administer(
   url: URL,
   content: { readonly method: string; readonly body?: string; readonly signal: AbortSignal },
   access: AccessControl,
-): Promise<Response> {
+): Promise<{ readonly response: Response; readonly authorization: string }> {
+  let authorization: string | undefined;
   const request = {
     ...content,
     headers: { 'content-type': 'application/json' },
     // Without the port, because a proxy may change it, and every node may receive the request.
     authorise: (channel: string) =>
-      access.secret && administratorHeader(access.secret, { ...content, target: url.pathname, channel }),
+      (authorization =
+        access.secret && administratorHeader(access.secret, { ...content, target: url.pathname, channel })),
   };
-  return requestNode(url, request, () => access.peerTls);
+  const response = await requestNode(url, request, () => access.peerTls);
+  return { response, authorization: authorization ?? '' };
 }

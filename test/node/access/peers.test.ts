@@ -55,6 +55,15 @@ describe('a node with a secret', () => {
     expect((await fetch(`${urlOf(us)}/v1/admin/evictions`)).status).toBe(401);
   });
 
+  it('gives its eviction orders to a node without a listener over TLS', async () => {
+    const us = await aClosedNode({ region: 'us', tls: true });
+    const ended = vi.fn<NonNullable<NodeOptions['ended']>>();
+    const eu = await createNode({ region: 'eu', node: 'eu', join: [urlOf(us)], secret: SECRET, ended });
+    atTheEnd(() => eu.close());
+    us.evict('eu', { force: true });
+    await vi.waitFor(() => expect(ended).toHaveBeenCalledWith(expect.objectContaining({ reason: 'evicted' })));
+  });
+
   it('refuses nodes with another one or none, and does not serve without the data of such a seed', async () => {
     const us = await aClosedNode({ region: 'us' });
     for (const options of [{ secret: newSecret() }, {}])
