@@ -22,6 +22,17 @@ function idsIn(reply: Reply): unknown {
   return entries.map(([id]) => id);
 }
 
+it('XREADGROUP replies in the order of its request, also if that names a stream twice', async () => {
+  const { client } = await aNodeWithClient();
+  await client.call('XGROUP', 'CREATE', 's', 'g', '0', 'MKSTREAM');
+  await client.call('XADD', 's', '1-0', 'n', '1');
+  const reply = await client.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', 's', '>', '1-0');
+  expect(reply).toEqual([
+    ['s', [['1-0', ['n', '1']]]],
+    ['s', []],
+  ]);
+});
+
 it('a stream is the same for Redis clients and the store', async () => {
   const { store, client } = await aNodeWithClient();
   await client.call('XADD', 's', '1-0', 'name', 'Ann', 'photo', Uint8Array.of(0xff));

@@ -243,10 +243,12 @@ function* readAtOnce(context: Context, read: GroupRead): Steps<void> {
   const isMixed = repeated.length > 0 && repeated.length < keys.length;
   if (isMixed) yield* new ReplyParts(reply).addInSteps(writeFound(context, repeated));
   const delivered = yield* deliverNew(context, read);
-  const found = [...repeated, ...delivered];
-  if (isMixed) {
-    const positions = new Map(keys.map((key, i) => [key, i]));
-    found.sort((a, b) => (positions.get(a.key) as number) - (positions.get(b.key) as number));
+  // The reply has the order of the request, which may name a stream twice.
+  const found: Found[] = [];
+  let [nextRepeated, nextDelivered] = [0, 0];
+  for (const [i, key] of keys.entries()) {
+    if (ids[i] !== UNDELIVERED) found.push(repeated[nextRepeated++] as Found);
+    else if (delivered[nextDelivered]?.key === key) found.push(delivered[nextDelivered++] as Found);
   }
   yield* writeFound(context, found);
   yield* untilRefused(store, noteRead(context, read, repeated, delivered), delivered.length > 0);
