@@ -7,8 +7,8 @@
  *   seed       a node that this one was configured to join
  *   serving    a member that has become ready itself, and therefore has all data
  *   supplied   this node, once a serving member has sent it all data
- *   own data   the data that this node has read from its disk, if there is any, it is not damaged, and the earlier run
- *              was not still waiting for the data of a member
+ *   own data   the data that this node has read from its disk. It does not count if it is damaged, or if the previous
+ *              run ended while it waited for the data of a member
  *   blocker    a reason to wait
  *
  * A node waits for the following, in this order:
@@ -19,7 +19,7 @@
  *   3. a link to a serving member, if the member table has one. While another node refuses this one, for example
  *      because of its clock or version, the wait continues as well. A node without own data also waits for a member
  *      that has reported writes and was lost before it sent them, until that member returns, restarts or is removed.
- *      With a data folder, it also does so after its own restart (awaited-members.ts)
+ *      With a data folder, this wait survives a restart of this node (awaited-members.ts)
  *   4. members from before its restart. The node dials the members saved on its disk once, and gives other members
  *      `returnMs` to dial it. An empty node waits longer while a member dials it and gets no link, for example because
  *      their secrets differ

@@ -60,7 +60,7 @@ export interface ServerOption {
   readonly help: string;
   /** Further explanation for the documentation, as Markdown. */
   readonly details?: string;
-  /** The default, in the form of a setting. */
+  /** The setting that applies if no source has one. It takes precedence over the default of an embedded node. */
   readonly defaultText?: string;
   /** Describes the effect of a missing value, if there is no `defaultText`. */
   readonly withoutValue?: string;

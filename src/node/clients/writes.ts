@@ -5,13 +5,16 @@
  * (session.ts) records `done`, the number of the last executed write, so that no write up to `done` is executed again.
  * A write that fails counts as done, and the session keeps its error until the client has received it.
  *
+ * A write therefore runs once at the same node. Another node knows `done` only as far as replication has brought it,
+ * and may execute a write again. The option `exactlyOnce` prevents that increments then count twice.
+ *
  * Example: the session has `done` 4, and the client sends the writes 3 to 6. The node answers 3 and 4 from the
  * session's record, executes 5 and 6, saves `done` 6, and confirms all four.
  *
  * For each *batch*, the writes of one message, requests.ts calls:
  *
  *   1. `beginBatch`
- *   2. `write` for each write. A result or an error is answered at once; success is not.
+ *   2. `write` for each write. A returned value or an error is sent at once; the confirmation follows in step 3.
  *   3. `finishTurn`, at the end and at each interruption. It saves the session in the store, and confirms the range of
  *      executed writes with one answer, once they are durable.
  *

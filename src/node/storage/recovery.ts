@@ -61,7 +61,7 @@ export interface Recovered {
   readonly checkpointBytes: number;
   /** The highest number in use. */
   readonly lastNumber: number;
-  /** Whether further changes can be appended to the files. */
+  /** Whether further changes can follow these files, in a new file. A torn end is never truncated. */
   readonly isAppendable: boolean;
   /** Descriptions of incomplete last records, which are normal after a loss of power. */
   readonly torn: readonly string[];

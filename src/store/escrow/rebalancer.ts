@@ -9,7 +9,8 @@
  *   published limit  the position that an actor promises not to pass. After its crash, the other nodes need to count
  *                    only the rights up to this limit as lost, and not all of its rights
  *
- * Each node calls `rebalance` for the counter, and does five things in one write of its row (row-change.ts):
+ * Each node calls `rebalance` for the counter, and does five things in one write of its row (row-change.ts). Usually
+ * one node requests (step 5) and another gives (step 4). Steps 1 to 3 concern restarts, new counters and crashes.
  *
  *   1. It takes over the unspent rights of this node's earlier actors (previous-actors.ts).
  *   2. It takes this node's parts of the initial rights (initial-rights.ts).
@@ -21,9 +22,9 @@
  * Example: each node began with 30 seats. `us` has sold all of them, and `eu` 10. No row stores the rights of a node:
  * they are computed from the gifts in all rows. So a gift changes only the row of the giver:
  *
- *                            row of `us`                 row of `eu`                   rights of `us`, `eu`
- *   `us` requests (step 5)   position 30, requested 10   position 10                   30, 30
- *   `eu` gives (step 4)      position 30, requested 10   position 10, given to us 10   40, 20
+ *                            row of `us`                 row of `eu`                   unused rights of `us`, `eu`
+ *   `us` requests (step 5)   position 30, requested 10   position 10                   0, 20
+ *   `eu` gives (step 4)      position 30, requested 10   position 10, given to us 10   10, 10
  *
  * When the row of `eu` has arrived, `us` can publish a higher limit (step 5).
  *

@@ -28,7 +28,8 @@
  *   `removeNow`       when a write creates the key (`Access.removeExpired`)
  *
  * A key that was made permanent keeps its expiry cell, with the time NEVER. If the key then loses its last element, the
- * background work removes that cell too. No write can do so: two regions may each remove one of the last two elements.
+ * background work removes that cell too. The write that removes the element cannot do so: if two regions each remove
+ * one of the last two elements, neither sees an empty key.
  *
  * Cost: about a microsecond per register and some for each cell of another key; a few milliseconds per step.
  */
@@ -166,8 +167,8 @@ export class ExpiryCleanup {
   }
 
   /**
-   * Removes the time NEVER of a key that no longer exists, as a deletion would have done. So it needs no horizon,
-   * although a time that another region has set concurrently then applies, which NEVER would have overridden.
+   * Removes the time NEVER of a key that no longer exists, as a deletion would have done. This needs no horizon.
+   * Side effect: if another region has set an expiry concurrently, that expiry now applies instead of NEVER.
    */
   #removeIfKeyIsGone(expiryCell: number): void {
     const { cells, slots } = this.#replica;

@@ -31,8 +31,9 @@
  *
  * During any transfer, four things can happen:
  *
- *   - The peer receives changes from elsewhere, so the base rises. A cell that was sent must still be sent again after
- *     a change that the peer already has: its staged state is older, and merging that would undo the change.
+ *   - The peer receives changes from elsewhere, so the base rises. Example: this node has sent version 1 of a cell,
+ *     which the peer *stages*: it keeps the cell aside until COMMIT. The peer then receives version 2 from another
+ *     node. This node must send version 2 as well, or COMMIT would undo it.
  *   - A cell that was sent is removed. Its tombstone stays until COMMIT (`hasSent`). If it were dropped and the key
  *     written again, the new cell would count as never sent, and the older staged state would undo that write.
  *   - A cell that was sent loses its state without a tombstone, because a full frame of another node omits it. No

@@ -142,6 +142,7 @@ export class SendScheduler {
     const { sliceCells, lightCells } = this.#options;
     const count = full ? cells.end : changes.countAfter(feedPosition);
     if (count <= sliceCells) return true;
+    // The option is a ratio: so many light cells weigh as much as one other cell.
     const heavyWeight = lightCells;
     const maxWeight = heavyWeight * sliceCells;
     if (full || count > maxWeight) return false;

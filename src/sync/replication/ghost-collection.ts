@@ -5,11 +5,10 @@
  * A member that stays away, or has a slow link, would make the ghosts pile up. So in three cases the node waits for
  * fewer members, and sends the others a full frame, with all cells:
  *
- *   more than `maxGhosts` ghosts   it waits only for the members with a link
- *   its memory is full             it does not wait for members that are down. Otherwise deleting keys would not free
- *                                  any memory
- *   it stays full, and ghosts      it waits for no member. Otherwise writes would be refused until a slow link has
- *   outweigh its data              carried the removals, although little data is left for a full frame
+ *   - With more than `maxGhosts` ghosts, it waits only for the members with a link.
+ *   - If its memory is full, it does not wait for members that are down. Otherwise deleting keys would free no memory.
+ *   - If its memory stays full and the ghosts outweigh its data, it waits for no member. Otherwise it would refuse
+ *     writes until a slow link has carried the removals, although little data is left for a full frame.
  *
  * The ghosts of *sums* (counters and scores) always wait for all members in the member table, and for all nodes that
  * have written. `Ghosts.collect` explains why.
