@@ -28,11 +28,15 @@ export class ValueEncoder {
     return this.#out.size;
   }
 
-  /** Errors: VALUE_TOO_LARGE, and those of the value's own steps. */
+  /** The encoder is empty afterwards, however the steps end. Errors: VALUE_TOO_LARGE, and those of the value's steps. */
   *encode(value: unknown): Steps<Pieces> {
-    yield* this.#any(value);
-    this.#checkSizeAndSplit();
-    return this.#out.take();
+    try {
+      yield* this.#any(value);
+      this.#checkSizeAndSplit();
+      return this.#out.take();
+    } finally {
+      this.#out.take();
+    }
   }
 
   /** Encodes any value: at once if it is small, otherwise item by item. */

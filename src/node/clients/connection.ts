@@ -106,7 +106,7 @@ export class ClientConnection implements RequestConnection {
     this.#gateway = gateway;
     this.#turnShare = new TurnShare(gateway.turns);
     this.address = address;
-    this.#outlet = new Outlet(socket, gateway.turns, {
+    this.#outlet = new Outlet(socket, gateway.turns, gateway.readPace, {
       progressed: () => {
         this.isActive = true;
       },

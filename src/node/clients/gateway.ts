@@ -30,6 +30,7 @@ import { type Copies, DurabilityQueue, type DurabilityWaiter, unreachableDurabil
 import type { InternalErrors } from '../internal-errors.js';
 import type { NodeLog } from '../log.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
+import type { ReadPace } from '../memory/read-pace.js';
 import { logSocketError } from '../socket-error.js';
 import type { NodeStatus } from '../status.js';
 import type { Timers } from '../timers.js';
@@ -73,6 +74,7 @@ export class Gateway implements ConnectionGateway {
   readonly longWrites: LongWrites;
   readonly topics: Topics;
   readonly waits: NodeWaits;
+  readonly readPace: ReadPace;
   readonly turns: TurnQueue = new TurnQueue();
   /** Docs that are edited over /doc/KEY. */
   readonly rooms: Rooms;
@@ -107,6 +109,7 @@ export class Gateway implements ConnectionGateway {
     this.internalErrors = options.internalErrors;
     this.access = options.access;
     this.waits = options.waits;
+    this.readPace = options.connectionMemory.readPace;
     this.slowLog = new SlowLog(options.slowMs);
     this.longWrites = new LongWrites(options.store);
     this.topics = new Topics(options);

@@ -11,10 +11,9 @@ import type { WebSocket } from 'ws';
 import { isErrorCode, type MerganserError } from '../../base/error.js';
 import { joinBytes } from '../../base/byte-array.js';
 import { AnswerWriter, fragmentsOf } from '../../protocol/answer.js';
+import { LONG_ANSWER_BYTES, type ReadPace } from '../memory/read-pace.js';
 import { UnsentMessages } from '../memory/unsent-messages.js';
 
-/** A socket with more unsent data is full; below half of it, it has drained. */
-const FULL_BYTES = 1024 * 1024;
 /** Approximate size of the messages. */
 const MESSAGE_BYTES = 64 * 1024;
 /** The socket pauses after this many bytes were read in one turn of the event loop. */
@@ -52,6 +51,7 @@ export class Outlet {
   readonly #socket: WebSocket;
   readonly #events: OutletEvents;
   readonly #turns: Turns;
+  readonly #pace: ReadPace;
   /** The messages that wait in the socket. */
   readonly #messages: UnsentMessages;
   /** The fragments of a large message that were not sent yet. Later answers wait behind them. */
@@ -68,7 +68,8 @@ export class Outlet {
   /** Bytes read since the last pause. */
   #readBytes = 0;
 
-  constructor(socket: WebSocket, turns: Turns, events: OutletEvents) {
+  constructor(socket: WebSocket, turns: Turns, pace: ReadPace, events: OutletEvents) {
+    this.#pace = pace;
     this.#turns = turns;
     this.#socket = socket;
     this.#events = events;
@@ -136,10 +137,19 @@ export class Outlet {
       const bytes = this.answers.size;
       if (bytes === 0) return;
       const message = this.answers.take();
-      if (bytes <= 2 * MESSAGE_BYTES) return this.#transmit(joinBytes(message));
-      this.#unsentFragments = fragmentsOf(message);
-      this.#unsentBytes = bytes;
+      if (bytes <= 2 * MESSAGE_BYTES) this.#transmit(joinBytes(message));
+      else {
+        this.#unsentFragments = fragmentsOf(message);
+        this.#unsentBytes = bytes;
+      }
+      if (bytes >= LONG_ANSWER_BYTES) this.#pace.noteUnsent(this, () => this.#unreceivedBytes);
+      if (this.#unsentFragments === undefined) return;
     }
+  }
+
+  /** The bytes that wait for the client. */
+  get #unreceivedBytes(): number {
+    return this.#socket.readyState === this.#socket.OPEN ? this.#unsentBytes + this.#socket.bufferedAmount : 0;
   }
 
   #sendFragment(fragments: Iterator<Uint8Array, void>): void {
@@ -155,7 +165,7 @@ export class Outlet {
 
   #transmit(message: Uint8Array): void {
     this.#messages.send(message);
-    if (this.#isFull || this.#messages.usedBytes < FULL_BYTES) return;
+    if (this.#isFull || !this.#pace.isFull(this.#messages.usedBytes)) return;
     this.#isFull = true;
     this.#socket.pause();
   }
@@ -192,7 +202,8 @@ export class Outlet {
     // The callback also runs when the connection closes.
     if (!this.#isFull || this.#socket.readyState !== this.#socket.OPEN) return;
     this.#events.progressed();
-    if (this.#messages.usedBytes > FULL_BYTES / 2) return;
+    // The socket has drained if even twice as much would not fill it.
+    if (this.#pace.isFull(2 * this.#messages.usedBytes)) return;
     this.#isFull = false;
     this.send();
     this.#resume();

@@ -23,6 +23,7 @@ import type { AccessControl, Identity } from '../access/access-control.js';
 import { checkOperation } from '../access/operations.js';
 import { NO_PERMISSIONS, type Permissions } from '../access/permissions.js';
 import type { NodeLog } from '../log.js';
+import { type Attempt, knownBytes, LONG_ANSWER_BYTES, type ReadPace } from '../memory/read-pace.js';
 import { isCollectionRead, restorePolicy } from './collections.js';
 import { concernsSnapshots, performRead } from './operations.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
@@ -30,7 +31,7 @@ import { isWait, type NodeWaits, ReplicationWaits } from './replication-waits.js
 import type { ClientSession, SessionConnection } from './session.js';
 import type { FoundSession } from './sessions.js';
 import { Subscriptions } from './subscriptions.js';
-import { Targets } from './target.js';
+import { type Target, Targets } from './target.js';
 import type { Topics } from './topics.js';
 import { ClientWrites, type WriteGateway } from './writes.js';
 
@@ -45,6 +46,7 @@ export interface RequestGateway extends WriteGateway {
   readonly identity: GatewayIdentity;
   readonly topics: Topics;
   readonly waits: NodeWaits;
+  readonly readPace: ReadPace;
   readonly log: NodeLog;
   readonly access: AccessControl;
   /** Finds the session and assigns it to this connection. Errors: NOT_READY, NOT_ALLOWED. */
@@ -234,7 +236,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   }
 
   read(id: number, operation: Operation): void {
-    const { internalErrors, slowLog, store } = this.#gateway;
+    const { internalErrors, slowLog } = this.#gateway;
     const { address, answers } = this.#connection;
     const target = this.#targets.of(operation);
     this.#gateway.countRead(operation.code);
@@ -244,11 +246,12 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     let isLong = false;
     try {
       checkOperation(this.#permissions, target.key, operation);
-      const value = concernsSnapshots(operation)
-        ? this.#writesOfSession().session.snapshots.perform(operation)
-        : performRead(store, target, operation);
-      isLong = isSteps(value) || (Array.isArray(value) && value.length > ITEMS_PER_STEP);
-      if (isLong) this.#readInSteps(id, value, operation.code, target.key);
+      const value = this.#perform(target, operation);
+      isLong =
+        isSteps(value) ||
+        (Array.isArray(value) && value.length > ITEMS_PER_STEP) ||
+        knownBytes(value) >= LONG_ANSWER_BYTES;
+      if (isLong) this.#readInSteps(id, value, target, { ...operation });
       else answers.readDone(id, value);
     } catch (error) {
       const { code, message } = internalErrors.report(error);
@@ -258,6 +261,12 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     if (ms > LONG_READ_MS) this.#connection.checkTimeNext();
     // A read in steps is noted when it ends.
     if (!isLong) slowLog.note(operation.code, target.key, ms, address);
+  }
+
+  #perform(target: Target, operation: Operation): unknown {
+    return concernsSnapshots(operation)
+      ? this.#writesOfSession().session.snapshots.perform(operation)
+      : performRead(this.#gateway.store, target, operation);
   }
 
   /** Answers once the node shows the writes that the client waits for. */
@@ -273,17 +282,17 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#connection.push();
   }
 
-  /** Reads and encodes a large value. */
-  #readInSteps(id: number, value: unknown, code: number, key: string): void {
+  /** Reads and encodes a large value, as soon as the node has room for it. */
+  #readInSteps(id: number, value: unknown, target: Target, operation: Operation): void {
     const { answers, address } = this.#connection;
-    const { slowLog } = this.#gateway;
+    const { slowLog, readPace } = this.#gateway;
     const encoder = new ValueEncoder();
     const began = performance.now();
     this.#connection.runInSteps({
-      steps: encoder.encode(value),
+      steps: readPace.run(encodingOf(value, encoder), () => encodingOf(this.#perform(target, operation), encoder)),
       done: (pieces) => answers.encodedReadDone(id, pieces as Pieces),
       failed: (error) => answers.readFailed(id, error.code, error.message),
-      ended: () => slowLog.note(code, key, performance.now() - began, address),
+      ended: () => slowLog.note(operation.code, target.key, performance.now() - began, address),
       usedBytes: () => encoder.size,
     });
   }
@@ -315,7 +324,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const changed = this.#subscriptions.takeChanged();
     return (
       changed && {
-        steps: changed.topic.read(),
+        steps: this.#gateway.readPace.run(changed.topic.attempt(), () => changed.topic.attempt()),
         done: (value) => this.#subscriptions.send(changed, value as Pieces | MerganserError),
         failed: (error) => this.#connection.fail(error),
       }
@@ -351,4 +360,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     if (this.#writes === undefined) throw new MerganserError('MALFORMED_MESSAGE', 'the first message must be a hello');
     return this.#writes;
   }
+}
+
+function encodingOf(value: unknown, encoder: ValueEncoder): Attempt<Pieces> {
+  const known = knownBytes(value);
+  return { steps: encoder.encode(value), bytes: () => Math.max(known, encoder.size) };
 }

@@ -19,13 +19,14 @@ import { MerganserError } from '../../base/error.js';
 import { days, type Span } from '../../store/calendar.js';
 import type { Follower } from '../../store/collections/followers.js';
 import type { Engine } from '../../store/engine.js';
-import type { Pieces } from '../../protocol/pieces.js';
+import { bytesOf, type Pieces } from '../../protocol/pieces.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import { Op } from '../../protocol/methods.js';
 import { encodeOperands } from '../../protocol/operation-codec.js';
 import type { Operation } from '../../protocol/operands.js';
 import { writeTarget } from '../../protocol/key-target.js';
 import type { InternalErrors } from '../internal-errors.js';
+import type { Attempt } from '../memory/read-pace.js';
 import type { Timers } from '../timers.js';
 import { followCollection, isCollectionRead, readCollection } from './collections.js';
 import { performRead } from './operations.js';
@@ -72,6 +73,8 @@ export class Topic {
   /** The position of the changes feed at the start of the last read. */
   #readAt = 0;
   #isReading = false;
+  /** The encoder of the read that runs. */
+  #encoder: ValueEncoder | undefined;
   /** The number of reads that have begun, and the number of the last complete one. */
   #reads = 0;
   #lastCompleteRead = 0;
@@ -126,6 +129,18 @@ export class Topic {
     this.#mayFindNews = true;
   }
 
+  /** The length of the last value, or of the one that is being encoded if that is longer. */
+  get valueBytes(): number {
+    const last = this.#lastAnswer;
+    const lastBytes = last === undefined || last instanceof MerganserError ? 0 : bytesOf(last);
+    return Math.max(lastBytes, this.#encoder?.size ?? 0);
+  }
+
+  /** Like `read`, for a subscriber that waits for room (memory/read-pace.ts). The topic keeps a withdrawn value. */
+  attempt(): Attempt<Pieces | MerganserError> {
+    return { steps: this.read(), bytes: () => this.valueBytes, withdraw: () => undefined };
+  }
+
   /** Returns the encoded value, or the error of reading it. Returns the same object until the value has changed. */
   *read(): Steps<Pieces | MerganserError> {
     // A read that begins after this call is recent enough, because the subscriber is notified of later changes.
@@ -154,6 +169,7 @@ export class Topic {
       return this.#lastAnswer as Pieces | MerganserError;
     } finally {
       this.#isReading = false;
+      this.#encoder = undefined;
       // The read was interrupted because its subscriber disconnected.
       if (!isComplete) this.#isStale = true;
       // The follower tracks the new result now, so it would not report a document that has left the previous one.
@@ -181,7 +197,8 @@ export class Topic {
       const answer = isCollectionRead(this.#operation.code)
         ? readCollection(store, this.#operation, this.#follow())
         : performRead(store, this.#target, this.#operation);
-      const encoded = yield* new ValueEncoder().encode(answer);
+      this.#encoder = new ValueEncoder();
+      const encoded = yield* this.#encoder.encode(answer);
       this.#currentDay = dayOfRead(this.#operation, store.replica.clock.wall);
       return encoded;
     } catch (error) {

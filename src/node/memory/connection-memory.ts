@@ -18,6 +18,7 @@ import { crowdOf } from '../access/strangers.js';
 import type { NodeLog } from '../log.js';
 import type { ConnectionMemoryStatus, Purpose } from '../status.js';
 import type { ConnectionLimit } from './budgets.js';
+import { ReadPace } from './read-pace.js';
 import { RecentTraffic } from './recent-traffic.js';
 
 export interface Consumer {
@@ -76,6 +77,8 @@ const REACHABLE_BYTES = 64 << 10;
 const TRY_AGAIN = 1013;
 
 export class ConnectionMemory {
+  /** Keeps the answers of clients that read them within the budget. */
+  readonly readPace: ReadPace = new ReadPace(() => this.#lastBudget);
   readonly #budget: () => number;
   readonly #log: NodeLog;
   readonly #limit: ConnectionLimit | undefined;
@@ -273,6 +276,7 @@ export class ConnectionMemory {
     this.#checkedAt = now;
     this.#measure(Math.max(MEASURED_TOGETHER, this.#consumers.size / 10));
     this.#lastBudget = this.#budget();
+    this.readPace.measure();
     this.#enforce();
   }
 

@@ -32,6 +32,7 @@ import type { Socket } from 'node:net';
 import type { MerganserError } from '../../base/error.js';
 import { isSteps, LATER, type Steps } from '../../base/steps.js';
 import { TurnShare } from '../clients/turn-share.js';
+import { LONG_ANSWER_BYTES } from '../memory/read-pace.js';
 import { answerWhileBusy } from './busy-replies.js';
 import { Client, type ClientConnection, type ConnectionState } from './client.js';
 import { type Blocked, changesData, type Context } from './command.js';
@@ -47,8 +48,8 @@ import { RequestReader } from './request-reader.js';
 import type { Server } from './server.js';
 import type { Strings } from './strings.js';
 
-/** A connection is full with this many bytes of unsent replies. */
-const FULL_BYTES = 1 << 20;
+/** The memory budget is checked whenever the unsent messages of a connection have grown by this many bytes. */
+const CHECKED_BYTES = 1 << 20;
 /** With more buffered input than this, the memory budget is checked, and a connection that must wait stops reading. */
 const LARGE_INPUT_BYTES = 1 << 20;
 /** The largest incomplete request of a client without credentials. */
@@ -266,7 +267,7 @@ export class RedisConnection implements ClientConnection {
       this.#ownMessageBytes += message.length;
     } else this.#output.sendSoon(message);
     // One PUBLISH can push thousands of messages, one for each pattern, so the budget is checked as they add up.
-    if (Math.floor(this.#unsentBytes / FULL_BYTES) > Math.floor(before / FULL_BYTES)) this.#host.noteGrowth();
+    if (Math.floor(this.#unsentBytes / CHECKED_BYTES) > Math.floor(before / CHECKED_BYTES)) this.#host.noteGrowth();
   }
 
   #sendOwnMessages(): void {
@@ -369,7 +370,9 @@ export class RedisConnection implements ClientConnection {
     // A command on which other clients depend continues even if the connection is full or ending: a write that has
     // begun, or the one read that may hold much memory, for which other large reads wait (large-reads.ts).
     if (this.isWriting || this.#isLargeReader) return this.#isPaused;
-    return this.#isPaused || this.#isFull || this.isEnding || this.#unblock !== undefined;
+    // Any other command that has begun continues in a full connection too: later reads may queue behind it.
+    const isHeldBack = this.#isFull && this.#steps === undefined;
+    return this.#isPaused || isHeldBack || this.isEnding || this.#unblock !== undefined;
   }
 
   /**
@@ -614,16 +617,17 @@ export class RedisConnection implements ClientConnection {
   }
 
   #sendReplies(): void {
-    const { replies } = this.#host;
+    const { replies, server } = this.#host;
     const { size } = replies;
     if (size === 0) this.#output.flush();
     else if (this.#output.send(replies.take())) replies.reuse(size);
+    else if (size >= LONG_ANSWER_BYTES) server.connectionMemory.readPace.noteUnsentIn(this.#socket);
   }
 
   /** Returns whether the memory of the bytes can be reused, because they were sent or dropped. */
   #write(bytes: Buffer): boolean {
     if (bytes.length === 0 || !this.isReachable || this.#direct.write(bytes)) return true;
-    if (!this.#isFull && this.#socket.writableLength >= FULL_BYTES) {
+    if (!this.#isFull && this.#host.server.connectionMemory.readPace.isFull(this.#socket.writableLength)) {
       this.#isFull = true;
       this.#socket.pause();
     }

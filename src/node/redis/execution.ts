@@ -4,6 +4,7 @@
  * keyspace notifications. Every error becomes a reply.
  */
 import { isSteps, type Steps } from '../../base/steps.js';
+import { LONG_ANSWER_BYTES } from '../memory/read-pace.js';
 import { auditCommand, auditSteps } from './audit.js';
 import { acceptsCount, type Blocked, changesData, type Command, type Context, hasOneKey } from './command.js';
 import { findCommand, findSubcommand, type NamedCommand } from './command-table.js';
@@ -11,6 +12,7 @@ import { expiredKeyRemoval } from './expired-keys.js';
 import { checkMaxMemory, runAsOneWrite } from './full-memory.js';
 import { withLimitedMemory } from './large-reads.js';
 import { checkLength, executeInParts, splittingIfLong } from './long-requests.js';
+import { mayBePaced, runPaced } from './paced-reads.js';
 import { isLackOfRoom, RedisError, textOfError } from './redis-error.js';
 import type { Request } from './request.js';
 import { checkPermissions, keyPositionsIn } from './request-keys.js';
@@ -73,7 +75,7 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
   const { command } = named;
   const noteChanges = observeChanges(context, named, request);
   const noteDuration = isUntimed(context, command) ? undefined : startTiming(context, named, request);
-  const rest = runAsOneWrite(context, named.name, command, request);
+  const rest = runWithinMemory(context, named, request);
   if (rest === undefined) {
     auditCommand(context, named);
     noteChanges?.();
@@ -83,8 +85,7 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
   if (isSteps(rest)) {
     // Steps can take long, so they are timed for every command.
     const noteEnd = noteDuration ?? startTiming(context, named, request);
-    const limited = command.keys === undefined ? rest : withLimitedMemory(context, rest);
-    const steps = command.isAdministrative === true ? auditSteps(context, named, limited) : limited;
+    const steps = command.isAdministrative === true ? auditSteps(context, named, rest) : rest;
     return replyInSteps(context, steps, () => {
       noteChanges?.();
       noteEnd();
@@ -94,6 +95,21 @@ function runObserved(context: Context, named: NamedCommand, request: Request): R
   const outcome = attempt(context, waiting);
   if (outcome === false) return waiting;
   return outcome === true ? undefined : outcome;
+}
+
+/** Runs a command. Its steps have a limit for their memory, and a read with a long reply waits for room. */
+function runWithinMemory(context: Context, { name, command }: NamedCommand, request: Request): Remainder {
+  const { reply, server } = context;
+  const before = reply.size;
+  const rest = runAsOneWrite(context, name, command, request);
+  if (rest !== undefined && isSteps(rest)) {
+    if (mayBePaced(context, command)) return runPaced(context, command, request, rest);
+    return command.keys === undefined ? rest : withLimitedMemory(context, rest);
+  }
+  const isLong = reply.size - before >= LONG_ANSWER_BYTES;
+  if (!isLong || server.connectionMemory.readPace.hasRoom || !mayBePaced(context, command)) return rest ?? undefined;
+  reply.truncate(before);
+  return runPaced(context, command, request);
 }
 
 function* executeAfter(removal: Steps<void>, context: Context, request: Request): Steps<void> {

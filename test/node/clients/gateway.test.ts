@@ -8,6 +8,7 @@ import { Outlet } from '../../../src/node/clients/outlet.js';
 import { InternalErrors } from '../../../src/node/internal-errors.js';
 import { silentLog } from '../../../src/node/log.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
+import { ReadPace } from '../../../src/node/memory/read-pace.js';
 import { type NodeMessageHandler, readNodeMessage } from '../../../src/protocol/answer.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { Engine } from '../../../src/store/engine.js';
@@ -99,11 +100,11 @@ it('confirms no write when it closes a connection and drops the message with the
     resume: ignore,
     close: ignore,
   };
-  const outlet = new Outlet(
-    fullSocket as never,
-    { add: ignore },
-    { progressed: ignore, ready: ignore, finishing: ignore },
-  );
+  const outlet = new Outlet(fullSocket as never, { add: ignore }, new ReadPace(() => Number.POSITIVE_INFINITY), {
+    progressed: ignore,
+    ready: ignore,
+    finishing: ignore,
+  });
   outlet.answers.writeFailed(1, 'VERSION_CHANGED', '');
   outlet.answers.readDone(1, 'x'.repeat(500_000));
   outlet.send();
@@ -121,7 +122,12 @@ it('stops reading from a client that leaves some thousand answers unread, howeve
   const ignore = (): void => undefined;
   const send = (_bytes: unknown, _options: unknown, onSent: () => void): number => callbacks.push(onSent);
   const socket = { readyState: 1, OPEN: 1, bufferedAmount: 0, send, pause: ignore, resume: ignore };
-  const outlet = new Outlet(socket as never, { add: ignore }, { progressed: ignore, ready: ignore, finishing: ignore });
+  const pace = new ReadPace(() => Number.POSITIVE_INFINITY);
+  const outlet = new Outlet(socket as never, { add: ignore }, pace, {
+    progressed: ignore,
+    ready: ignore,
+    finishing: ignore,
+  });
   for (let i = 0; i < 5000; i++) {
     outlet.answers.pong();
     outlet.send();

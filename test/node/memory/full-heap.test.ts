@@ -173,3 +173,14 @@ it('HTTP clients that write long JSON at the same time do not fill the heap', as
   const outcomes = await Promise.all(Array.from({ length: 60 }, write));
   expect(new Set([...outcomes, 'OVER_BUDGET'])).toEqual(new Set(['done', 'OVER_BUDGET']));
 });
+
+it('clients whose answers together exceed the memory for connections all receive them, while another one writes', async () => {
+  const url = await aNodeWithHeap(40);
+  const [writer, ...readers] = (await Promise.all(Array.from({ length: 31 }, () => aClient(url)))) as [Database];
+  for (let i = 0; i < 10; i++) await writer.collection('docs').set(`${i}`, { text: TEXT });
+  const finds = readers.map(async (db: Database) => (await db.collection('docs').find()).length);
+  const queries = readers.map(async () => ((await (await fetch(`${url}/v1/collections/docs`)).json()) as []).length);
+  const reading = Promise.all([...finds, ...queries]);
+  for (let i = 0; i < 20; i++) await writer.register('small').set(i);
+  expect(new Set(await reading)).toEqual(new Set([10]));
+});

@@ -35,6 +35,8 @@ export interface StreamHost {
   readonly internalErrors: InternalErrors;
   /** The queue for work in later turns of the event loop. */
   readonly turnQueue: { add(work: () => void): void };
+  /** Called after each event. */
+  readonly onEvent?: () => void;
 }
 
 /** How long a client may take to read the rest of a stream that has ended. */
@@ -117,6 +119,7 @@ export class EventStream {
         this.#write(`id: ${event.id}\ndata: `);
         for (const piece of event.json) this.#write(piece);
         this.#write('\n');
+        this.#host.onEvent?.();
       }
     } catch (error) {
       const { code, message } = this.#host.internalErrors.report(error);

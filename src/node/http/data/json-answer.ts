@@ -13,6 +13,7 @@ import { checkAnswer } from '../../../protocol/value-encoder.js';
 import { jsonPieces, stringify } from '../../../store/export/json-text.js';
 import { isAmbiguous, OBJECT, toJson } from '../../../store/export/json-value.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
+import { type Attempt, knownBytes } from '../../memory/read-pace.js';
 
 /** Approximate characters that are encoded in one step, and how many of them a value counts at least. */
 const STEP_CHARACTERS = 16 << 10;
@@ -50,9 +51,18 @@ function roomAfter(value: unknown, room: number): number {
  * @param isMap whether the value is batches of names and values, which become one object
  */
 export function encodeJson(memory: ConnectionMemory, value: unknown, isMap = false): Steps<Pieces> {
+  return jsonAttempt(memory, value, isMap).steps;
+}
+
+/** Like `encodeJson`, for a read that waits for room (memory/read-pace.ts). */
+export function jsonAttempt(memory: ConnectionMemory, value: unknown, isMap = false): Attempt<Pieces> {
   const encoder = new JsonEncoder();
+  const known = knownBytes(value);
   const steps = isMap ? encoder.encodeFields(value as never) : encoder.encode(value);
-  return memory.countSteps('an HTTP answer', () => encoder.size, steps);
+  return {
+    steps: memory.countSteps('an HTTP answer', () => encoder.size, steps),
+    bytes: () => Math.max(known, encoder.size),
+  };
 }
 
 class JsonEncoder {

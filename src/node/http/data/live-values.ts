@@ -22,6 +22,7 @@ import { performRead } from '../../clients/operations.js';
 import type { Target } from '../../clients/target.js';
 import type { Topic, Topics } from '../../clients/topics.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
+import type { Attempt } from '../../memory/read-pace.js';
 import type { LiveEvent, LiveSource } from './event-stream.js';
 import type { Command } from './command.js';
 import { encodeJson } from './json-answer.js';
@@ -30,6 +31,9 @@ import { encodeJson } from './json-answer.js';
 const EVENTS = new WeakMap<Pieces, LiveEvent>();
 const ID_CHARACTERS = 16;
 const NOT_FOUND = new MerganserError('NOT_FOUND', 'nothing exists at this address');
+
+/** What a topic has returned, and what its streams send for that. */
+type Shown = readonly [value: Pieces | MerganserError, event: LiveEvent | MerganserError];
 
 /** The value of any read. The constructor throws the errors of the key and its options. */
 export class LiveValue implements LiveSource {
@@ -63,22 +67,24 @@ export class LiveValue implements LiveSource {
   }
 
   *next(): Steps<LiveEvent | MerganserError | undefined> {
-    const value = yield* this.#topic.read();
+    const attempt = (): Attempt<Shown> => ({ ...this.#topic.attempt(), steps: this.#read() });
+    const [value, event] = yield* this.#memory.readPace.run(attempt(), attempt);
     if (value === this.#lastRead) return undefined;
     this.#lastRead = value;
-    if (value instanceof MerganserError || isMissing(value) || (this.#isDocument && isEmptyList(value))) {
-      // Lets the next value be sent even if it is equal to the one before the error.
-      this.#lastId = undefined;
-      return value instanceof MerganserError ? value : NOT_FOUND;
-    }
-    let event = EVENTS.get(value);
-    if (event === undefined) {
-      event = yield* eventOf(this.#memory, value, this.#isMap);
-      EVENTS.set(value, event);
-    }
-    if (event.id === this.#lastId) return undefined;
-    this.#lastId = event.id;
+    // After an error, the next value is sent even if it is equal to the one before the error.
+    const id = event instanceof MerganserError ? undefined : event.id;
+    if (id !== undefined && id === this.#lastId) return undefined;
+    this.#lastId = id;
     return event;
+  }
+
+  *#read(): Steps<Shown> {
+    const value = yield* this.#topic.read();
+    if (value instanceof MerganserError) return [value, value];
+    if (isMissing(value) || (this.#isDocument && isEmptyList(value))) return [value, NOT_FOUND];
+    const event = EVENTS.get(value) ?? (yield* eventOf(this.#memory, value, this.#isMap));
+    EVENTS.set(value, event);
+    return [value, event];
   }
 
   /** Subscribers of one topic share its memory. */

@@ -12,12 +12,13 @@ import { EncodedValue } from '../../../base/encoded-value.js';
 import { MerganserError } from '../../../base/error.js';
 import type { Steps } from '../../../base/steps.js';
 import { Op, typeOf } from '../../../protocol/methods.js';
-import type { Pieces } from '../../../protocol/pieces.js';
+import { bytesOf, type Pieces } from '../../../protocol/pieces.js';
 import type { Engine } from '../../../store/engine.js';
 import { performRead } from '../../clients/operations.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
+import { type Attempt, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
 import { type HeaderList, sendWhole } from '../whole-answer.js';
-import { encodeJson, isShortScalar, shortJson } from './json-answer.js';
+import { isShortScalar, jsonAttempt, shortJson } from './json-answer.js';
 import { withNextPage } from './pages.js';
 import { entityTag, matches } from './preconditions.js';
 import { remember, type UrlRead } from './recent-reads.js';
@@ -43,6 +44,19 @@ export class ValueAnswers {
 
   /** Returns the rest of the work if the value is large. Errors: NOT_FOUND, VERSION_CHANGED, and those of the read. */
   answer(request: IncomingMessage, response: ServerResponse, urlRead: UrlRead): Steps<void> | undefined {
+    const first = this.#begin(request, response, urlRead);
+    if (first === undefined) return undefined;
+    const again = (): Attempt<void> => this.#begin(request, response, urlRead) ?? inOneStep(0, () => undefined);
+    return this.#countUnsent(request, this.#memory.readPace.run(first, again));
+  }
+
+  *#countUnsent({ socket }: IncomingMessage, answering: Steps<void>): Steps<void> {
+    yield* answering;
+    this.#memory.readPace.noteUnsentIn(socket);
+  }
+
+  /** Sends a short answer, or returns the attempt that sends a long one. */
+  #begin(request: IncomingMessage, response: ServerResponse, urlRead: UrlRead): Attempt<void> | undefined {
     const { url, command, answer: last } = urlRead;
     const { 'if-none-match': knownTags, 'if-match': requiredTags } = request.headers;
     const stamp = command.stamp?.(this.#store);
@@ -67,13 +81,13 @@ export class ValueAnswers {
     const headers = headersWith(tag, isBinary ? form : undefined);
     if (page !== undefined) {
       const documents = withNextPage(result as never, page, url, headers);
-      return sendInSteps(response, encodeJson(this.#memory, documents), headers);
+      return sendInSteps(response, jsonAttempt(this.#memory, documents), headers);
     }
     if (value === undefined) throw new MerganserError('NOT_FOUND', `nothing exists at ${url}`);
-    if (isBinary && form === '-bytes') return send(response, value, BYTES_TYPE, headers);
+    if (isBinary && form === '-bytes') return sendBytes(response, value, headers);
     const isMap = read === undefined && operation.code === Op.map.entries;
     const json = isMap ? undefined : shortJson(value);
-    if (json === undefined) return sendInSteps(response, encodeJson(this.#memory, value, isMap), headers);
+    if (json === undefined) return sendInSteps(response, jsonAttempt(this.#memory, value, isMap), headers);
     const body = `${json}\n`;
     send(response, body, JSON_TYPE, headers);
     if (stamp !== undefined) remember(urlRead, { stamp, headers, body });
@@ -116,10 +130,25 @@ export function send(
   sendWhole(response, status, headers, body);
 }
 
-function* sendInSteps(response: ServerResponse, encoding: Steps<Pieces>, headers: HeaderList): Steps<void> {
-  const pieces = yield* encoding;
-  const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-  response.writeHead(200, [...headers, 'content-type', JSON_TYPE, 'content-length', `${length}`]);
-  for (const piece of pieces) response.write(piece);
-  response.end();
+function sendBytes(response: ServerResponse, bytes: Uint8Array, headers: HeaderList): Attempt<void> | undefined {
+  if (bytes.length < LONG_ANSWER_BYTES) return send(response, bytes, BYTES_TYPE, headers);
+  return inOneStep(bytes.length, () => send(response, bytes, BYTES_TYPE, headers));
+}
+
+function inOneStep(bytes: number, work: () => void): Attempt<void> {
+  function* steps(): Steps<void> {
+    yield;
+    work();
+  }
+  return { steps: steps(), bytes: () => bytes };
+}
+
+function sendInSteps(response: ServerResponse, encoding: Attempt<Pieces>, headers: HeaderList): Attempt<void> {
+  function* steps(): Steps<void> {
+    const pieces = yield* encoding.steps;
+    response.writeHead(200, [...headers, 'content-type', JSON_TYPE, 'content-length', `${bytesOf(pieces)}`]);
+    for (const piece of pieces) response.write(piece);
+    response.end();
+  }
+  return { ...encoding, steps: steps() };
 }
