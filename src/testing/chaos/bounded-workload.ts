@@ -153,14 +153,16 @@ export class Bounded implements Workload {
     ];
   }
 
-  /** Reads value and rights in one turn, so that the answers describe one state. */
+  /** Reads value and rights of one state. A busy node can execute writes between two reads of one message. */
   async #read(db: Database): Promise<Shown> {
     const counter = db.bounded(this.#key, this.#bounds);
-    const [value, available, availableUp] = await Promise.all([
+    const [value, available, availableUp, valueAfter] = await Promise.all([
       counter.value(),
       counter.available(),
       counter.availableUp(),
+      counter.value(),
     ]);
+    if (valueAfter !== value) return this.#read(db);
     return { value, available, availableUp };
   }
 }
