@@ -5,7 +5,8 @@
  * costs no memory.
  *
  * One read of a socket can return megabytes, and executing requests takes longer than reading them. After `TURN_BYTES`
- * the socket therefore pauses until all other clients were served.
+ * the socket therefore pauses until all other clients were served. It also pauses within a long answer, because a fast
+ * client never lets the socket fill.
  */
 import type { WebSocket } from 'ws';
 import { isErrorCode, type MerganserError } from '../../base/error.js';
@@ -18,6 +19,8 @@ import { UnsentMessages } from '../memory/unsent-messages.js';
 const MESSAGE_BYTES = 64 * 1024;
 /** The socket pauses after this many bytes were read in one turn of the event loop. */
 const TURN_BYTES = 64 * 1024;
+/** The socket also pauses after this many bytes were sent in fragments, which takes a few milliseconds. */
+const TURN_FRAGMENT_BYTES = 2 << 20;
 /** Maximum length of the reason in a close frame. */
 const REASON_BYTES = 120;
 
@@ -38,7 +41,7 @@ export interface Turns {
 }
 
 export interface OutletEvents {
-  /** Called when the client has read from a socket that was full. */
+  /** Called when the client has read from a socket that was full, or a part of a long answer. */
   progressed(): void;
   /** Called when the next request can be executed, after `isBusy` was true. */
   ready(): void;
@@ -65,8 +68,9 @@ export class Outlet {
   #isPaused = false;
   /** Whether the node stops. */
   #isStopping = false;
-  /** Bytes read since the last pause. */
+  /** Bytes read, and bytes sent in fragments, since the last pause. */
   #readBytes = 0;
+  #fragmentBytes = 0;
 
   constructor(socket: WebSocket, turns: Turns, pace: ReadPace, events: OutletEvents) {
     this.#pace = pace;
@@ -116,6 +120,9 @@ export class Outlet {
     this.#turns.add(() => {
       this.#isPaused = false;
       this.#readBytes = 0;
+      this.#fragmentBytes = 0;
+      // A long answer continues before further requests, whose answers would pile up behind it.
+      if (this.#unsentFragments !== undefined) this.send();
       this.#resume();
     });
   }
@@ -130,6 +137,10 @@ export class Outlet {
     while (this.#socket.readyState === this.#socket.OPEN) {
       if (this.#unsentFragments !== undefined) {
         if (this.#isFull) return;
+        if (this.#fragmentBytes >= TURN_FRAGMENT_BYTES) {
+          this.#events.progressed();
+          return this.pauseForOthers();
+        }
         this.#sendFragment(this.#unsentFragments);
         continue;
       }
@@ -159,6 +170,7 @@ export class Outlet {
       this.#unsentBytes = 0;
     } else {
       this.#unsentBytes -= value.length - 1; // without the byte that marks a fragment
+      this.#fragmentBytes += value.length;
       this.#transmit(value);
     }
   }

@@ -154,3 +154,25 @@ it('disconnects a client that answers pings but never introduces itself', async 
   await closed;
   expect(client.socket.readyState).toBe(WebSocket.OPEN);
 });
+
+it('pauses within a long answer that the client reads at once, and executes no request before its end', () => {
+  const ignore = (): void => undefined;
+  const turns: (() => void)[] = [];
+  const sentInTurn = [0];
+  const send = ({ length }: Uint8Array): number => sentInTurn.push((sentInTurn.pop() as number) + length);
+  const socket = { readyState: 1, OPEN: 1, bufferedAmount: 0, send, pause: ignore, resume: ignore };
+  const readyInTurn: number[] = [];
+  const outlet = new Outlet(socket as never, { add: (work) => turns.push(work) }, new ReadPace(() => Infinity), {
+    progressed: ignore,
+    ready: () => readyInTurn.push(sentInTurn.length),
+    finishing: ignore,
+  });
+  for (let id = 0; id < 7; id++) outlet.answers.readDone(id, 'x'.repeat(1e6));
+  outlet.send();
+  for (const turn of turns) {
+    sentInTurn.push(0);
+    turn();
+  }
+  expect(sentInTurn.map((bytes) => Math.round(bytes / 1e6))).toEqual([2, 2, 2, 1]);
+  expect([readyInTurn, outlet.isBusy]).toEqual([[4], false]);
+});
