@@ -58,15 +58,13 @@ export function hashWord(hash: number, word: number): number {
 export function hashBytes(bytes: Uint8Array, start: number, length: number, seed: number): number {
   const end = start + length;
   let h = beginHash(length, seed);
-  let word = 0;
-  for (let i = start, shift = 0; i < end; i++, shift = (shift + 8) & 31) {
-    word |= (bytes[i] as number) << shift;
-    if (shift === 24 || i + 1 === end) {
-      h = hashWord(h, word);
-      word = 0;
-    }
-  }
-  return mix(h);
+  let i = start;
+  for (; i + 4 <= end; i += 4)
+    h = hashWord(h, bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24));
+  if (i === end) return mix(h);
+  let last = 0;
+  for (let shift = 0; i < end; i++, shift += 8) last |= (bytes[i] as number) << shift;
+  return mix(hashWord(h, last));
 }
 
 /** The keys of the existing cells, which are needed to move entries. */
