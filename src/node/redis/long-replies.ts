@@ -7,6 +7,7 @@
  */
 import { forEachInSteps, isSteps, joinInSteps, type Steps } from '../../base/steps.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
+import { bytesOf } from '../../protocol/pieces.js';
 import type { ReplyWriter } from './reply-writer.js';
 
 /** Items that are written or removed at once, which takes less than a millisecond. */
@@ -79,16 +80,11 @@ export class ReplyParts {
     this.#bytes += part.length;
   }
 
-  /** Like `end`, with pauses if the reply is long. */
+  /** Completes the reply, with pauses if it is long. */
   *endInSteps(): Steps<void> {
-    if (this.#bytes <= MAX_VALUE_BYTES) return this.end();
+    if (this.#bytes <= MAX_VALUE_BYTES) return this.#reply.appendAll(this.#parts);
     const { buffer } = yield* joinInSteps(this.#parts.splice(0));
     this.#reply.adopt(Buffer.from(buffer));
-  }
-
-  /** Completes the reply. */
-  end(): void {
-    this.#reply.appendAll(this.#parts);
   }
 }
 
@@ -167,6 +163,13 @@ export function* writeItems<T>(
   if (hasPaused) yield;
 }
 
+/** Replies with one string that consists of these pieces. The caller has checked that it fits (`checkRoom`). */
+export function replyPieces(reply: ReplyWriter, pieces: readonly Buffer[]): Steps<void> {
+  const parts = new ReplyParts(reply);
+  for (const piece of [Buffer.from(`$${bytesOf(pieces)}\r\n`), ...pieces, Buffer.from('\r\n')]) parts.keep(piece);
+  return parts.endInSteps();
+}
+
 /** Replies with an array of texts. */
 export function replyTexts<T>(
   reply: ReplyWriter,
@@ -223,6 +226,8 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<voi
     count += part.length;
     yield;
   }
-  begin(count);
-  return parts.end();
+  const whole = new ReplyParts(reply);
+  whole.add(() => begin(count));
+  whole.append(parts);
+  return yield* whole.endInSteps();
 }

@@ -115,8 +115,10 @@ it('a stream with more pending entries than a function can have arguments is ser
   const groups = [
     { name: Buffer.from('g'), after: '0-0', consumers: [{ name: Buffer.from('c'), seenAt: 5, pending }] },
   ];
-  const payload = finish(
-    payloadOf({ type: 'stream', entries: [], last: '0-0', deleted: '0-0', removed: 0, groups }, () => undefined),
+  const payload = Buffer.concat(
+    finish(
+      payloadOf({ type: 'stream', entries: [], last: '0-0', deleted: '0-0', removed: 0, groups }, () => undefined),
+    ),
   );
   expect((finish(contentIn(payload, unlimited)) as StreamContent).groups[0]?.consumers[0]?.pending.length).toBe(
     pending.length,
@@ -128,7 +130,7 @@ it('a long payload is read in steps', () => {
   const entries = items.map((item, i) => [`${i + 1}-0`, [item, item]] as const);
   const stream = { type: 'stream', entries, last: '5000-0', deleted: '0-0', removed: 0, groups: [] } as const;
   for (const content of [{ type: 'set', items } as const, stream]) {
-    const payload = finish(payloadOf(content, () => undefined));
+    const payload = Buffer.concat(finish(payloadOf(content, () => undefined)));
     expect(Array.from(contentIn(payload, unlimited)).length).toBeGreaterThan(50);
     expect(Array.from(plainPartsOf('key', content, unlimited)).length).toBeGreaterThan(50);
   }

@@ -4,6 +4,7 @@ import { refuseKeyInImport, writeContent } from '../copy-key.js';
 import { contentIn, payloadOf } from '../dump/payload.js';
 import { plainPartsOf, readContent } from '../dump/stored-content.js';
 import { payloadCounter } from '../large-reads.js';
+import { replyPieces } from '../long-replies.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
 
@@ -19,7 +20,7 @@ export const DUMP: Commands = {
       const content = yield* readContent(context, request.key(1));
       const { reply } = context;
       if (content === undefined) reply.null();
-      else reply.bulk(yield* payloadOf(content, (bytes) => reply.checkRoom(bytes)));
+      else yield* replyPieces(reply, yield* payloadOf(content, (bytes) => reply.checkRoom(bytes)));
     },
   },
   restore: {

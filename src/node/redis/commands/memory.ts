@@ -1,5 +1,6 @@
 /** Commands with which tools find the keys that take much memory. */
-import { listInSteps, type Steps } from '../../../base/steps.js';
+import { LARGE_BYTES } from '../../../base/encoded-items.js';
+import { ITEMS_PER_STEP, mapInSteps, type Steps } from '../../../base/steps.js';
 import { dataTypeOf } from '../../../store/data-type.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import type { Engine } from '../../../store/engine.js';
@@ -7,7 +8,7 @@ import { ContainerHandle } from '../../../store/handles/container.js';
 import { atLeast, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../command.js';
 import { syntaxError } from '../redis-error.js';
 import { FIRST_PAGE, scanElements } from '../scan.js';
-import { bytesOf, isString, type Text, textsInSteps } from '../strings.js';
+import { isString, textInSteps } from '../strings.js';
 
 /** The fixed memory of each key or element (store/cells.ts). */
 const CELL_BYTES = 64;
@@ -59,22 +60,30 @@ function* bytesOfKey({ store, strings }: Context, key: string, samples: number):
   if (isString(type)) return bytes + strings.bytes(key).length;
   const handle: unknown = store.open(type, key);
   if (!(handle instanceof ContainerHandle)) return bytes;
-  const sample = yield* sampleOf(store, key, type, samples);
-  const sampleBytes = sample.reduce((sum, text) => sum + CELL_BYTES + bytesOf(text).length, 0);
-  return bytes + Math.round((sampleBytes / Math.max(1, sample.length)) * handle.size());
+  const { names = [], values = [] } = yield* sampleOf(store, key, type, samples);
+  const count = Math.max(names.length, values.length);
+  let sampleBytes = count * CELL_BYTES;
+  for (let i = 0; i < count; i++) {
+    const name = names[i] ?? '';
+    const value = type === 'map' ? store.map(key).getInSteps(name) : values[i];
+    const length = Buffer.byteLength((yield* textInSteps(value)) ?? '');
+    sampleBytes += Buffer.byteLength(name) + length;
+    if (length > LARGE_BYTES || i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
+  }
+  return bytes + Math.round((sampleBytes / Math.max(1, count)) * handle.size());
 }
 
-/** The contents of the first elements of a key. The content of a field is its name and its value. */
-function* sampleOf(store: Engine, key: string, type: TypeName, samples: number): Steps<readonly Text[]> {
+/** The first elements of a key: the values of a list or stream, or else the names. */
+function* sampleOf(
+  store: Engine,
+  key: string,
+  type: TypeName,
+  samples: number,
+): Steps<{ readonly names?: readonly string[]; readonly values?: readonly unknown[] }> {
   if (type === 'list' || type === 'stream') {
     const values = type === 'list' ? store.list(key) : store.stream(key);
-    const found = yield* listInSteps(values.rangeInSteps(0, Math.min(samples, values.size())));
-    return yield* textsInSteps(found.map(({ value }) => value));
+    const found = values.rangeInSteps(0, Math.min(samples, values.size()));
+    return { values: yield* mapInSteps(found, ({ value }) => value) };
   }
-  const { names } = yield* scanElements(store, dataTypeOf(type).crdt.tag, key, { ...FIRST_PAGE, count: samples });
-  if (type !== 'map') return names;
-  const map = store.map(key);
-  const values = names.map((field) => (map.type(field) === 'register' ? map.getInSteps(field) : map.get(field)));
-  const texts = yield* textsInSteps(values);
-  return names.map((field, i) => Buffer.concat([Buffer.from(field), bytesOf(texts[i] as Text)]));
+  return yield* scanElements(store, dataTypeOf(type).crdt.tag, key, { ...FIRST_PAGE, count: samples });
 }

@@ -16,6 +16,7 @@ import { atLeast, type Commands, type Context } from '../command.js';
 import { checkMemoryFor } from '../full-memory.js';
 import { checkRoom } from '../large-reads.js';
 import { checkKeyCount } from '../long-requests.js';
+import { ReplyParts } from '../long-replies.js';
 import { RedisError, textOfError } from '../redis-error.js';
 import type { Request } from '../request.js';
 import { keysOf, mayWrite } from '../request-keys.js';
@@ -127,24 +128,22 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
   const { client, reply, commands, call } = context;
   const began = performance.now();
   const isLong = (): boolean => performance.now() - began > LONG_MS;
-  const parts: Buffer[] = [];
+  const parts = new ReplyParts(reply);
   let start = reply.size;
-  let keptBytes = 0;
   /** The reply to all further requests, once the transaction has exhausted the memory. */
   let refusal: string | undefined;
   /** Moves the replies so far to `parts`. */
   function keepReplies(): void {
     const part = reply.cut(start);
     if (part.length > 0 && client.connection.isReachable) {
-      parts.push(part);
+      parts.keep(part);
       client.queuedBytes += part.length;
-      keptBytes += part.length;
     }
-    reply.keptBytes = keptBytes;
+    reply.keptBytes = parts.bytes;
     if (refusal !== undefined || !client.connection.isReachable) return;
     try {
-      // Joining the parts will fill as much again. The buffer for that is twice as large, but its rest stays untouched.
-      checkRoom(context, keptBytes, keptBytes);
+      // Joining the parts will fill as much again.
+      checkRoom(context, parts.bytes, parts.bytes);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       refusal = textOfError(error);
@@ -156,7 +155,7 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
     // The kept replies must not count towards the limits of other clients.
     reply.keptBytes = 0;
     yield step;
-    reply.keptBytes = keptBytes;
+    reply.keptBytes = parts.bytes;
     start = reply.size;
   }
   reply.array(queue.length);
@@ -184,9 +183,10 @@ function* executeAll(context: Context, queue: readonly Request[]): Steps<void> {
     if (isLong()) yield* pause(undefined);
     else if (reply.size - start >= PART_BYTES) keepReplies();
   }
-  if (parts.length === 0) return;
-  parts.push(reply.cut(start));
-  reply.appendAll(parts);
+  if (parts.bytes === 0) return;
+  parts.keep(reply.cut(start));
+  reply.keptBytes = 0;
+  yield* parts.endInSteps();
 }
 
 /** The keys of the requests that have lacked room in a transaction, or were not executed because of those. */

@@ -28,8 +28,9 @@ for (let i = 0; i < ENTRIES; i++) {
  */
 export function crc64(bytes: Uint8Array, before: Buffer = Buffer.alloc(8)): Buffer {
   let [high, low] = [before.readInt32LE(4), before.readInt32LE(0)];
-  for (const byte of bytes) {
-    const entry = (low ^ byte) & 0xff;
+  // An index is several times faster than an iterator here.
+  for (let i = 0; i < bytes.length; i++) {
+    const entry = (low ^ (bytes[i] as number)) & 0xff;
     low = ((low >>> 8) | (high << 24)) ^ (LOW[entry] as number);
     high = (high >>> 8) ^ (HIGH[entry] as number);
   }

@@ -98,10 +98,10 @@ export function contentIn(payload: Buffer, count: CountMemory): Steps<Content> {
 }
 
 /**
- * Serializes a value.
+ * Serializes a value. Returns the payload in pieces.
  * @param checkSize receives the length so far, and throws if it is too large
  */
-export function* payloadOf(content: Content, checkSize: (bytes: number) => void): Steps<Buffer> {
+export function* payloadOf(content: Content, checkSize: (bytes: number) => void): Steps<Buffer[]> {
   const blocks: Buffer[] = [];
   let parts: Buffer[] = [];
   let bytes = 0;
@@ -113,12 +113,22 @@ export function* payloadOf(content: Content, checkSize: (bytes: number) => void)
     const endsStep = parts.length >= PARTS_PER_STEP || part.length >= LONG_PART_BYTES;
     if (!endsStep) continue;
     const block = Buffer.concat(parts);
-    checksum = crc64(block, checksum);
+    checksum = yield* checksumInSteps(block, checksum);
     blocks.push(block);
     parts = [];
     yield;
   }
-  return Buffer.concat([...blocks, withTrailer(parts, checksum)]);
+  return [...blocks, withTrailer(parts, checksum)];
+}
+
+/** Like `crc64`, with pauses. */
+function* checksumInSteps(bytes: Buffer, before: Buffer = Buffer.alloc(CHECKSUM_BYTES)): Steps<Buffer> {
+  let checksum = before;
+  for (let at = 0; at < bytes.length; at += CHECKED_PER_STEP) {
+    if (at > 0) yield;
+    checksum = crc64(bytes.subarray(at, at + CHECKED_PER_STEP), checksum);
+  }
+  return checksum;
 }
 
 /** The form and the content of a payload, as a sequence of small buffers. */
@@ -175,11 +185,7 @@ function withTrailer(parts: readonly Buffer[], before?: Buffer): Buffer {
 /** Verifies a payload, and returns a reader for its form and content. Errors: ERR for a wrong version or checksum. */
 function* readerOf(payload: Buffer, count: CountMemory): Steps<PayloadReader> {
   const end = payload.length - CHECKSUM_BYTES;
-  let checksum: Buffer = Buffer.alloc(CHECKSUM_BYTES);
-  for (let at = 0; at < end; at += CHECKED_PER_STEP) {
-    if (at > 0) yield;
-    checksum = crc64(payload.subarray(at, Math.min(end, at + CHECKED_PER_STEP)), checksum);
-  }
+  const checksum = yield* checksumInSteps(payload.subarray(0, end));
   const isValid =
     end >= VERSION_BYTES &&
     payload.readUInt16LE(end - VERSION_BYTES) <= NEWEST_VERSION &&

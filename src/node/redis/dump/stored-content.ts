@@ -2,9 +2,17 @@
  * Converts a key of the store to a `Content`, the value as Redis knows it (payload.ts), for DUMP. For RESTORE, converts
  * a `Content` to the plain data that the store imports (store/export/key-format.ts).
  */
+import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { toBase64url } from '../../../base/base64url.js';
 import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';
-import { collectInSteps, forEachInSteps, listInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
+import {
+  collectInSteps,
+  forEachInSteps,
+  ITEMS_PER_STEP,
+  listInSteps,
+  mapInSteps,
+  type Steps,
+} from '../../../base/steps.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
 import { decodeRegisters, encodeRegisters } from '../../../crdt/unique.js';
 import { bytesIn, toJson } from '../../../store/export/json-value.js';
@@ -16,7 +24,7 @@ import { contentOf } from '../copy-key.js';
 import { bytesOfName, nameOf } from '../names.js';
 import { RedisError } from '../redis-error.js';
 import { storedScore, withShownScore } from '../scores.js';
-import { bytesOf, isString, textOf, storedValueOf } from '../strings.js';
+import { bytesOf, isString, textInSteps, storedValueOf } from '../strings.js';
 import { textsOf, valueOfFields } from '../stream-arguments.js';
 import { registersIn, stringOf } from './hyperloglog-string.js';
 import type { Content } from './payload.js';
@@ -36,15 +44,19 @@ export function* readContent(context: Context, key: string): Steps<Content | und
   if (type === undefined) return undefined;
   if (isString(type)) return { type: 'string', value: strings.bytes(key) };
   if (type === 'list') {
-    return { type: 'list', items: yield* mapInSteps(store.list(key).valuesInSteps(), redisValue) };
+    const items: Buffer[] = [];
+    for (const value of yield* listInSteps(store.list(key).valuesInSteps()))
+      items.push(yield* redisValue(value, items.length));
+    return { type: 'list', items };
   }
   if (type === 'set') {
     return { type: 'set', items: yield* mapInSteps(store.set(key).valuesInSteps(), redisName) };
   }
   if (type === 'map') {
-    const map = store.map(key);
-    const show = (field: string) => [redisName(field), redisValue(map.get(field))] as const;
-    return { type: 'hash', fields: yield* mapInSteps(map.fieldsInSteps(), show) };
+    const fields: [Buffer, Buffer][] = [];
+    for (const [name, value] of yield* listInSteps(store.map(key).entriesInSteps()))
+      fields.push([redisName(name), yield* redisValue(value, fields.length)]);
+    return { type: 'hash', fields };
   }
   if (type === 'stream') return yield* readStream(store.stream(key));
   if (type === 'unique') {
@@ -83,12 +95,12 @@ function* readGroup(group: StreamGroup): Steps<GroupContent> {
   const byName = new Map<string, { readonly seenAt: number; readonly pending: PendingEntry[] }>();
   const known = yield* listInSteps(group.consumersInSteps());
   yield* forEachInSteps(known, ({ name, seenAt }) => byName.set(name, { seenAt, pending: [] }));
-  for (const entry of yield* listInSteps(group.pendingInSteps())) {
+  yield* forEachInSteps(yield* listInSteps(group.pendingInSteps()), (entry) => {
     // An entry can name a consumer that the group does not list.
     const consumer = byName.get(entry.consumer) ?? { seenAt: entry.deliveredAt, pending: [] };
     byName.set(entry.consumer, consumer);
     consumer.pending.push(entry);
-  }
+  });
   const consumers = Array.from(byName, ([name, consumer]) => ({ name: redisName(name), ...consumer }));
 
   return { name: redisName(group.name), after, consumers };
@@ -163,8 +175,11 @@ function redisName(name: string): Buffer {
   return bytesOf(bytesOfName(name));
 }
 
-function redisValue(value: unknown): Buffer {
-  return bytesOf(textOf(value) ?? '');
+/** Pauses after a long value, and after many short ones. @param position of the value in its key */
+function* redisValue(value: unknown, position: number): Steps<Buffer> {
+  const bytes = bytesOf((yield* textInSteps(value)) ?? '');
+  if (bytes.length > LARGE_BYTES || position % ITEMS_PER_STEP === ITEMS_PER_STEP - 1) yield;
+  return bytes;
 }
 
 function storedName(bytes: Buffer): string {

@@ -14,6 +14,7 @@
  * elsewhere. Sources: rdb.c and t_stream.c in Valkey.
  */
 import { forEachInSteps, type Steps } from '../../../base/steps.js';
+import { bytesOf } from '../../../protocol/pieces.js';
 import { FIRST_ID, isAfter } from '../../../crdt/stream-id.js';
 import { integerIn } from '../request.js';
 import { listpackItems, listpackOf } from './packed-lists.js';
@@ -23,6 +24,8 @@ import { lengthBytes, type PayloadReader } from './payload-reader.js';
 export const STREAM = 15;
 /** Entries in a listpack that is written. */
 const ENTRIES_PER_NODE = 100;
+/** A node also ends after this many bytes, because it is written in one step. */
+const BYTES_PER_NODE = 16 << 10;
 /** Flags of an entry. */
 const [IS_REMOVED, HAS_COMMON_NAMES] = [1, 2];
 const NO_FLAGS = 0;
@@ -183,10 +186,28 @@ function readTime(reader: PayloadReader): number {
 
 /** Serializes a stream in version 1, as a sequence of small buffers. */
 export function* writeStream({ entries, last, groups }: StreamContent): Generator<Buffer, void> {
-  yield lengthBytes(Math.ceil(entries.length / ENTRIES_PER_NODE));
-  for (let i = 0; i < entries.length; i += ENTRIES_PER_NODE) yield* writeNode(entries.slice(i, i + ENTRIES_PER_NODE));
+  // The number of nodes precedes them. An empty part lets the caller pause.
+  const ends: number[] = [];
+  for (let end = 0; end < entries.length;) {
+    end = endOfNode(entries, end);
+    ends.push(end);
+    yield Buffer.alloc(0);
+  }
+  yield lengthBytes(ends.length);
+  for (const [i, end] of ends.entries()) yield* writeNode(entries.slice(ends[i - 1] ?? 0, end));
   yield* [lengthBytes(entries.length), ...encodeId(last), lengthBytes(groups.length)];
   for (const group of groups) yield* writeGroup(group);
+}
+
+/** The position after the last entry of the node that begins at `from`. */
+function endOfNode(entries: readonly Entry[], from: number): number {
+  const last = Math.min(entries.length, from + ENTRIES_PER_NODE);
+  let end = from;
+  for (let bytes = 0; end < last && bytes < BYTES_PER_NODE; end++) {
+    const [, fields] = entries[end] as Entry;
+    bytes += fields.length + bytesOf(fields);
+  }
+  return end;
 }
 
 function writeNode(entries: readonly Entry[]): Buffer[] {
