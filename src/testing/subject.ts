@@ -46,7 +46,7 @@ export interface Inspector {
   cap(store: Engine, name: string): number | undefined;
   /** The declared retention of a window. */
   keep(store: Engine, name: string): number | undefined;
-  /** By how much an append to a log would be moved behind newer entries now (`lift` in crdt/log.ts). */
+  /** By how much the last append to a log was moved behind newer entries (`lift` in crdt/log.ts). */
   lift(store: Engine, name: string): number;
   /** The buckets that an addition to the bucket at `start` of a window would drop now. */
   expiryLimits(store: Engine, name: string, start: number): ExpiryLimits;

@@ -38,6 +38,8 @@ it('a log keeps large entries encoded, and returns copies of them', () => {
 describe('a log after appends with a wrong clock', () => {
   it.each([
     ['ahead', 3 * DAY_MS],
+    ['four minutes ahead', 4 * MINUTE_MS],
+    ['two minutes ahead', 2.1 * MINUTE_MS],
     ['behind', -3 * DAY_MS],
   ])('%s, shows what was appended last as the newest, with its own time', (_, wrong) => {
     const { db, clock } = aStore();
@@ -52,6 +54,20 @@ describe('a log after appends with a wrong clock', () => {
     log.clear();
     log.append('anew');
     expect(log.last(3).map(({ at, value }) => [Math.floor(at), value])).toEqual([[NOON + MINUTE_MS, 'anew']]);
+  });
+
+  it.each([20_000, 70_000, 290_000])('places an append after the entry of a node that is %i ms ahead', (ahead) => {
+    const { lab, a, b } = pair();
+    for (const waited of [0, ahead - 10_000]) {
+      a.ahead = ahead;
+      b.ahead = 0;
+      a.store.log(`${waited}`, { cap: 1 }).append('wrong');
+      lab.run(50);
+      b.ahead = waited;
+      b.store.log(`${waited}`).append('right');
+      lab.run(50);
+      expect(a.store.log(`${waited}`).last()).toMatchObject([{ value: 'right' }]);
+    }
   });
 
   it('keeps all new entries although it is full of entries with future times', () => {

@@ -84,7 +84,9 @@ export class Log<T = unknown> extends Handle {
     const time = at ?? this.access.now();
     this.access.mutate(cell, (head, dot) => {
       // The lift is an offset that crdt/log.ts adds to the stored time; `toLogEntry` subtracts it again.
-      const lift = isReservedName(this.key) ? type.liftAt(slots, head, time, 0) : type.liftAt(slots, head, wall);
+      // Entries with times of their own may arrive out of order, so only an impossible time lifts them.
+      const isLast = at === undefined || isReservedName(this.key);
+      const lift = isLast ? type.liftAt(slots, head, time, 0) : type.liftAt(slots, head, wall);
       return type.append(slots, head, self, dot, { time, lift, value: copy, bytes, cap });
     });
   }

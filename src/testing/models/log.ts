@@ -153,10 +153,10 @@ function appendAtRandom({ store, random, inspector, now, unique }: Scene, key: s
   const at = random.chance(40) ? undefined : Math.min(now + random.between(-60, 20), latest);
   const wantedCap = random.chance(85) ? USUAL_CAP : random.pick([2, 5, undefined]);
   const existingCap = inspector.cap(store, key);
-  const lift = inspector.lift(store, key);
   const append = (cap: number | undefined): void => store.log(key, logOptions(cap)).append(value, { at });
   const declaredCap = checkedSetting(wantedCap, existingCap, append);
   append(declaredCap);
+  const lift = inspector.lift(store, key);
   const time = (at ?? toMilliseconds(store.replica.clock.last)) + lift;
   const cap = existingCap ?? declaredCap ?? DEFAULT_LOG_CAP;
   return { kind: 'append', value, cap, time, lift };

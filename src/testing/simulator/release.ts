@@ -87,7 +87,7 @@ export const CURRENT: Release = {
   // The functions that the subjects of the types need (`Inspector`).
   cap: (store, name) => logs.capOf(store.replica.slots, headOf(store, 'log', name)),
   keep: (store, name) => windows.keepOf(store.replica.slots, headOf(store, 'window', name)),
-  lift: (store, name) => logs.liftAt(store.replica.slots, headOf(store, 'log', name), store.replica.clock.wall),
+  lift: (store, name) => logs.liftAt(store.replica.slots, headOf(store, 'log', name), Number.POSITIVE_INFINITY),
   expiryLimits(store, name, start) {
     const { slots, self, clock } = store.replica;
     return windows.expiryLimits(slots, headOf(store, 'window', name), self, start, clock.wall);
