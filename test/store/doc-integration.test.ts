@@ -102,3 +102,17 @@ describe('an update with very many concurrent insertions at one position', () =>
 it('the operations of a large update are sorted in steps', () => {
   expect([...sortUpdate(Y.decodeUpdate(tangledUpdate(1000)))].length).toBeGreaterThan(20);
 });
+
+it('accepts a whole document in which many editors have set the same fields concurrently', () => {
+  const random = Random.seeded(5);
+  const expected = new Y.Doc();
+  for (let i = 0; i < 900; i++) {
+    const editor = new Y.Doc({ guid: 'editor' });
+    editor.clientID = 1000 * random.below(1_000_000) + i;
+    for (const field of ['title', 'owner', 'title']) editor.getMap('map').set(field, i);
+    Y.applyUpdate(expected, Y.encodeStateAsUpdate(editor));
+  }
+  const doc = store().doc('page');
+  doc.apply(Y.encodeStateAsUpdate(expected));
+  expect(doc.toJSON()).toEqual({ map: expected.getMap('map').toJSON() });
+});

@@ -51,6 +51,24 @@ it('counts the values of earlier updates, unless they were replaced', () => {
   }).toThrow(TOO_LARGE);
 });
 
+it.each<[string, (doc: Y.Doc, i: number) => void]>([
+  ['text', (doc) => doc.getText('t').insert(0, 'é漢'.repeat(2000))],
+  ['bytes', (doc) => doc.getArray('a').push([new Uint8Array(10_000)])],
+  ['strings', (doc) => doc.getArray('a').push(['漢'.repeat(3000)])],
+  ['objects', (doc) => doc.getArray('a').unshift(arrays(50).map((_, i) => ({ i })))],
+  ['fields', (doc, i) => arrays(20).forEach((_, j) => doc.getMap('m').set(`${i} ${j}`, j))],
+  ['deletions', (doc) => arrays(10).forEach(() => (doc.getText('t').insert(0, 'ab'), doc.getText('t').delete(0, 1)))],
+])('accepts a document as a whole that small edits have filled with %s', (_, change) => {
+  const open = docsOfAMegabyte();
+  const [grown, editor] = [open('grown'), new Y.Doc()];
+  const updates: Uint8Array[] = [];
+  editor.on('update', (update: Uint8Array) => updates.push(update));
+  for (let i = 0; i < 400; i++) editor.transact(() => change(editor, i));
+  expect(() => updates.forEach((update) => finish(grown.applyInSteps(update)))).toThrow(TOO_LARGE);
+  finish(open('whole').applyInSteps(grown.update()));
+  expect(JSON.stringify(open('whole'))).toBe(JSON.stringify(grown));
+});
+
 it('updates share the limit while they are decoded', () => {
   const open = docsOfAMegabyte();
   const update = updateOf((doc) => doc.getArray('a').push(arrays(6000)));

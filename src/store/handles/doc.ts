@@ -63,7 +63,7 @@ export class Doc extends Handle {
     const bytes = yield* copyOf(update);
     // The memory of the document is known only when it is built.
     yield* this.#catchUp();
-    yield* this.access.replica.docMemory.run(this.#live.usedBytes, (reserve) => this.#decodeAndApply(bytes, reserve));
+    yield* this.access.replica.docMemory.run(this.usedBytes, (reserve) => this.#decodeAndApply(bytes, reserve));
   }
 
   *#decodeAndApply(bytes: Uint8Array, reserve: Reserve): Steps<void> {

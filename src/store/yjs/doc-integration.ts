@@ -37,6 +37,8 @@ type OnError = (error: unknown) => void;
 /** A comparison costs this part of an insertion. */
 const COMPARISON_COST = 1 / 10;
 const COMPARISONS_PER_PAUSE = 512;
+/** The first value of a field is remembered if the search for it has passed this many others. */
+const MANY_VALUES = 16;
 
 /** The operations and deletions of an update by client, the next one last. */
 export interface SortedUpdate {
@@ -121,6 +123,8 @@ export class DocIntegration {
    */
   #work: Steps<void> | undefined;
   #onError!: OnError;
+  /** Map → field → the value that was its first one at the last search. The next search begins there. */
+  readonly #firstValues = new WeakMap<object, Map<string, Y.Item>>();
   /** Number of operations and ranges that are not integrated yet. */
   remaining = 0;
   /** Number of comparisons with concurrent insertions, and their limit. */
@@ -318,11 +322,16 @@ export class DocIntegration {
   *#firstSibling({ parent, parentSub: field }: Y.Item): Steps<Y.Item | null> {
     const { _start, _map } = parent as unknown as TypeContent;
     if (field === null) return _start;
-    let first = _map.get(field) ?? null;
-    for (let count = 1; first !== null && first.left !== null; first = first.left, count++) {
+    const known = this.#firstValues.get(_map);
+    let first = known?.get(field) ?? _map.get(field) ?? null;
+    let count = 1;
+    for (; first !== null && first.left !== null; first = first.left, count++) {
       this.#countComparison();
       if (count % COMPARISONS_PER_PAUSE === 0) yield;
     }
+    // Yjs never merges an item without an origin into its left neighbour, so such an item stays in the list.
+    if (count > MANY_VALUES && first?.origin === null)
+      this.#firstValues.set(_map, (known ?? new Map<string, Y.Item>()).set(field, first));
     return first;
   }
 

@@ -37,6 +37,8 @@ export interface LocalChange {
 
 /** Limit of comparisons with concurrent insertions for one update: some hundred milliseconds. */
 const MAX_COMPARISONS = 500_000;
+/** Each operation adds this to the limit, because a whole document repeats the comparisons of all its edits. */
+const COMPARISONS_PER_OPERATION = 32;
 
 /** An update is stored as it is if it repeats at most this many deleted ranges. */
 const MAX_REPEATED_RANGES = 16;
@@ -238,7 +240,7 @@ export class LiveDoc {
     let isDone = false;
     try {
       integration.comparisons = 0;
-      integration.limit = MAX_COMPARISONS;
+      integration.limit = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
       this.#add(decoded);
       const changes = yield* this.#integrate(refuseUpdate);
       // The changes lack operations that still wait for others, and replaced surrogate pairs.
