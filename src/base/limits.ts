@@ -117,6 +117,12 @@ export const MAX_ERROR_BYTES: number = 4096;
  */
 export const MAX_DOCUMENT_FIELDS: number = 2000;
 /**
+ * Fields, and elements of set fields, that one write of a document may replace or take. Such a write is atomic, so it
+ * cannot pause. Five regions can each give a document MAX_DOCUMENT_FIELDS other fields before it exceeds this.
+ * store/collections/wide-documents.ts: VALUE_TOO_LARGE.
+ */
+export const MAX_DOCUMENT_CHANGES: number = 5 * MAX_DOCUMENT_FIELDS;
+/**
  * Writes of one transaction, which a node executes in one step of a few milliseconds. protocol/transaction.ts:
  * BAD_ARGUMENT.
  */

@@ -47,7 +47,8 @@ export function isNumber(slots: Slots, head: number): boolean {
   return shown === undefined || (!EncodedValue.is(shown) && isInteger(shown));
 }
 
-export function valueOnce(slots: Slots, head: number): LazyValue | undefined {
+/** @param maxDecoded a lower limit than MAX_DECODED_BYTES. It must be above the length of any integer */
+export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_DECODED_BYTES): LazyValue | undefined {
   if (readPrimitive(slots, head, primitive)) return primitive.value;
   const slot = shownSlot(slots, head);
   if (slot === NO_SLOT) return undefined;
@@ -55,9 +56,15 @@ export function valueOnce(slots: Slots, head: number): LazyValue | undefined {
   if (isDecoded) return valueWithSums(slots, head, slot);
   const r = readerOf(slots, slot);
   const { time } = readHeader(r);
-  if (r.left > MAX_DECODED_BYTES) return restOf(r);
+  if (r.left > Math.min(maxDecoded, MAX_DECODED_BYTES)) return restOf(r);
   const written = readCheckedValue(r);
   return mayHaveSums(written) ? plus(written, sumOfIncrements(slots, head, time)) : written;
+}
+
+/** The memory of the write that wins, in bytes; 0 if there is none, or if it is on disk. */
+export function shownBytes(slots: Slots, head: number): number {
+  const slot = shownSlot(slots, head);
+  return slot === NO_SLOT ? 0 : slots.arena.bytesOf(slots.reference(slots.value(slot)));
 }
 
 /** Points `into` at the stored bytes. Returns false unless the register has a single, unincremented primitive value. */

@@ -20,6 +20,7 @@ import { NO_CELL, WATCHED } from './cells.js';
 import { catalogOf } from './collections/catalog.js';
 import { checkPolicy, type CollectionPolicy, restorePolicy } from './collections/policy.js';
 import type { Waiter } from './collections/waiters.js';
+import { checkWriteSize } from './collections/wide-documents.js';
 import { dataTypeOf } from './data-type.js';
 import { DefaultExpiry, type DefaultTtls } from './expiry/default-expiry.js';
 import { digest } from './digest.js';
@@ -331,6 +332,11 @@ export class Engine extends Store {
   }
 
   // Work in steps.
+
+  /** Errors: VALUE_TOO_LARGE if this write of a document is too long for one step; those of `Collection.get`. */
+  checkDocumentWrite(key: string, fields: object, method: 'set' | 'update'): void {
+    checkWriteSize(this.#access, catalogOf(this.#access).documents.find(key), fields, method === 'update');
+  }
 
   /** A view of the present data, for reads in steps. */
   snapshotView(): SnapshotView {

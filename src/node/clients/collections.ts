@@ -1,5 +1,5 @@
 /** Executes the operations of clients on collections and documents (protocol/collections.ts). */
-import { documentPrefix, readDocumentKey } from '../../base/collection-name.js';
+import { documentKey, documentPrefix, readDocumentKey } from '../../base/collection-name.js';
 import { openValue } from '../../base/encoded-items.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
@@ -82,9 +82,8 @@ export function writeDocument(store: Engine, key: string, operation: Operation):
     throw new MerganserError('MALFORMED_MESSAGE', 'the key of a document lacks its collection');
   const collection = store.collection(name);
   const preparation = collection.prepareWriteInSteps();
-  return preparation === undefined
-    ? writeNow(collection, id, operation)
-    : writeAfter(preparation, collection, id, operation);
+  const write = (): boolean => writeNow(store, collection, id, operation);
+  return preparation === undefined ? write() : writeAfter(preparation, write);
 }
 
 /** Before a transaction, which cannot pause: waits for the unique indexes that writes of these documents need. */
@@ -93,25 +92,24 @@ export function* prepareDocumentWrites(store: Engine, keys: Iterable<string>): S
     if (name !== undefined) yield* store.collection(name).prepareWriteInSteps() ?? [];
 }
 
-function* writeAfter(
-  preparation: Steps<void>,
-  collection: Collection,
-  id: string,
-  operation: Operation,
-): Steps<boolean> {
+function* writeAfter(preparation: Steps<void>, write: () => boolean): Steps<boolean> {
   yield* preparation;
-  return writeNow(collection, id, operation);
+  return write();
 }
 
-function writeNow(collection: Collection, id: string, operation: Operation): boolean {
+function writeNow(store: Engine, collection: Collection, id: string, operation: Operation): boolean {
+  const key = documentKey(documentPrefix(collection.name), id);
   const fields = readFields(operation);
   const expiry = operation.expiry ?? NO_OPTIONS;
   if (operation.code === Op.store.setDocument) {
+    store.checkDocumentWrite(key, fields, 'set');
     collection.set(id, fields as never, expiry);
     return true;
   }
   const { set, remove } = fields;
-  return collection.update(id, changesIn({ set: openValue(set), remove: decoded(remove) }), expiry);
+  const changes = changesIn({ set: openValue(set), remove: decoded(remove) });
+  store.checkDocumentWrite(key, changes, 'update');
+  return collection.update(id, changes, expiry);
 }
 
 /**

@@ -70,7 +70,7 @@ import type { Explanation, Item, Search } from './search.js';
 import { candidatesInSteps, chooseToTake, type Taking } from './take.js';
 import { checkUnique, checkUniqueQuery, type UniqueValues } from './unique.js';
 import type { Waiter } from './waiters.js';
-import { isWide, readWide } from './wide-documents.js';
+import { checkWriteSize, isWide, readWide } from './wide-documents.js';
 
 /** A document with its id. */
 export interface Entry<T> {
@@ -475,7 +475,7 @@ export class Collection<T extends object = AnyDocument> {
     complete: (take: () => Entry<T> | undefined) => R,
     waiter?: Waiter,
   ): Steps<R> {
-    const taking = this.#checkTake(query, options, waiter);
+    const taking = { ...this.#checkTake(query, options, waiter), isClient: true };
     if (options.set !== undefined) yield* this.prepareWriteInSteps() ?? [];
     const candidates = yield* candidatesInSteps(this.#access, taking, (limit) =>
       this.#whenComplete(() => this.#searchFor({ ...taking.query, limit }).findInSteps()),
@@ -500,6 +500,7 @@ export class Collection<T extends object = AnyDocument> {
     this.#access.guard.checkWritable();
     const document = chooseToTake(this.#access, taking, candidates);
     if (document === NO_CELL) return undefined;
+    if (taking.isClient === true && set !== undefined) checkWriteSize(this.#access, document, set, true);
     return this.#access.guard.atomically(() => {
       const key = this.#catalog.documents.keyOf(document);
       const id = key.slice(this.#prefix.length);

@@ -10,15 +10,18 @@
 import { ANY_STRING } from '../../base/bytes.js';
 import { EncodedPrimitive } from '../../base/encoded-primitive.js';
 import { EncodedValue } from '../../base/encoded-value.js';
+import { MAX_ELEMENT_BYTES } from '../../base/limits.js';
+import { fitsInBytes } from '../../base/text.js';
 import { copyForCaller, type LazyValue, type Value } from '../../base/value.js';
 import { map } from '../../crdt/map.js';
 import * as registers from '../../crdt/register.js';
+import { set } from '../../crdt/set.js';
 import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { CONTESTED, LIVE, NO_CELL } from '../cells.js';
 import { MapHandle } from '../handles/map.js';
 import { bytesOfField, DocumentCache, type Fields, type IdentifiedDocument } from './document-cache.js';
-import { type Field, valueWithin } from './field.js';
+import { type Field, UNREAD, valueWithin } from './field.js';
 import { FieldNames } from './field-names.js';
 import { type Filter, isMatch } from './query.js';
 import { MAX_COMPARED_CHARACTERS } from './value-order.js';
@@ -33,6 +36,12 @@ const STAMPS = 2 ** 45;
 const BYTES_PER_READ = 256;
 /** The same for the elements of a set. */
 const ELEMENTS_PER_READ = 8;
+
+/** A set with more elements is *large*: queries look its elements up, and indexes read it in pages of this size. */
+const SET_PAGE = 256;
+/** A read for a client decodes about this many bytes of a document, but each value of up to MIN_DECODED_BYTES. */
+const DECODED_BYTES = 64 << 10;
+const MIN_DECODED_BYTES = 32;
 
 /** After so many reads of documents that have just changed, the changes feed is sealed, so that they can be cached. */
 const READS_PER_SEAL = 256;
@@ -108,19 +117,20 @@ export class Documents {
     const children = containers.candidates(document);
     // The loop must see all removed fields to decide about caching.
     let mayCache = children.length === containers.size(document);
+    const maxDecoded = form === 'decoded' ? Infinity : Math.max(MIN_DECODED_BYTES, DECODED_BYTES / children.length);
     slots.prefetchValues(children);
     for (const cell of children) {
       const isRegister = cells.tag(cell) === REGISTER;
       const isLive = cells.hasFlag(cell, LIVE);
       // This method reads only registers. The handle of a map reads all types.
       const needsHandle = cells.hasFlag(cell, CONTESTED) || (isLive && !isRegister);
-      if (needsHandle) return this.#readByHandle(document, form);
+      if (needsHandle) return this.#readByHandle(document, form, maxDecoded);
       // No caching if `onMove` could miss a change: the cell has just changed, or is a set that can change below its
       // cell. This includes removed fields, because they can return.
       if (changes.hasJustChanged(cell)) hasJustChanged = true;
       if (!isRegister) mayCache = false;
       if (!isLive) continue;
-      const value = inForm(this.#counted(registers.valueOnce(slots, cells.head(cell))), form);
+      const value = inForm(this.#counted(registers.valueOnce(slots, cells.head(cell), maxDecoded)), form);
       const name = this.#names.of(cell);
       addField(names, values, name, value);
       bytes += bytesOfField(name, value);
@@ -132,14 +142,20 @@ export class Documents {
     return Object.freeze(fields);
   }
 
-  #readByHandle(document: number, form: Form): Fields {
-    const handle = this.#handle(document);
-    const fields = handle.fields().map((name) => [name, inForm(this.#fieldOf(handle, name), form)]);
+  #readByHandle(document: number, form: Form, maxDecoded: number): Fields {
+    const names = this.#handle(document).fields();
+    const fields = names.map((name) => [name, inForm(this.#fieldOf(document, name, maxDecoded), form)]);
     return Object.freeze(Object.fromEntries(fields) as Fields);
   }
 
-  #fieldOf(handle: MapHandle, name: string): LazyValue | undefined {
-    const value = handle.type(name) === 'register' ? handle.getInSteps(name) : handle.get(name);
+  /** The value of a field of any type. */
+  #fieldOf(document: number, name: string, maxDecoded?: number): LazyValue | undefined {
+    const { cells, slots } = this.#access.replica;
+    const [cell] = this.#access.liveFields(document, name);
+    const isRegister = cell !== undefined && cells.tag(cell) === REGISTER;
+    const value = isRegister
+      ? registers.valueOnce(slots, cells.head(cell), maxDecoded)
+      : this.#handle(document).get(name);
     if (Array.isArray(value)) this.extraReads += Math.floor(value.length / ELEMENTS_PER_READ);
     return this.#counted(value as LazyValue | undefined);
   }
@@ -168,15 +184,15 @@ export class Documents {
     return stamp % STAMPS;
   }
 
-  /** The value of one field. */
+  /** The value of one field, as far as queries can compare it. The elements of a set have no particular order. */
   valueOf(document: number, field: Field): Value | undefined {
     const { cells, slots } = this.#access.replica;
     const [name] = field.path;
     const cell = this.#cellOf(document, field);
+    const largeSet = cell === undefined ? this.#largeSetCell(document, field) : NO_CELL;
+    if (largeSet !== NO_CELL) return field.isList ? [...this.#elementsOf(document, field)] : UNREAD;
     const value =
-      cell === undefined
-        ? this.#fieldOf(this.#handle(document), name)
-        : this.#counted(registers.valueOnce(slots, cells.head(cell)));
+      cell === undefined ? this.#fieldOf(document, name) : this.#counted(registers.valueOnce(slots, cells.head(cell)));
     return field.path.length === 1 && typeof value !== 'object' ? value : valueWithin(field, value);
   }
 
@@ -204,7 +220,49 @@ export class Documents {
 
   /** Whether readers see the document, and it fulfils all conditions. */
   matches(document: number, filters: readonly Filter[]): boolean {
-    return this.isShown(document) && filters.every((filter) => isMatch(filter, this.valueOf(document, filter.field)));
+    return this.isShown(document) && filters.every((filter) => this.fulfils(document, filter));
+  }
+
+  /** Whether a document fulfils one condition. */
+  fulfils(document: number, filter: Filter): boolean {
+    const { field, values } = filter;
+    const largeSet = field.isList ? this.#largeSetCell(document, field) : NO_CELL;
+    if (largeSet === NO_CELL || values === undefined) return isMatch(filter, this.valueOf(document, field));
+    this.extraReads += Math.floor(values.length / ELEMENTS_PER_READ);
+    const { cells } = this.#access.replica;
+    const isElement = (value: Value | undefined): value is string =>
+      typeof value === 'string' && fitsInBytes(value, MAX_ELEMENT_BYTES);
+    return values
+      .filter(isElement)
+      .some((value) => cells.hasFlag(this.#access.elementCell(set.tag, largeSet, value), LIVE));
+  }
+
+  /**
+   * The elements of a field that is a large set; otherwise undefined. They are read as the caller proceeds, so it can
+   * pause. If the set changes meanwhile, any elements may be missing.
+   */
+  largeSetOf(document: number, field: Field): Iterable<string> | undefined {
+    return this.#largeSetCell(document, field) === NO_CELL ? undefined : this.#elementsOf(document, field);
+  }
+
+  *#elementsOf(document: number, field: Field): Generator<string, void> {
+    const { cells, containers } = this.#access.replica;
+    for (let from = 0; ;) {
+      // Each page looks the set up again, because its cell can get another use during a pause.
+      const largeSet = this.#largeSetCell(document, field);
+      const page = largeSet === NO_CELL ? [] : containers.candidatesFrom(largeSet, from, SET_PAGE);
+      if (page.length === 0) return;
+      this.extraReads += SET_PAGE / ELEMENTS_PER_READ;
+      from = (page.at(-1) as number) + 1;
+      yield* page.filter((cell) => cells.hasFlag(cell, LIVE)).map((cell) => cells.name(cell));
+    }
+  }
+
+  /** The cell of a field that is a large set, or NO_CELL. */
+  #largeSetCell(document: number, field: Field): number {
+    if (field.path.length > 1 || this.#cellOf(document, field) !== undefined) return NO_CELL;
+    const [cell = NO_CELL] = this.#access.liveFields(document, field.path[0]);
+    return cell !== NO_CELL && this.#access.replica.containers.live(cell) > SET_PAGE ? cell : NO_CELL;
   }
 
   /** See `Replica.watchDrops`. */

@@ -81,7 +81,7 @@ function parse(name: string): Field {
 }
 
 /** Stands for an object, an array or bytes that a query need not decode: these have no order, and equal nothing. */
-const UNREAD: Value = Object.freeze({});
+export const UNREAD: Value = Object.freeze({});
 
 /**
  * Follows the rest of the path: for `customer.city`, takes the value of `customer` and returns its `city`. Of an encoded

@@ -19,7 +19,7 @@ import { forEachInSteps, ITEMS_PER_STEP, sortInSteps, type Steps } from '../../b
 import type { CellSet } from '../indexes/cell-set.js';
 import type { Documents } from './documents.js';
 import { asDeclared } from './policy.js';
-import { type CheckedQuery, comparePlaces, type Filter, isMatch, type Order, type Place } from './query.js';
+import { type CheckedQuery, comparePlaces, type Filter, type Order, type Place } from './query.js';
 import { choosePlan, type Lookup, type Plan } from './query-plan.js';
 import type { ValueIndex, Visit } from './value-index.js';
 import { compareValues } from './value-order.js';
@@ -465,8 +465,7 @@ export class Search {
     const index = this.#collection.indexes.find(
       ({ fields, hasList }) => !hasList && fields.length === 1 && fields[0]?.name === field.name,
     );
-    if (index === undefined || values === undefined)
-      return (document) => isMatch(filter, this.#documents.valueOf(document, field));
+    if (index === undefined || values === undefined) return (document) => this.#documents.fulfils(document, filter);
     return index.testOf(values);
   }
 

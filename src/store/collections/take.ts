@@ -15,6 +15,7 @@ import { type ClusterView, MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-vi
 import { catalogOf } from './catalog.js';
 import type { CheckedQuery } from './query.js';
 import type { Waiter } from './waiters.js';
+import { isTooLargeToTake, tooLargeToTake } from './wide-documents.js';
 
 /** A call of `take`. */
 export interface Taking {
@@ -24,12 +25,16 @@ export interface Taking {
   readonly atLeastOnce: boolean;
   /** Undefined if the caller cannot wait. */
   readonly waiter: Waiter | undefined;
+  /** A client passes over documents that are too large for it, so that they do not block the queue. */
+  readonly isClient?: boolean;
 }
 
 interface Shortlist {
   readonly candidates: number[];
   /** Where the home of the most available candidate is. */
   readonly best: 'here' | 'reachable' | 'unreachable';
+  /** The key of the first document that was passed over for its size. */
+  readonly tooLarge: string | undefined;
 }
 
 /** A caller that has time to wait looks no further than this many documents that it can request. */
@@ -41,7 +46,7 @@ const LIMITS = [4, MAX_REQUESTABLE, Number.POSITIVE_INFINITY];
 
 /**
  * Returns the candidates that `chooseToTake` needs, in the query's order, and pauses for other work. They match the query
- * during the last step, in which no large frame is partly merged.
+ * during the last step, in which no large frame is partly merged. Errors: VALUE_TOO_LARGE if all are too large.
  * @param search returns `limit` documents, or fewer if no others match. They may have changed during its last pauses
  */
 export function* candidatesInSteps(
@@ -57,8 +62,9 @@ export function* candidatesInSteps(
     try {
       const result = search(limit);
       const found = Array.isArray(result) ? result : yield* result;
-      const { candidates, best } = yield* shortlistOf(access, taking, found, dropped.cells);
+      const { candidates, best, tooLarge } = yield* shortlistOf(access, taking, found, dropped.cells);
       if (best === 'here' || found.length === 0) return candidates;
+      if (candidates.length === 0 && tooLarge !== undefined && found.length < limit) throw tooLargeToTake(tooLarge);
       // Other callers can take all candidates during a pause.
       if (candidates.length === 0) continue;
       if (limit >= MAX_REQUESTABLE && best === 'reachable' && waiters.hasTime(waiter)) return candidates;
@@ -79,7 +85,7 @@ export function* candidatesInSteps(
  */
 function* shortlistOf(
   access: Access,
-  { query: { filters }, atLeastOnce }: Taking,
+  { query: { filters }, atLeastOnce, isClient }: Taking,
   found: readonly number[],
   dropped: ReadonlySet<number>,
 ): Steps<Shortlist> {
@@ -89,6 +95,7 @@ function* shortlistOf(
   const candidates: number[] = [];
   const otherHomes = new Set<string>();
   let requestable = 0;
+  let tooLarge: string | undefined;
   let best: Shortlist['best'] = 'unreachable';
   // The first step is longer, so that other callers cannot take the candidates of a limited search meanwhile.
   for (let next = 0, end = MAX_REQUESTABLE; ; end += ITEMS_PER_STEP) {
@@ -103,13 +110,17 @@ function* shortlistOf(
       const isNeeded =
         home === undefined || !otherHomes.has(home.node) || (home.isReachable && requestable < MAX_REQUESTABLE);
       if (!isNeeded || !isLeft(document)) continue;
+      if (isClient === true && isTooLargeToTake(access, document)) {
+        tooLarge ??= key;
+        continue;
+      }
       candidates.push(document);
       if (home === undefined) best = 'here';
       else otherHomes.add(home.node);
       if (home?.isReachable === true && ++requestable === 1) best = 'reachable';
     }
     if (best === 'here' || next === found.length)
-      return { candidates: end === MAX_REQUESTABLE ? candidates : candidates.filter(isLeft), best };
+      return { candidates: end === MAX_REQUESTABLE ? candidates : candidates.filter(isLeft), best, tooLarge };
     yield;
   }
 }

@@ -78,7 +78,9 @@ export interface Fields {
   /** Counts the work on large values, so that the caller pauses in time. */
   extraReads: number;
   valueOf(document: number, field: Field): Value | undefined;
-  /** The same value. A short string can stay encoded, and is valid until the next call. */
+  /** The elements of a set that is too large to read at once; undefined for any other field. */
+  largeSetOf(document: number, field: Field): Iterable<string> | undefined;
+  /** Like `valueOf`. A short string can stay encoded, and is valid until the next call. */
   indexedValueOf(document: number, field: Field): IndexedValue;
 }
 
@@ -302,22 +304,26 @@ export class ValueIndex {
    */
   #changeLists(document: number, source: Fields | undefined): void {
     if (this.#current?.document === document) this.#current = undefined;
-    const values = this.#valuesOf(document, source);
-    const elements = this.#elementsIn(values);
-    if (source !== undefined) source.extraReads += Math.min(elements.length, ELEMENTS_PER_STEP);
-    if (elements.length + (this.#listPlaces?.get(document)?.length ?? 0) > ELEMENTS_PER_STEP)
+    const elements = this.#elementsOf(document, source);
+    const count = Array.isArray(elements) ? elements.length : Number.POSITIVE_INFINITY;
+    if (source !== undefined) source.extraReads += Math.min(count, ELEMENTS_PER_STEP);
+    if (count + (this.#listPlaces?.get(document)?.length ?? 0) > ELEMENTS_PER_STEP)
       return void this.#unfinished.set(document, source !== undefined);
     this.#unfinished.delete(document);
-    finish(this.#listInSteps(document, values, elements));
+    finish(this.#listInSteps(document, this.#valuesOf(document, source), elements));
   }
 
+  /** The values of all fields, with undefined for the list. */
   #valuesOf(document: number, source: Fields | undefined): (Value | undefined)[] {
-    return source === undefined ? [] : this.fields.map((field) => source.valueOf(document, field));
+    return this.fields.map((field) => (field.isList ? undefined : source?.valueOf(document, field)));
   }
 
-  /** The elements of the list among the values of all fields. */
-  #elementsIn(values: readonly (Value | undefined)[]): readonly Value[] {
-    const list = values[this.fields.findIndex(({ isList }) => isList)];
+  /** The elements of the list. */
+  #elementsOf(document: number, source: Fields | undefined): Iterable<Value> {
+    const field = this.fields.find(({ isList }) => isList) as Field;
+    const largeSet = source?.largeSetOf(document, field);
+    if (largeSet !== undefined) return largeSet;
+    const list = source?.valueOf(document, field);
     return Array.isArray(list) ? (list as readonly Value[]) : [];
   }
 
@@ -336,8 +342,9 @@ export class ValueIndex {
   continueArrays(source: Fields, mayRead: (document: number) => boolean): void {
     for (const [document, isToBeListed] of this.#unfinished) {
       if (this.#current === undefined) {
-        const values = this.#valuesOf(document, isToBeListed && mayRead(document) ? source : undefined);
-        this.#current = { document, steps: this.#listInSteps(document, values, this.#elementsIn(values)) };
+        const from = isToBeListed && mayRead(document) ? source : undefined;
+        const steps = this.#listInSteps(document, this.#valuesOf(document, from), this.#elementsOf(document, from));
+        this.#current = { document, steps };
       }
       if (this.#current.steps.next().done !== true) return;
       this.#unfinished.delete(this.#current.document);
@@ -351,7 +358,7 @@ export class ValueIndex {
    * listed, so the steps can be abandoned.
    * @param values of all fields; each element replaces that of the list field
    */
-  *#listInSteps(document: number, values: readonly (Value | undefined)[], elements: readonly Value[]): Steps<void> {
+  *#listInSteps(document: number, values: readonly (Value | undefined)[], elements: Iterable<Value>): Steps<void> {
     const all = this.#listPlaces as Map<number, number[]>;
     const places = all.get(document) ?? [];
     all.set(document, places);

@@ -1,20 +1,87 @@
 /**
- * Reads *wide* documents for clients: those to which merges or the methods of maps have given more fields than `set`
- * accepts. Reading one at once would delay other clients, so it is read in steps. The steps read a copy in a snapshot,
- * so that the client receives the document of one moment, which is the one that a query has tested.
+ * Keeps *wide* documents from delaying other clients. Merges or the methods of maps have given such a document more
+ * fields than `set` accepts. Each element of a set counts like a field.
+ *
+ * A client reads a wide document in steps. The steps read a copy in a snapshot, so that the client receives the document
+ * of one moment, which is the one that a query has tested. Writes and `take` are atomic and cannot pause, so their size
+ * has a limit, like that of a transaction. The embedded store has no such limit.
  *
  * Cost: some microseconds per field, and the memory of the copy.
  */
-import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
+import { describeValue } from '../../base/argument.js';
+import { itemsOf } from '../../base/encoded-items.js';
+import { EncodedValue } from '../../base/encoded-value.js';
+import { MerganserError } from '../../base/error.js';
+import { MAX_ANSWER_BYTES, MAX_DOCUMENT_CHANGES, MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { forEachInSteps, isSteps, listInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import { objectInSteps } from '../../base/wide-objects.js';
+import { register, shownBytes } from '../../crdt/register.js';
 import type { Access } from '../access.js';
+import { NO_CELL } from '../cells.js';
 import { MapHandle } from '../handles/map.js';
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { Fields } from './document-cache.js';
 
-export function isWide({ replica }: Access, document: number): boolean {
-  return replica.containers.live(document) > MAX_DOCUMENT_FIELDS;
+export function isWide(access: Access, document: number): boolean {
+  return widthOf(access, document) > MAX_DOCUMENT_FIELDS;
+}
+
+/** The number of fields and of elements in them. It is exact up to MAX_DOCUMENT_CHANGES. */
+function widthOf({ replica: { containers } }: Access, document: number): number {
+  let width = containers.live(document);
+  if (width > MAX_DOCUMENT_CHANGES) return width;
+  for (const field of containers.candidates(document)) width += containers.live(field);
+  return width;
+}
+
+/**
+ * Errors: VALUE_TOO_LARGE if the write of a client would replace too many fields and elements.
+ * @param document NO_CELL if it does not exist
+ * @param keepsOthers whether the fields that the write does not name stay as they are
+ */
+export function checkWriteSize(access: Access, document: number, fields: object, keepsOthers: boolean): void {
+  if (document === NO_CELL) return;
+  const { cells, containers } = access.replica;
+  const width = widthOf(access, document);
+  const hasNoSets = width <= MAX_DOCUMENT_CHANGES && width === containers.live(document);
+  if (hasNoSets) return;
+  let changes = keepsOthers ? 0 : width;
+  for (const [name, value] of Object.entries(fields))
+    for (const field of access.liveFields(document, name)) {
+      const before = containers.live(field);
+      if (before === 0 || changes > MAX_DOCUMENT_CHANGES) continue;
+      changes += Math.max(before, countElements(value)) - (keepsOthers ? 0 : before);
+    }
+  if (changes <= MAX_DOCUMENT_CHANGES) return;
+  throw new MerganserError(
+    'VALUE_TOO_LARGE',
+    `this write would replace more than ${MAX_DOCUMENT_CHANGES} fields and set elements of ${describeValue(cells.name(document))} at once; delete the document first, or change it as a map`,
+  );
+}
+
+/** The length of an array, exact up to MAX_DOCUMENT_CHANGES; 0 for other values. */
+function countElements(value: unknown): number {
+  if (!EncodedValue.is(value)) return Array.isArray(value) ? value.length : 0;
+  let count = 0;
+  for (const _ of itemsOf(value) ?? []) if (++count > MAX_DOCUMENT_CHANGES) break;
+  return count;
+}
+
+/** Whether a document is too large to be handed to a client in one step, or in one answer. */
+export function isTooLargeToTake(access: Access, document: number): boolean {
+  const { cells, containers, slots } = access.replica;
+  if (widthOf(access, document) > MAX_DOCUMENT_CHANGES) return true;
+  let bytes = 0;
+  for (const field of containers.candidates(document))
+    if (cells.tag(field) === register.tag) bytes += cells.keyLength(field) + shownBytes(slots, cells.head(field));
+  return bytes > MAX_ANSWER_BYTES;
+}
+
+export function tooLargeToTake(key: string): MerganserError {
+  return new MerganserError(
+    'VALUE_TOO_LARGE',
+    `${describeValue(key)} fulfils the query, but take hands out at most ${MAX_DOCUMENT_CHANGES} fields and set elements, and ${MAX_ANSWER_BYTES} bytes; shrink, update or delete this document`,
+  );
 }
 
 /** The fields that a document has at the first step. Errors: OUT_OF_MEMORY, SNAPSHOT_CLOSED if memory is short. */

@@ -1,10 +1,12 @@
 /** Work on collections that could keep other clients waiting. These tests count the work of a step. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Reader } from '../../../src/base/bytes.js';
+import { EncodedValue } from '../../../src/base/encoded-value.js';
 import { finish, isSteps, listAll, type Steps } from '../../../src/base/steps.js';
 import { writeDocument } from '../../../src/node/clients/collections.js';
 import { Op } from '../../../src/protocol/methods.js';
 import type { Operation } from '../../../src/protocol/operands.js';
+import { Cells } from '../../../src/store/cells.js';
 import type { AnyDocument, Collection } from '../../../src/store/collections/collection.js';
 import { Documents } from '../../../src/store/collections/documents.js';
 import type { Query } from '../../../src/store/collections/query.js';
@@ -311,5 +313,119 @@ describe('a document with more fields than `set` accepts', () => {
     const lists = [vi.spyOn(MapHandle.prototype, 'fields'), vi.spyOn(MapHandle.prototype, 'fieldsInSteps')];
     expect(db.collection('calls').update('wide', { state: 'done' })).toBe(true);
     for (const spy of lists) expect(spy).not.toHaveBeenCalled();
+  });
+});
+
+describe('a document with a large set', () => {
+  const TAGS = times(5000, (i) => `t${i}`);
+
+  function aStoreWithTags(): Engine {
+    const db = store();
+    for (const tag of TAGS) db.map('calls:a').add('tags', tag);
+    db.collection('calls').set('b', { tags: ['t1', 'other'] });
+    return db;
+  }
+
+  /** Runs the steps of a query. Returns its result, and the most names that a step has read. */
+  function run<T>(db: Engine, steps: Iterator<unknown, T>): [result: T, names: number] {
+    const names = vi.spyOn(Cells.prototype, 'name');
+    for (let most = 0; ;) {
+      names.mockClear();
+      const step = steps.next();
+      if (step.value === 'later') db.runBackgroundWork(0);
+      most = Math.max(most, names.mock.calls.length);
+      if (step.done === true) return [step.value, most];
+    }
+  }
+
+  it('is tested without a list of the elements', () => {
+    const db = aStoreWithTags();
+    db.map('calls:a').remove('tags', 't2');
+    const queries = [{ 'tags[]': 't1' }, { 'tags[]': 't2' }, { 'tags[]': { in: [5, '', 't4999'] } }, { tags: 't1' }];
+    const results = queries.map((query) => run(db, db.collection('calls').countInSteps(query)));
+    expect(results.map(([count]) => count)).toEqual([2, 0, 1, 0]);
+    for (const [, names] of results) expect(names).toBeLessThan(100);
+    expect(db.collection('calls').count({ 'tags[]': { gt: 't998' } })).toBe(1);
+  });
+
+  it('is read in steps for clients', () => {
+    const db = aStoreWithTags();
+    const [fields, names] = run(db, db.collection('calls').getInSteps('a') as Steps<object>);
+    expect([fields, names < 1000]).toEqual([{ tags: TAGS.toSorted() }, true]);
+  });
+
+  it.each([0, 1, 4900])('enters an index in steps, while %i elements are removed', (removed) => {
+    const db = aStoreWithTags();
+    const calls = db.collection('calls', { indexes: ['tags[]'] });
+    calls.buildIndexes();
+    db.map('calls:a').add('tags', 'new');
+    const steps = calls.countInSteps({ 'tags[]': 'new' });
+    for (let i = 0; i < 5; i++) expect(steps.next().done).toBe(false);
+    for (const tag of ['new', ...TAGS.slice(0, removed)]) db.map('calls:a').remove('tags', tag);
+    const [count, names] = run(db, steps);
+    expect([count, names < 2500]).toEqual([0, true]);
+    calls.delete('b');
+    expect(TAGS.filter((tag) => calls.count({ 'tags[]': tag }) === 1)).toEqual(TAGS.slice(removed));
+  });
+});
+
+it('leaves the objects in a document encoded for a client if they are long together', () => {
+  const calls = store().collection('calls');
+  const object = times(300, (i) => ({ i }));
+  calls.set('a', Object.fromEntries(times(200, (i) => [`f${i}`, object])));
+  expect(Object.values(calls.getInSteps('a') as object).filter((value) => !EncodedValue.is(value)).length).toBe(0);
+  expect(calls.get('a')?.['f0']).toEqual(object);
+});
+
+describe('a document that is too large for one step', () => {
+  const TOO_LARGE = { code: 'VALUE_TOO_LARGE', message: expect.stringContaining('"jobs:large"') as string };
+  const NAMES = times(10_001, (i) => `n${i}`);
+  const GROW = {
+    fields: (map: MapHandle) => NAMES.forEach((name) => map.set(name, 1)),
+    elements: (map: MapHandle) => NAMES.forEach((name) => map.add('tags', name)),
+    bytes: (map: MapHandle) => NAMES.slice(0, 68).forEach((name) => map.set(name, new Uint8Array(1e6))),
+  };
+
+  async function aQueue(grow: (map: MapHandle) => void) {
+    const node = await aNode();
+    node.store.collection('jobs').set('large', { at: 0 });
+    const map = node.store.map('jobs:large') as MapHandle;
+    grow(map);
+    const client = await aClient(urlOf(node));
+    return { map, client, jobs: client.collection('jobs') };
+  }
+
+  it.each(Object.entries(GROW))('does not block a queue with its %s, and is reported last', async (_, grow) => {
+    const { map, jobs } = await aQueue(grow);
+    const size = map.size();
+    await jobs.set('small', { at: 1 });
+    const take = (): Promise<unknown> => jobs.take({ order: 'at' }, { atLeastOnce: true }).then((job) => job?.id);
+    expect(await take()).toBe('small');
+    await expect(take()).rejects.toMatchObject(TOO_LARGE);
+    expect(map.size()).toBe(size);
+  });
+
+  it.each(['fields', 'elements'] as const)('keeps its %s when a client tries to replace them', async (kind) => {
+    const { map, client, jobs } = await aQueue(GROW[kind]);
+    const before = map.value();
+    await expect(jobs.set('large', { at: 1 })).rejects.toMatchObject(TOO_LARGE);
+    const replaced = client.transaction((tx) => tx.collection('jobs').set('large', { at: 1 }));
+    await expect(replaced).rejects.toMatchObject(TOO_LARGE);
+    expect(await jobs.update('large', { at: 2 })).toBe(true);
+    expect(map.value()).toEqual({ ...before, at: 2 });
+    await jobs.delete('large');
+    await jobs.set('large', { at: 3 });
+    expect(map.value()).toEqual({ at: 3 });
+  });
+
+  it('cannot get or lose a large set by an update', async () => {
+    const { map, jobs } = await aQueue((small) => small.add('tags', 'n0'));
+    await expect(jobs.update('large', { tags: NAMES })).rejects.toMatchObject(TOO_LARGE);
+    await expect(jobs.take({ at: 0 }, { set: { at: 1, tags: NAMES }, atLeastOnce: true })).rejects.toMatchObject(
+      TOO_LARGE,
+    );
+    expect(await jobs.update('large', { tags: NAMES.slice(1), array: NAMES })).toBe(true);
+    map.add('tags', 'n0');
+    await expect(jobs.update('large', { tags: undefined as never })).rejects.toMatchObject(TOO_LARGE);
   });
 });
