@@ -6,6 +6,7 @@ import { aClient, aCluster, aNode, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 
 const SESSION = 'tab-0123456789abcdef';
+const DAY_MS = 86_400_000;
 
 function online(node: MerganserNode): unknown[] {
   const rooms = ['lobby', 'office'].map((room) => node.store.presence(room).count());
@@ -68,6 +69,20 @@ describe('a reloaded page', () => {
     await vi.waitFor(() => expect(online(eu!)).toEqual([1, 0, 1]));
   });
 
+  it.each(['closes later', 'stays silent'])(
+    'replaces the shares of a previous page whose connection %s',
+    async (end) => {
+      const node = await aNode({ graceMs: DAY_MS });
+      const wire = await Wire.to(urlOf(node));
+      await arrives(await aClient(wire.url, { session: SESSION }), 'lobby');
+      wire.refusing = true;
+      wire.cutClients();
+      await arrives(await aClient(urlOf(node), { session: SESSION }), 'office');
+      if (end === 'closes later') wire.cut();
+      await vi.waitFor(() => expect(online(node)).toEqual([1, 0, 1]));
+    },
+  );
+
   it('and its previous run are both present if the latter returns', async () => {
     const node = await aNode();
     const wire = await Wire.to(urlOf(node));
@@ -97,3 +112,27 @@ describe('a reloaded page', () => {
     });
   });
 });
+
+it.each(['before', 'after'])(
+  'a page counts once at another node if the first one loses it %s the move',
+  async (when) => {
+    const us = await aNode({ region: 'us', graceMs: DAY_MS });
+    const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
+    const wire = await Wire.to(urlOf(us));
+    const page = await aClientAt(wire.url, urlOf(eu));
+    await arrives(page, 'lobby');
+    await eu.waitFor(us.store.token());
+    wire.refusing = true;
+    if (when === 'before') wire.cut();
+    else wire.cutClients();
+    await page.gauge('online').value();
+    await us.waitFor(eu.store.token());
+    wire.cut();
+    await vi.waitFor(() =>
+      expect([us, eu].map(online)).toEqual([
+        [1, 1, 0],
+        [1, 1, 0],
+      ]),
+    );
+  },
+);

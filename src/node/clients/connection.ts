@@ -100,6 +100,8 @@ export class ClientConnection implements RequestConnection {
   #expectedPong: string | undefined;
   /** The number of calls of `requirePong`, which gives each ping a content of its own. */
   #requiredPongs = 0;
+  /** Whether no pong has arrived since the last `challenge`. */
+  #isChallenged = false;
 
   /** @param address the IP address of the client */
   constructor(gateway: ConnectionGateway, socket: WebSocket, address: string) {
@@ -367,7 +369,19 @@ export class ClientConnection implements RequestConnection {
     this.#outlet.probe(this.#expectedPong);
   }
 
+  challenge(): () => boolean {
+    this.#isChallenged = true;
+    this.#outlet.probe();
+    return () => {
+      // A busy connection does not read its socket, so it cannot have noticed a pong.
+      const isDead = this.#isChallenged && (this.#isClosed || !this.#outlet.isBusy);
+      if (isDead) this.terminate();
+      return isDead;
+    };
+  }
+
   receivePong(content: string): void {
+    this.#isChallenged = false;
     // A pong counts as activity only with a session: port scanners and abandoned proxies also answer pings.
     if (this.hasSession) this.isActive = true;
     if (content !== this.#expectedPong) return;

@@ -44,6 +44,8 @@ export interface RequestConnection extends DurabilityWaiter {
   push(): void;
   /** Sends the answers, and changed values, in the next step of the driver. */
   requestPush(): void;
+  /** See `SessionConnection.challenge`. */
+  challenge(): () => boolean;
   /** Reads nothing more, sends the error after the delay, and closes the connection. */
   fail(error: MerganserError, delayMs?: number): void;
 }

@@ -197,6 +197,10 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#gateway.closeSession(session, this);
   }
 
+  challenge(): () => boolean {
+    return this.#connection.challenge();
+  }
+
   superseded(): void {
     this.#connection.fail(new MerganserError('SESSION_TAKEN', 'another connection continues this session'));
   }

@@ -41,6 +41,8 @@ import type { Timers } from '../timers.js';
 export interface SessionConnection {
   /** Called when another connection continues the session. */
   superseded(): void;
+  /** Requests a sign of life. Returns a function that ends the connection if none has arrived, and returns whether it did. */
+  challenge?(): () => boolean;
 }
 
 /** Data that all sessions of this process share. */
@@ -283,6 +285,15 @@ export class ClientSession {
     const { store } = this.#context;
     const isReset = step === 1;
     store.stateSum(target.handle(store) as Counter, this.id, writeNumber, sum, isReset);
+  }
+
+  get hasShares(): boolean {
+    return this.#shares.size > 0;
+  }
+
+  /** Calls `changed` after each change of the window, until the returned function is called. */
+  watchWindow(changed: () => void): () => void {
+    return this.#context.store.watchReserved('register', SESSION_PREFIX + this.id, changed);
   }
 
   /** Removes all shares of this session. */

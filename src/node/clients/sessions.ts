@@ -7,9 +7,9 @@
  *   ended       its shares are removed, but its results are kept for the retention time, in case the client returns and
  *               repeats writes
  *
- * A lost session also ends when its browser tab (`page`) connects again after a reload. A session that its client
- * closes disappears at once. A client that returns from another process states its shares again, so its old shares
- * here are removed.
+ * A lost session ends early if its shares would count twice: when its browser tab (`page`) connects again after a
+ * reload, or when another node continues it. A session that its client closes disappears at once. A client that returns
+ * from another process states its shares again, so its old shares here are removed.
  *
  * Invariant: a returning session knows everything that the store has about it, because another node may have served it
  * meanwhile.
@@ -52,6 +52,8 @@ export interface FoundSession {
 
 /** Approximate memory of a lost or ended session. */
 const SESSION_BYTES = 3000;
+/** How long the previous session of a page has to show that it is a duplicated tab, and not a reloaded one. */
+const CHALLENGE_MS = 3000;
 /** Interval for extending the windows of active sessions and deleting expired ones. */
 const SWEEP_MS = 600_000;
 
@@ -65,6 +67,10 @@ export class ClientSessions {
   readonly #sessions = new Map<string, ClientSession>();
   /** Page → its lost sessions. */
   readonly #lost = new Map<string, Set<ClientSession>>();
+  /** Page → the session that has connected last, while it is connected. */
+  readonly #newest = new Map<string, ClientSession>();
+  /** Connected sessions that must show a sign of life → function that ends the wait, and returns whether there was none. */
+  readonly #challenged = new Map<ClientSession, () => boolean>();
   /** Ended sessions without `exactlyOnce`, oldest first → function that deletes their results. */
   readonly #ended = new Map<string, () => void>();
   /** Lost and ended sessions → function that cancels the timer of their next state. */
@@ -133,38 +139,71 @@ export class ClientSessions {
 
   /**
    * Assigns a connection to the session. Earlier sessions of the same browser tab end if they have no connection,
-   * because the tab was reloaded. If an earlier session is still connected, the tab was duplicated, and both continue.
+   * because the tab was reloaded. If an earlier session still answers, the tab was duplicated, and both continue.
    * Errors: TOO_MANY_SESSIONS.
    */
   attach(session: ClientSession, connection: SessionConnection, page: string = session.id): void {
     if (session.countsOnce) this.#quota.add(session);
+    const previous = session.connection;
+    this.#disconnect(session);
     this.#leaveState(session);
     session.page = page;
     this.#sessions.set(session.id, session);
     for (const earlier of this.#lost.get(page) ?? []) if (earlier.hasSameOwner(session)) this.#end(earlier);
-    const previous = session.connection;
     session.connection = connection;
     previous?.superseded();
+    const earlier = this.#newest.get(page);
+    this.#newest.set(page, session);
+    if (earlier?.hasShares === true && earlier.hasSameOwner(session)) this.#challenge(earlier);
+  }
+
+  /** Ends a session unless its client answers. The node may notice the end of a page only after its reload, or never. */
+  #challenge(session: ClientSession): void {
+    const { connection } = session;
+    if (connection?.challenge === undefined || this.#challenged.has(session)) return;
+    const endIfSilent = connection.challenge();
+    // A connection that is ended calls `detach`.
+    const cancel = this.#options.timers.after(CHALLENGE_MS, () => {
+      if (!endIfSilent()) this.#challenged.delete(session);
+    });
+    this.#challenged.set(session, () => {
+      cancel();
+      this.#challenged.delete(session);
+      return endIfSilent();
+    });
+  }
+
+  /** Takes the connection from a session. Returns whether a reload of its page has replaced the session. */
+  #disconnect(session: ClientSession): boolean {
+    session.connection = undefined;
+    if (this.#newest.get(session.page) === session) this.#newest.delete(session.page);
+    return this.#challenged.get(session)?.() === true;
   }
 
   /** Starts the grace period after a lost connection. The session ends unless its client returns. */
   detach(session: ClientSession, connection: SessionConnection): void {
     if (session.connection !== connection) return;
-    session.connection = undefined;
+    const isReplaced = this.#disconnect(session);
     if (this.#isStopped) return;
+    // A store that refuses writes could not remove the shares anyway.
+    const mayDouble = (): boolean => session.hasShares && !this.#options.store.isFenced;
+    const hasMoved = (): boolean => mayDouble() && session.isStored && !session.isOwn;
+    if (isReplaced || hasMoved()) return this.#end(session);
     const lost = this.#lost.get(session.page);
     if (lost === undefined) this.#lost.set(session.page, new Set([session]));
     else lost.add(session);
-    this.#stateTimers.set(
-      session.id,
-      this.#options.timers.after(this.#options.times.graceMs, () => this.#end(session)),
-    );
+    const cancel = this.#options.timers.after(this.#options.times.graceMs, () => this.#end(session));
+    const unwatch = mayDouble() ? session.watchWindow(() => hasMoved() && this.#end(session)) : undefined;
+    this.#stateTimers.set(session.id, () => {
+      cancel();
+      unwatch?.();
+    });
   }
 
   /** Ends a session that its client has closed. Nothing of it is kept. */
   close(session: ClientSession, connection: SessionConnection): void {
     if (session.connection !== connection) return;
-    session.connection = undefined;
+    this.#disconnect(session);
     session.dropShares();
     session.snapshots.end();
     if (session.countsOnce && session.isStored) this.#closing.close(session);
