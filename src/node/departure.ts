@@ -32,6 +32,8 @@ export interface StopTimeouts {
   readonly linkedMs: number;
   /** For absent members. */
   readonly absentMs: number;
+  /** A longer time for linked members that are able to take the data, and only need time for the transfer. */
+  readonly transferMs?: number;
 }
 
 /** How long a member that stops together with this node may take to return. */
@@ -131,13 +133,21 @@ export class Departure {
   }
 
   /** The members that may still receive the data, as a reason for the wait; undefined if there are none. */
-  #whyWaiting({ receivers, absent }: Handover, { requestedAt, linkedMs, absentMs }: StopTimeouts): string | undefined {
+  #whyWaiting({ receivers, absent }: Handover, timeouts: StopTimeouts): string | undefined {
+    const { requestedAt, linkedMs, absentMs, transferMs = 0 } = timeouts;
     const waitedMs = this.#now() - requestedAt;
     if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
+    const able = waitedMs < transferMs ? receivers.filter((member) => this.#canTakeData(member)) : [];
+    if (able.length > 0) return `handing over data to ${names(able)} beyond the timeout, because no other copy exists`;
     if (waitedMs >= absentMs) return undefined;
     const expected = absent.filter((member) => this.#mayReturn(member, requestedAt));
     if (expected.length === 0) return undefined;
     return `no other node has all data: waiting for ${names(expected)} to return and take it over`;
+  }
+
+  #canTakeData(member: Member): boolean {
+    const [status] = this.#options.replicator.statusOf([member], this.#now());
+    return status?.memory?.isFull !== true && status?.unknownType === undefined;
   }
 
   /** Whether an absent member is still expected back. */

@@ -30,6 +30,8 @@ import { keepAlive } from './timers.js';
 
 /** The shortest timeout of a wait until linked members or backing stores have the last writes. */
 const LAST_WRITES_MS = 2_000;
+/** How long a node with the only copy of some data continues its transfer, although its stop timeout is shorter. */
+const ONLY_COPY_MS = 600_000;
 /** The timeout for completing writes that take several steps and have begun (clients/long-writes.ts). */
 const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
@@ -266,7 +268,8 @@ export class NodeExit {
     // Writes that are not sent before the timeout would be lost.
     if (!isOnDisk) this.#parts.endpoints.liftBandwidthLimit();
     const timeouts = { requestedAt, linkedMs: Math.max(stopMs, LAST_WRITES_MS), absentMs: isOnDisk ? 0 : stopMs };
-    return (await this.#parts.departure.handOver(timeouts)) || isOnDisk;
+    const transferMs = isOnDisk || stopMs === 0 ? 0 : ONLY_COPY_MS;
+    return (await this.#parts.departure.handOver({ ...timeouts, transferMs })) || isOnDisk;
   }
 
   /** Writes all data to the disk, and returns whether the disk has it. A disk that does not answer counts as failed. */

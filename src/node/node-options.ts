@@ -121,7 +121,8 @@ export interface NodeOptions {
   /**
    * How long `close()` waits until the data is safe, in milliseconds; 0 by default. If no linked member takes the data,
    * a node without a data folder waits for an absent member to return. It also waits until the backing stores have all
-   * objects. Linked members and backing stores always get at least two seconds.
+   * objects. Linked members and backing stores always get at least two seconds. Unless this is 0, the transfer of the
+   * only copy to a linked member gets at least ten minutes.
    */
   readonly stopMs?: number;
   /** How long to wait for the nodes in `join` before serving without them, in milliseconds. */

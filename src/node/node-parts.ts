@@ -394,6 +394,13 @@ export class NodeParts {
         ...membership.members.membersAhead(this.engine.replica.vv),
         ...(this.isAlone || joinsNone ? [] : this.#awaitedMembers.fromEarlierRun),
       ],
+      predatesData: (member) => {
+        const { actors, incarnation, vv } = this.engine.replica;
+        const start = membership.members.get(member)?.incarnation ?? incarnation;
+        return (
+          start < incarnation && vv.dots.every((writes, actor) => writes === 0 || start < actors.get(actor).incarnation)
+        );
+      },
       searching: () => membership.searching,
       announceSearch: (searching) =>
         this.driver.changeMembership((_, now) => membership.announceSearching(searching, now)),

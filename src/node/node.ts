@@ -112,12 +112,15 @@ export class MerganserNode {
    */
   get isReady(): boolean {
     const { admin, readiness } = this.#parts;
-    return readiness.isReady && admin.refusal === undefined && !this.#exit.hasBegun;
+    return (
+      readiness.isReady && readiness.lateTransfer === undefined && admin.refusal === undefined && !this.#exit.hasBegun
+    );
   }
 
   /** The reason why the node is not ready yet; undefined if it is ready or stopping. */
   get joiningReason(): string | undefined {
-    if (this.#parts.readiness.isReady || this.#exit.isClosing) return undefined;
+    if (this.#exit.isClosing) return undefined;
+    if (this.#parts.readiness.isReady) return this.#parts.readiness.lateTransfer;
     const { folder, read: readFraction = 1 } = this.storage ?? {};
     return readFraction < 1 ? `reading ${folder} (${Math.floor(100 * readFraction)} %)` : this.#parts.readiness.reason;
   }

@@ -41,7 +41,8 @@
  * returns, and this node can supply them once it serves.
  *
  * Invariants: a node is not ready before `begin`, because until then not all seeds are known. A node that has become
- * ready stays ready until it stops, even if it loses all links.
+ * ready serves clients until it stops, even if it loses all links. If it has taken itself for the first node by
+ * mistake, `lateTransfer` makes orchestrators wait for the data.
  */
 import { performance } from 'node:perf_hooks';
 import { type ErrorCode, MerganserError } from '../base/error.js';
@@ -99,6 +100,8 @@ export interface ReadinessOptions {
   readonly hasOwnData: () => boolean;
   /** The members whose present incarnation has reported writes that this node lacks, linked or not. */
   readonly membersAhead: () => readonly string[];
+  /** Whether a member has started before this node, and before all processes whose writes this node has. */
+  readonly predatesData: (node: string) => boolean;
   /** Other joining nodes that may still find a member with data. */
   readonly searching: () => readonly string[];
   /** Publishes whether this node may still find a member with data. */
@@ -146,6 +149,17 @@ export class Readiness {
 
   get isReady(): boolean {
     return this.#readyAt !== Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Why a node that serves must not be relied on yet; otherwise undefined. It became ready without any data, and an older
+   * member has appeared since and sends its data. Example: `eu` was paused while `us` restarted.
+   */
+  get lateTransfer(): string | undefined {
+    const { hasOwnData, peers, predatesData, transfer } = this.#options;
+    if (!this.isReady || this.#isSupplied || hasOwnData()) return undefined;
+    const sender = peers().find(({ node, state }) => state === 'syncing' && predatesData(node));
+    return sender && (transfer() ?? `waiting for the data of ${sender.node}`);
   }
 
   /** Milliseconds since the node became ready; negative if it is not. */

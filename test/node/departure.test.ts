@@ -4,6 +4,7 @@ import { WebSocket } from 'ws';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
+import { Sender } from '../../src/sync/replication/sender.js';
 import { aFolder, aNode, atTheEnd, urlOf } from './nodes.js';
 import { aClientAt } from '../client/wire.js';
 import { nextTurn } from '../next-turn.js';
@@ -61,6 +62,20 @@ describe('a stopping node', () => {
     link.heal();
     await closing;
     expect(eu.store.counter('calls').value()).toBe(2);
+  });
+
+  it('continues the transfer of the only copy beyond its timeout', async () => {
+    const us = await aNode({ node: 'us', stopMs: 1 });
+    const eu = await aNode({ node: 'eu', join: [urlOf(us)] });
+    // A transfer that takes as long as the test wants.
+    const advance = vi.spyOn(Sender.prototype, 'advance').mockReturnValue();
+    atTheEnd(() => advance.mockRestore());
+    for (let i = 0; i < 10_000; i++) us.store.increment(`key ${i}`);
+    const closing = us.close();
+    await vi.waitFor(() => expect(us.stoppingReason).toMatch(/^handing over data to eu beyond the timeout/));
+    advance.mockRestore();
+    await closing;
+    expect(eu.store.counter('key 9999').value()).toBe(1);
   });
 
   it('redirects its clients once the next node knows which of their writes were executed', async () => {

@@ -87,6 +87,7 @@ function joining(
     untriedMembers: () => around.untriedMembers,
     hasCaughtUpWith: () => true,
     hasOwnData: () => around.hasOwnData,
+    predatesData: () => false,
     membersAhead: () => around.membersAhead,
     searching: () => around.searching,
     announceSearch: search,
@@ -419,6 +420,22 @@ describe('a joining node that loses the sender of its data', () => {
 });
 
 describe('a node that has been ready', () => {
+  it.each(['older', 'younger'])('without data waits for a late transfer only from an older member: %s', async (age) => {
+    const start = (node: string): Promise<MerganserNode> => aNode({ node, advertise: [], maxBandwidth: 10_000 });
+    const nodes = [await start('first'), await start('second')];
+    const [sender, empty] = (age === 'older' ? nodes : nodes.reverse()) as [MerganserNode, MerganserNode];
+    for (let i = 0; i < 3000; i++) sender.store.register(`key ${i}`).set(randomBytes(400));
+    empty.store.increment('written meanwhile');
+    await sender.join(urlOf(empty));
+    await vi.waitFor(() => expect(empty.status().peers[0]?.arriving).toBeDefined());
+    const answer = await fetch(`${urlOf(empty)}/readyz`);
+    expect(`${answer.status} ${await answer.text()}`).toMatch(age === 'older' ? /^503 joining: receiving/ : /^200/);
+    expect(sender.isReady).toBe(true);
+    // A stopping node lifts its limit of bandwidth.
+    await sender.close();
+    await vi.waitFor(() => expect(empty.isReady).toBe(true));
+  });
+
   it('is not ready while all others refuse it', async () => {
     const us = await aNode({ node: 'us', advertise: [] });
     const link = new DelayedLink({ oneWayMs: 0 });
