@@ -17,7 +17,7 @@ import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { Slices } from '../../src/objects/slices/slices.js';
 import { bytesOf, inChunks, never, plain, readAll, testFolder } from '../objects/an-object-store.js';
 import { aToken, SECRET } from './access/credentials.js';
-import { aCluster, aNode, atTheEnd, holdMessages, urlOf } from './nodes.js';
+import { aCluster, aNode, atTheEnd, holdMessages, urlOf, withoutFailureDetection } from './nodes.js';
 
 async function put(node: MerganserNode, key: string, bytes: Buffer): Promise<void> {
   await node.objects.buckets.create('box');
@@ -136,6 +136,7 @@ describe('a key that the backing store refuses', () => {
 
 describe('objects in several nodes', () => {
   it.each(['with', 'without'])('can be read in another region at once, %s a backing store', async (kind) => {
+    withoutFailureDetection();
     const [backed, stored] = await aFolderStore();
     const options = kind === 'with' ? backed : {};
     const us = await aNode({ ...options, region: 'us', node: 'a' });

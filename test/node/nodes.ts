@@ -7,6 +7,7 @@ import { connect, type ConnectOptions, type Database } from '../../src/client/in
 import type { Driver } from '../../src/node/driver.js';
 import { createNode, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Rights } from '../../src/store/escrow/rights.js';
+import { DEFAULTS } from '../../src/sync/options.js';
 
 const closing: (() => Promise<void> | void)[] = [];
 
@@ -53,6 +54,13 @@ export async function aCluster(...regions: readonly string[]): Promise<Merganser
 export function withoutOwnWrites(): void {
   const spy = vi.spyOn(Rights.prototype, 'assignInitialRights').mockReturnValue();
   atTheEnd(() => spy.mockRestore());
+}
+
+/** Nodes that start from now on never give up a silent peer. Tests that hold messages need this on a busy machine. */
+export function withoutFailureDetection(): void {
+  const { silenceMs, downAfterMs } = DEFAULTS;
+  Object.assign(DEFAULTS, { silenceMs: 3_600_000, downAfterMs: 3_600_000 });
+  atTheEnd(() => void Object.assign(DEFAULTS, { silenceMs, downAfterMs }));
 }
 
 export function urlOf(node: MerganserNode): string {

@@ -16,7 +16,7 @@ import { type ObjectRecord, Records } from '../../src/objects/records.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
 import { newBlobId, seal, SLICE_BYTES, sliceName } from '../../src/objects/slices/slice.js';
 import { Engine } from '../../src/store/engine.js';
-import { aNode, holdMessages, urlOf } from '../node/nodes.js';
+import { aNode, holdMessages, urlOf, withoutFailureDetection } from '../node/nodes.js';
 import {
   inChunks,
   md5,
@@ -181,6 +181,7 @@ describe('a bucket with a backing store', () => {
   });
 
   it('forgets what one node has read while another one replaced or deleted it', async () => {
+    withoutFailureDetection();
     const backing = await aStore();
     const options = { objects: ['test://box?write=through'], backingStores: { test: () => backing } };
     const us = await aNode({ ...options, region: 'us', data: await testFolder() });

@@ -14,7 +14,7 @@ import { S3Backing } from '../../src/objects/backing/s3.js';
 import type { Objects, ObjectsOptions } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
 import { Engine } from '../../src/store/engine.js';
-import { aNode, holdMessages, urlOf } from '../node/nodes.js';
+import { aNode, holdMessages, urlOf, withoutFailureDetection } from '../node/nodes.js';
 import { inChunks, md5, never, objectStore, plain, read, readAll, testFolder } from './an-object-store.js';
 import { type S3Server, startS3InNewFolder } from './minio.js';
 
@@ -187,6 +187,7 @@ describe('an old change', () => {
   it.each(['waiting', 'uploaded'])(
     'brings a deleted object (%s) back only until its node has a link',
     async (state) => {
+      withoutFailureDetection();
       const store = await aFolder();
       const { view, held, resume } = delayed(store, 'info', 'write');
       const [drivers, sent] = [vi.spyOn(Driver.prototype, 'start'), vi.spyOn(SliceExchange.prototype, 'send')];
