@@ -11,7 +11,7 @@ import { checkElement } from '../../base/element.js';
 import { MAX_ELEMENT_BYTES, MAX_OPENED_KEYS } from '../../base/limits.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Command, Context, Splitting } from './command.js';
-import { ITEMS_AT_ONCE } from './long-replies.js';
+import { ITEMS_AT_ONCE, ReplyParts } from './long-replies.js';
 import { RedisError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
 import type { Request } from './request.js';
@@ -30,15 +30,17 @@ const MAX_UNSPLIT_ARGUMENTS = 50_000;
 
 /** Combines the replies of the parts, for `count` items. */
 const COMBINATIONS: Readonly<
-  Record<Splitting['combine'], (reply: ReplyWriter, parts: Buffer[], count: number) => void>
+  Record<Splitting['combine'], (reply: ReplyWriter, parts: Buffer[], count: number) => Steps<void> | void>
 > = {
   sum: (reply, parts) => reply.integer(parts.reduce((sum, part) => sum + numberIn(part), 0)),
   largest: (reply, parts) => reply.integer(Math.max(...parts.map(numberIn))),
   last: (reply, parts) => reply.append(parts.at(-1) as Buffer),
   list(reply, parts, count) {
-    reply.array(count);
+    const whole = new ReplyParts(reply);
+    whole.add(() => reply.array(count));
     // Omit the first line of each part, which is the header of its own array.
-    for (const part of parts) reply.append(part.subarray(part.indexOf('\n') + 1));
+    for (const part of parts) whole.keep(part.subarray(part.indexOf('\n') + 1));
+    return whole.endInSteps();
   },
 };
 
@@ -108,7 +110,8 @@ export function* executeInParts(
     keptBytes += partReply.length;
     yield;
   }
-  COMBINATIONS[splitting.combine](reply, replies, countItems(request, splitting));
+  const rest = COMBINATIONS[splitting.combine](reply, replies, countItems(request, splitting));
+  if (isSteps(rest)) yield* rest;
 }
 
 /** The position of the first item, after the options of this request. */

@@ -66,3 +66,15 @@ it('RESTORE returns the entries of a stream whose nodes end at long values', asy
   await redis.restore('copy', 0, await redis.dumpBuffer('mixed'));
   expect(await redis.xrange('copy', '-', '+')).toEqual(await redis.xrange('mixed', '-', '+'));
 });
+
+it('HMGET joins the replies to the parts of a long request in steps', async () => {
+  const redis = await aClientWithLongValues();
+  const fields = Array.from({ length: 5000 }, (_, i) => `${i / 500}`);
+  const reply = async (): Promise<void> => {
+    const values = await redis.hmgetBuffer('hash', ...fields);
+    expect(values.map((value) => value?.length)).toEqual(
+      fields.map((_, i) => (i % 500 === 0 ? VALUE.length : undefined)),
+    );
+  };
+  expect(await mostCopied(reply)).toBeLessThan(5 * VALUE.length);
+});
