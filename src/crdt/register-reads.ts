@@ -47,13 +47,13 @@ export function isNumber(slots: Slots, head: number): boolean {
   return shown === undefined || (!EncodedValue.is(shown) && isInteger(shown));
 }
 
-/** @param maxDecoded a lower limit than MAX_DECODED_BYTES. It must be above the length of any integer */
+/** @param maxDecoded a lower limit than MAX_DECODED_BYTES, which also holds for cached values. It must be above the length of any integer */
 export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_DECODED_BYTES): LazyValue | undefined {
   if (readPrimitive(slots, head, primitive)) return primitive.value;
   const slot = shownSlot(slots, head);
   if (slot === NO_SLOT) return undefined;
   const isDecoded = recentWrite(slots, slots.value(slot)) !== undefined;
-  if (isDecoded) return valueWithSums(slots, head, slot);
+  if (isDecoded && maxDecoded >= MAX_DECODED_BYTES) return valueWithSums(slots, head, slot);
   const r = readerOf(slots, slot);
   const { time } = readHeader(r);
   if (r.left > Math.min(maxDecoded, MAX_DECODED_BYTES)) return restOf(r);

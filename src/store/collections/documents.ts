@@ -157,7 +157,7 @@ export class Documents {
       ? registers.valueOnce(slots, cells.head(cell), maxDecoded)
       : this.#handle(document).get(name);
     if (Array.isArray(value)) this.extraReads += Math.floor(value.length / ELEMENTS_PER_READ);
-    return this.#counted(value as LazyValue | undefined);
+    return this.#counted(value);
   }
 
   /** Returns the value, and adds its size to `extraReads`. */

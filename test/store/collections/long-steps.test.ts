@@ -370,9 +370,12 @@ describe('a document with a large set', () => {
 });
 
 it('leaves the objects in a document encoded for a client if they are long together', () => {
-  const calls = store().collection('calls');
-  const object = times(300, (i) => ({ i }));
+  const db = store();
+  const calls = db.collection('calls');
+  const object = times(100, (i) => ({ i }));
   calls.set('a', Object.fromEntries(times(200, (i) => [`f${i}`, object])));
+  // Puts the decoded objects into the cache of values.
+  db.map('calls:a').value();
   expect(Object.values(calls.getInSteps('a') as object).filter((value) => !EncodedValue.is(value)).length).toBe(0);
   expect(calls.get('a')?.['f0']).toEqual(object);
 });
@@ -389,7 +392,7 @@ describe('a document that is too large for one step', () => {
   async function aQueue(grow: (map: MapHandle) => void) {
     const node = await aNode();
     node.store.collection('jobs').set('large', { at: 0 });
-    const map = node.store.map('jobs:large') as MapHandle;
+    const map = node.store.map('jobs:large');
     grow(map);
     const client = await aClient(urlOf(node));
     return { map, client, jobs: client.collection('jobs') };
@@ -426,6 +429,6 @@ describe('a document that is too large for one step', () => {
     );
     expect(await jobs.update('large', { tags: NAMES.slice(1), array: NAMES })).toBe(true);
     map.add('tags', 'n0');
-    await expect(jobs.update('large', { tags: undefined as never })).rejects.toMatchObject(TOO_LARGE);
+    await expect(jobs.update('large', { tags: undefined })).rejects.toMatchObject(TOO_LARGE);
   });
 });
