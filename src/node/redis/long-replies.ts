@@ -193,6 +193,8 @@ export interface Popped<T> {
   begin(this: void, count: number): void;
   write(this: void, item: T): void;
   remove(this: void, item: T): void;
+  /** Repeats the pop, if other clients have taken all its items. An empty reply would mean that the key is empty. */
+  again(this: void): Steps<void>;
   /** Whether an item is still there and has not changed. */
   isThere(this: void, item: T): boolean;
   /** The length of the item's text in the reply, in bytes. */
@@ -226,6 +228,7 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<voi
     count += part.length;
     yield;
   }
+  if (count === 0 && items.length > 0) return yield* popped.again();
   const whole = new ReplyParts(reply);
   whole.add(() => begin(count));
   whole.append(parts);

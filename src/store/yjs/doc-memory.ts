@@ -10,12 +10,6 @@
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 
-/**
- * The memory of a document counts this much more when it grows. As one update, the same document takes more, because the
- * update also lists its deletions. Without this margin, the next node would refuse a document that small edits have filled.
- */
-const GROWTH_MARGIN = 1.125;
-
 export class DocMemory {
   /** For one document, in bytes. A node derives it from its heap. */
   limit: number = Number.POSITIVE_INFINITY;
@@ -32,7 +26,7 @@ export class DocMemory {
     const reserve = (bytes: number): void => {
       own += bytes;
       this.#reserved += bytes;
-      if (GROWTH_MARGIN * usedBytes + own > this.limit) {
+      if (usedBytes + own > this.limit) {
         const message = `the document would take more than ${Math.round(this.limit / 1e6)} MB of memory; divide it, or give the node a larger heap`;
         throw new MerganserError('VALUE_TOO_LARGE', message);
       }

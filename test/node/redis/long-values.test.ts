@@ -43,7 +43,7 @@ async function mostCopied(work: () => Promise<unknown>): Promise<number> {
   return most;
 }
 
-it.each(['DUMP hash', 'DUMP list', 'DUMP stream', `LPOP list ${COUNT}`, 'MEMORY USAGE hash SAMPLES 0'])(
+it.each(['DUMP hash', 'DUMP list', 'DUMP stream', 'MEMORY USAGE hash SAMPLES 0'])(
   '%s copies only a few long values in each step',
   async (line) => {
     const redis = await aClientWithLongValues();

@@ -522,3 +522,22 @@ it('a command ends before the command that has waited for its hold, and the next
   for (const resume of paused) resume();
   expect([await other.reply(), await members]).toEqual([1, ['2']]);
 });
+
+it.each(['LPOP list', 'ZPOPMIN sorted'])(
+  '%s of many elements is not empty although others pop the same ones',
+  async (pop) => {
+    for (let i = 0; i < 5000; i++) {
+      store.list('list').append(`${i}`);
+      store.sorted('sorted').set(`${i}`, i);
+    }
+    const clients = await Promise.all(Array.from({ length: 6 }, () => RawClient.open(url)));
+    await Promise.all(clients.map((each) => each.call('PING')));
+    const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockReturnValue(true);
+    onTestFinished(() => checks.mockRestore());
+    const replies = (await Promise.all(clients.map((each) => each.call(...pop.split(' '), '600')))) as string[][];
+    expect(replies.filter(({ length }) => length === 0)).toEqual([]);
+    const popped = replies.flatMap((reply) => [...new Set(reply)]);
+    const removed = 10_000 - store.list('list').size() - store.sorted('sorted').size();
+    expect([popped.length, new Set(popped).size]).toEqual([removed, removed]);
+  },
+);

@@ -6,7 +6,6 @@ import { EncodedValue } from '../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import { LATER, listAll, listInSteps, type Steps } from '../../../base/steps.js';
 import type { List } from '../../../store/handles/list.js';
-import { knownBytes } from '../../memory/read-pace.js';
 import { atLeast, type Command, type Commands, type Context, TWO_KEYS, ONE_KEY } from '../command.js';
 import { finishWithinMemory, uncounted } from '../large-reads.js';
 import { ITEMS_AT_ONCE, popInParts, type Popped, replyInParts } from '../long-replies.js';
@@ -262,7 +261,7 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
 
 /**
  * Up to `length` elements at one end, the outermost first. A few are read without a pause, so that no other client can
- * pop them as well, unless they are long together (`countFitting`).
+ * pop them as well, unless they are longer together than one value may be.
  */
 function* outermost(
   context: Context,
@@ -303,16 +302,16 @@ function countAtOnce(context: Context, key: string, end: End, count: number): nu
   return finishWithinMemory(context, countInSteps());
 }
 
-/** The number of leading elements that together take no more work than the longest JSON value; at least one. */
+/** The number of leading elements that are together no longer than one value may be; at least one. */
 function countFitting(elements: readonly Omit<Item, 'text'>[]): number {
   let bytes = 0;
-  const tooMany = elements.findIndex(({ value }) => (bytes += workFor(value)) > MAX_VALUE_BYTES);
+  const tooMany = elements.findIndex(({ value }) => (bytes += encodedLength(value)) > MAX_VALUE_BYTES);
   return tooMany < 0 ? elements.length : Math.max(1, tooMany);
 }
 
-/** The work to reply with a value, in bytes of JSON. A text needs no conversion, so it counts an eighth. */
-function workFor(value: unknown): number {
-  return EncodedValue.is(value) && value.isNested ? value.encoded.length : knownBytes(value) / 8;
+/** The encoded length of a value that must be converted to JSON, or else 0. */
+function encodedLength(value: unknown): number {
+  return EncodedValue.is(value) && value.isNested ? value.encoded.length : 0;
 }
 
 /** Removes elements at one end and replies with them. @param begin writes their number */
@@ -323,6 +322,7 @@ function* popAll(context: Context, list: List, end: End, length: number, begin: 
     begin,
     write: ({ text }) => reply.bulk(text),
     remove: ({ id }) => list.delete(id),
+    again: () => popAll(context, list, end, length, begin),
     isThere: (item) => isUnchanged(list, item),
     sizeOf: ({ text }) => Buffer.byteLength(text),
   });

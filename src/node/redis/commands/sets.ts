@@ -145,7 +145,8 @@ function add(store: Engine, set: SetHandle, element: string): boolean {
 }
 
 /** SPOP KEY [COUNT]. With a count, the reply is a set; without, one element or null. */
-function* popRandom({ store, reply }: Context, request: Request): Steps<void> {
+function* popRandom(context: Context, request: Request): Steps<void> {
+  const { store, reply } = context;
   const set = store.set(request.key(1));
   const hasCount = request.count > 2;
   const count = popCount(request);
@@ -161,6 +162,7 @@ function* popRandom({ store, reply }: Context, request: Request): Steps<void> {
     begin: (length) => (hasCount ? reply.set(length) : undefined),
     write: (element) => reply.bulk(bytesOfName(element)),
     remove: (element) => set.delete(element),
+    again: () => popRandom(context, request),
     isThere,
     sizeOf: (element) => Buffer.byteLength(element),
   });

@@ -319,19 +319,21 @@ function* outermost(sorted: Sorted, length: number, end: End): Steps<Scored[]> {
 
 /** Removes members at one end and replies with them. @param begin writes their number */
 function* popAll(
-  { reply }: Context,
+  context: Context,
   sorted: Sorted,
   end: End,
   length: number,
   layout: Layout,
   begin: (count: number) => void,
 ): Steps<void> {
+  const { reply } = context;
   yield* popInParts(reply, {
     items: yield* outermost(sorted, length, end),
     hasPaused: length > ITEMS_AT_ONCE,
     begin,
     write: (member) => replyMember(reply, member, layout),
     remove: ({ member }) => sorted.delete(member),
+    again: () => popAll(context, sorted, end, length, layout, begin),
     isThere: ({ member, score }) => scoreOf(sorted, member) === score,
     sizeOf: ({ member }) => Buffer.byteLength(member),
   });
