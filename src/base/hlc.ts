@@ -20,7 +20,8 @@ import { DEFAULT_MAX_SKEW_MS } from './limits.js';
 const EPOCH_MS = 1_577_836_800_000;
 const TICKS_PER_MS = 4096;
 /** How far a timestamp may lie ahead of the wall clock: twice the clock difference that the handshake permits. */
-const MAX_AHEAD_TICKS: number = 2 * DEFAULT_MAX_SKEW_MS * TICKS_PER_MS;
+export const MAX_LEAD_MS: number = 2 * DEFAULT_MAX_SKEW_MS;
+const MAX_AHEAD_TICKS: number = MAX_LEAD_MS * TICKS_PER_MS;
 const YEAR_TICKS = 365 * 86_400_000 * TICKS_PER_MS;
 /** The smallest timestamp. Codecs use smaller numbers as codes in the place of a timestamp (crdt/register-codec.ts). */
 export const FIRST_TIMESTAMP = 16;

@@ -17,7 +17,7 @@
  * clears it first, which ends its cap.
  *
  * Lift: after a single append with a clock that was far ahead, its entry would remain the newest for years, or hide all
- * new entries. An append that finds the log's latest time ahead of its own clock is therefore placed just after
+ * new entries. An append that finds the log's latest time too far ahead of its own clock is therefore placed just after
  * that time. The log stores this distance, the *lift*, and adds it to every later time, which preserves the order.
  * Readers receive the time without the lift. Example: because of a wrong clock, the latest entry is from 2031. An
  * append in 2026 is stored with a time just after it and a lift of five years, and readers see 2026.

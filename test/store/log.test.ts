@@ -58,16 +58,20 @@ describe('a log after appends with a wrong clock', () => {
 
   it.each([20_000, 70_000, 290_000])('places an append after the entry of a node that is %i ms ahead', (ahead) => {
     const { lab, a, b } = pair();
-    for (const waited of [0, ahead - 10_000]) {
-      a.ahead = ahead;
-      b.ahead = 0;
-      a.store.log(`${waited}`, { cap: 1 }).append('wrong');
-      lab.run(50);
-      b.ahead = waited;
-      b.store.log(`${waited}`).append('right');
-      lab.run(50);
-      expect(a.store.log(`${waited}`).last()).toMatchObject([{ value: 'right' }]);
-    }
+    a.ahead = ahead;
+    a.store.log('l', { cap: 1 }).append('wrong');
+    lab.run(50);
+    b.store.log('l').append('right');
+    lab.run(50);
+    expect(a.store.log('l').last()).toMatchObject([{ value: 'right' }]);
+  });
+
+  it('stays sorted by time if the clock of a client is some seconds ahead', () => {
+    const log = aStore().db.log('l');
+    log.append(20, { at: NOON + 20_000 });
+    log.append(0);
+    for (const seconds of [10, -10]) log.append(seconds, { at: NOON + 1000 * seconds });
+    expect(log.last().map(({ value }) => value)).toEqual([-10, 0, 10, 20]);
   });
 
   it('keeps all new entries although it is full of entries with future times', () => {

@@ -2,8 +2,9 @@
 import { checkAhead, checkWhole, describeValue } from '../../base/argument.js';
 import { checkName } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
+import { MAX_LEAD_MS } from '../../base/hlc.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { DEFAULT_LOG_CAP } from '../../base/limits.js';
+import { DEFAULT_LOG_CAP, MAX_AHEAD_MS } from '../../base/limits.js';
 import { finish, listAll, type Batches, sortInSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toLazyValue, toStorable } from '../../base/value.js';
@@ -84,9 +85,12 @@ export class Log<T = unknown> extends Handle {
     const time = at ?? this.access.now();
     this.access.mutate(cell, (head, dot) => {
       // The lift is an offset that crdt/log.ts adds to the stored time; `toLogEntry` subtracts it again.
-      // Entries with times of their own may arrive out of order, so only an impossible time lifts them.
-      const isLast = at === undefined || isReservedName(this.key);
-      const lift = isLast ? type.liftAt(slots, head, time, 0) : type.liftAt(slots, head, wall);
+      // The hybrid clock follows other clocks up to MAX_LEAD_MS, so a later entry needs a lift. Lifting for a smaller
+      // lead would disorder the entries that bring their own times.
+      const maxAheadMs = at === undefined ? MAX_LEAD_MS : MAX_AHEAD_MS;
+      const lift = isReservedName(this.key)
+        ? type.liftAt(slots, head, time, 0)
+        : type.liftAt(slots, head, wall, maxAheadMs);
       return type.append(slots, head, self, dot, { time, lift, value: copy, bytes, cap });
     });
   }
