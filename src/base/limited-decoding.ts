@@ -20,8 +20,11 @@ export const CONTAINER_BYTES = 100;
 export const FIELD_BYTES = 32;
 export const ITEM_BYTES = 16;
 
-/** Approximate memory of the items or fields of a decoded value, without their characters and bytes. */
-export function decodedBytes(value: unknown): number {
+/**
+ * Approximate memory of the items or fields of a decoded value.
+ * @param lengthOf measures each text, name and byte array; by default their content does not count
+ */
+export function decodedBytes(value: unknown, lengthOf?: (content: string | Uint8Array) => number): number {
   let bytes = 0;
   // Not recursive, because the depth has no limit.
   const unseen = [value];
@@ -29,8 +32,10 @@ export function decodedBytes(value: unknown): number {
     const next = unseen.pop();
     if (typeof next !== 'object' || next === null || next instanceof Uint8Array) continue;
     const isArray = Array.isArray(next);
+    if (!isArray && lengthOf !== undefined) for (const name of Object.keys(next)) bytes += lengthOf(name);
     for (const item of (isArray ? next : Object.values(next)) as unknown[]) {
       bytes += isArray ? ITEM_BYTES : ITEM_BYTES + FIELD_BYTES;
+      if (typeof item === 'string' || item instanceof Uint8Array) bytes += lengthOf?.(item) ?? 0;
       if (typeof item !== 'object' || item === null) continue;
       bytes += item instanceof Uint8Array ? BYTE_ARRAY_BYTES : CONTAINER_BYTES;
       unseen.push(item);

@@ -69,6 +69,17 @@ it.each<[string, (doc: Y.Doc, i: number) => void]>([
   expect(JSON.stringify(open('whole'))).toBe(JSON.stringify(grown));
 });
 
+it('accepts a deletion from a full document, and then overwrites of a large value', () => {
+  const doc = docsOfAMegabyte()('notes');
+  const editor = new Y.Doc();
+  editor.on('update', (update: Uint8Array) => finish(doc.applyInSteps(update)));
+  const map = editor.getMap('m');
+  map.set('first', 'x'.repeat(950_000));
+  map.delete('first');
+  for (let i = 0; i < 10; i++) map.set('same', `${i}`.repeat(400_000));
+  expect(doc.toJSON()).toEqual({ m: map.toJSON() });
+});
+
 it('updates share the limit while they are decoded', () => {
   const open = docsOfAMegabyte();
   const update = updateOf((doc) => doc.getArray('a').push(arrays(6000)));

@@ -23,6 +23,12 @@ import type { DocumentFunction, NewUpdate } from '../yjs/yjs-document.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 
+/**
+ * The memory of a document counts this much more when it grows. As one update, the same document takes more, because the
+ * update also lists its deletions. Without this margin, the next node would refuse a document that small edits have filled.
+ */
+const GROWTH_MARGIN = 1.125;
+
 export class Doc extends Handle {
   readonly #live: LiveDoc;
 
@@ -63,7 +69,21 @@ export class Doc extends Handle {
     const bytes = yield* copyOf(update);
     // The memory of the document is known only when it is built.
     yield* this.#catchUp();
-    yield* this.access.replica.docMemory.run(this.usedBytes, (reserve) => this.#decodeAndApply(bytes, reserve));
+    try {
+      yield* this.#applyWithinLimit(bytes);
+    } catch (error) {
+      // The estimate includes the content that was replaced or deleted since its last measurement.
+      const isTooLarge = error instanceof MerganserError && error.code === 'VALUE_TOO_LARGE';
+      if (!isTooLarge || !(yield* this.#live.measureAgain())) throw error;
+      yield* this.#applyWithinLimit(bytes);
+    }
+  }
+
+  #applyWithinLimit(update: Uint8Array): Steps<void> {
+    // An update begins with the number of clients that have inserted something.
+    const onlyDeletes = update[0] === 0;
+    const usedBytes = this.#live.usedBytes * (onlyDeletes ? 1 : GROWTH_MARGIN);
+    return this.access.replica.docMemory.run(usedBytes, (reserve) => this.#decodeAndApply(update, reserve));
   }
 
   *#decodeAndApply(bytes: Uint8Array, reserve: Reserve): Steps<void> {
@@ -77,7 +97,8 @@ export class Doc extends Handle {
     const { slots, cells } = this.access.replica;
     // Uses `lastCell`, because a new look-up would throw if another type has taken the name by now.
     const content = this.lastCell === NO_CELL ? 0 : type.size(slots, cells.head(this.lastCell));
-    return this.#live.usedBytes + content;
+    // The stored size stands in for a document that is not built yet.
+    return Math.max(this.#live.usedBytes, content);
   }
 
   /** Whether an operation in steps is changing the Yjs document. */

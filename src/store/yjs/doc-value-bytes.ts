@@ -2,12 +2,13 @@
 import * as Y from 'yjs';
 import { decodedBytes, ITEM_BYTES } from '../../base/limited-decoding.js';
 import type { Steps } from '../../base/steps.js';
+import { utf8Length } from '../../base/text.js';
 import { DOCUMENT_BYTES } from '../../crdt/doc-operations.js';
 
 /** The memory of the values that are measured in one step. An operation counts like one more value. */
 const BYTES_PER_STEP = 20_000;
 
-/** Approximate memory of the plain values and subdocuments in lists of operations. Cost: proportional to both. */
+/** Approximate memory of the texts, plain values and subdocuments in lists of operations. Cost: proportional to the result. */
 export function* valueBytes(lists: Iterable<readonly Y.AbstractStruct[]>): Steps<number> {
   let bytes = 0;
   let pauseAt = BYTES_PER_STEP;
@@ -17,8 +18,13 @@ export function* valueBytes(lists: Iterable<readonly Y.AbstractStruct[]>): Steps
       const values = content instanceof Y.ContentAny || content instanceof Y.ContentJSON ? content.arr : [];
       pauseAt -= ITEM_BYTES;
       bytes += bytesOfSingle(content);
+      const text = content instanceof Y.ContentString ? content.str : '';
+      for (let at = 0; at < text.length; at += BYTES_PER_STEP) {
+        if (at > 0) yield;
+        bytes += lengthOf(text.slice(at, at + BYTES_PER_STEP));
+      }
       for (let i = 0; i < values.length || bytes >= pauseAt;) {
-        if (bytes < pauseAt) bytes += decodedBytes([values[i++]]);
+        if (bytes < pauseAt) bytes += decodedBytes([values[i++]], lengthOf);
         else {
           pauseAt = bytes + BYTES_PER_STEP;
           yield;
@@ -30,7 +36,13 @@ export function* valueBytes(lists: Iterable<readonly Y.AbstractStruct[]>): Steps
 
 /** The memory of content that is no list of values. */
 function bytesOfSingle(content: Y.Item['content'] | undefined): number {
-  if (content instanceof Y.ContentEmbed) return decodedBytes(content.embed);
-  if (content instanceof Y.ContentFormat) return decodedBytes(content.value);
-  return content instanceof Y.ContentDoc ? DOCUMENT_BYTES + decodedBytes(content.opts) : 0;
+  if (content instanceof Y.ContentBinary) return lengthOf(content.content);
+  if (content instanceof Y.ContentEmbed) return decodedBytes([content.embed], lengthOf);
+  if (content instanceof Y.ContentFormat) return decodedBytes([content.key, content.value], lengthOf);
+  return content instanceof Y.ContentDoc ? DOCUMENT_BYTES + decodedBytes(content.opts, lengthOf) : 0;
+}
+
+/** Content counts as in an update (crdt/doc-operations.ts), so a document has the same size in parts and as a whole. */
+function lengthOf(content: string | Uint8Array): number {
+  return typeof content === 'string' ? utf8Length(content) : content.length;
 }

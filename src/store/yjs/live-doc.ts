@@ -14,7 +14,7 @@
 import * as Y from 'yjs';
 import { isThenable } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import { forEachInSteps, type Steps } from '../../base/steps.js';
+import { forEachInSteps, LATER, type Steps } from '../../base/steps.js';
 import { decodeUpdateInSteps } from '../../crdt/doc-checks.js';
 import { type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
@@ -47,9 +47,11 @@ export class LiveDoc {
   readonly #nextClient: () => number;
   #doc: Y.Doc;
   #integration: DocIntegration;
-  /** Memory of the plain values when they were last measured, and of those that were added since. */
+  /** Memory of the texts and plain values when they were last measured, and of those that were added since. */
   #measuredBytes = 0;
   #addedBytes = 0;
+  /** Whether an update has arrived since that measurement. */
+  #hasChanged = false;
   /** Actor → last dot whose update the document contains. */
   #applied = new Map<number, number>();
   /** Actor → last dot that observers have received. A rebuilt document does not report old updates again. */
@@ -94,7 +96,7 @@ export class LiveDoc {
     return this.#doc;
   }
 
-  /** Estimated memory of the operations, including those that wait for missing ones, and of their plain values. */
+  /** Estimated memory of the operations, including those that wait for missing ones, and of their content. */
   get usedBytes(): number {
     return this.#structureBytes() + this.#measuredBytes + this.#addedBytes;
   }
@@ -107,15 +109,28 @@ export class LiveDoc {
 
   /** Added values may have replaced others. Measuring all takes long, so it waits until they could make a difference. */
   *#measureValues(): Steps<void> {
+    const grown = this.#addedBytes - this.#measuredBytes;
+    if (grown <= this.#doc.store.clients.size * OPERATION_BYTES || this.#integration.isWaiting) return;
+    if (grown > this.#structureBytes()) yield* this.#measure();
+  }
+
+  /** Measures the content now, if it has changed. Returns whether `usedBytes` has fallen. */
+  *measureAgain(): Steps<boolean> {
+    while (this.isBusy) yield LATER;
+    if (!this.#hasChanged || this.#integration.isWaiting) return false;
+    const before = this.usedBytes;
+    yield* this.#measure();
+    return this.usedBytes < before;
+  }
+
+  *#measure(): Steps<void> {
     const doc = this.#doc;
     const added = this.#addedBytes;
-    const grown = added - this.#measuredBytes;
-    if (grown <= doc.store.clients.size * OPERATION_BYTES || this.#integration.isWaiting) return;
-    if (grown <= this.#structureBytes()) return;
     const measured = yield* this.#whileBusy(valueBytes(doc.store.clients.values()));
     if (this.#doc !== doc || this.#addedBytes < added) return;
     this.#measuredBytes = measured;
     this.#addedBytes -= added;
+    this.#hasChanged = this.#addedBytes > 0;
   }
 
   /** Applies all updates since the last call. */
@@ -172,6 +187,7 @@ export class LiveDoc {
   }
 
   #add(decoded: SortedUpdate): void {
+    this.#hasChanged = true;
     this.#addedBytes += decoded.valueBytes;
     this.#integration.add(decoded);
     this.onGrowth?.();
