@@ -74,7 +74,11 @@ describe('a reloaded page', () => {
     async (end) => {
       const node = await aNode({ graceMs: DAY_MS });
       const wire = await Wire.to(urlOf(node));
-      await arrives(await aClient(wire.url, { session: SESSION }), 'lobby');
+      const first = await aClient(wire.url, { session: SESSION });
+      await arrives(first, 'lobby');
+      // A duplicated tab comes and goes.
+      await (await aClient(urlOf(node), { session: SESSION })).close();
+      await first.gauge('online').value();
       wire.refusing = true;
       wire.cutClients();
       await arrives(await aClient(urlOf(node), { session: SESSION }), 'office');

@@ -373,8 +373,7 @@ export class ClientConnection implements RequestConnection {
     this.#isChallenged = true;
     this.#outlet.probe();
     return () => {
-      // A busy connection does not read its socket, so it cannot have noticed a pong.
-      const isDead = this.#isChallenged && (this.#isClosed || !this.#outlet.isBusy);
+      const isDead = this.#isChallenged && (this.#isClosed || !this.#outlet.mayDelayPong);
       if (isDead) this.terminate();
       return isDead;
     };
@@ -382,6 +381,7 @@ export class ClientConnection implements RequestConnection {
 
   receivePong(content: string): void {
     this.#isChallenged = false;
+    this.#outlet.notePong();
     // A pong counts as activity only with a session: port scanners and abandoned proxies also answer pings.
     if (this.hasSession) this.isActive = true;
     if (content !== this.#expectedPong) return;

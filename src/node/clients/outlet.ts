@@ -71,6 +71,8 @@ export class Outlet {
   /** Bytes read, and bytes sent in fragments, since the last pause. */
   #readBytes = 0;
   #fragmentBytes = 0;
+  /** Bytes sent since the client last answered a ping. They may still be on their way. */
+  #unconfirmedBytes = 0;
 
   constructor(socket: WebSocket, turns: Turns, pace: ReadPace, events: OutletEvents) {
     this.#pace = pace;
@@ -176,6 +178,7 @@ export class Outlet {
   }
 
   #transmit(message: Uint8Array): void {
+    this.#unconfirmedBytes += message.length;
     this.#messages.send(message);
     if (this.#isFull || !this.#pace.isFull(this.#messages.usedBytes)) return;
     this.#isFull = true;
@@ -203,6 +206,15 @@ export class Outlet {
   /** Requests a sign of life. @param content what the pong must contain */
   probe(content = ''): void {
     this.#socket.ping(content);
+  }
+
+  notePong(): void {
+    this.#unconfirmedBytes = 0;
+  }
+
+  /** Whether the pong of a running client can be late: the ping waits behind long answers, or the socket is not read. */
+  get mayDelayPong(): boolean {
+    return this.isBusy || this.#unconfirmedBytes >= LONG_ANSWER_BYTES;
   }
 
   terminate(): void {

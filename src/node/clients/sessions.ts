@@ -54,6 +54,8 @@ export interface FoundSession {
 const SESSION_BYTES = 3000;
 /** How long the previous session of a page has to show that it is a duplicated tab, and not a reloaded one. */
 const CHALLENGE_MS = 3000;
+/** A new session challenges at most this many others, so that many clients with one session name cost no more. */
+const MAX_TABS = 8;
 /** Interval for extending the windows of active sessions and deleting expired ones. */
 const SWEEP_MS = 600_000;
 
@@ -67,10 +69,10 @@ export class ClientSessions {
   readonly #sessions = new Map<string, ClientSession>();
   /** Page → its lost sessions. */
   readonly #lost = new Map<string, Set<ClientSession>>();
-  /** Page → the session that has connected last, while it is connected. */
-  readonly #newest = new Map<string, ClientSession>();
-  /** Connected sessions that must show a sign of life → function that ends the wait, and returns whether there was none. */
-  readonly #challenged = new Map<ClientSession, () => boolean>();
+  /** Page → its newest connected sessions, up to MAX_TABS. */
+  readonly #connected = new Map<string, readonly ClientSession[]>();
+  /** Connected session → the last request for a sign of life (`SessionConnection.challenge`), with its timer. */
+  readonly #challenges = new Map<ClientSession, { endIfSilent(): boolean; cancel(): void }>();
   /** Ended sessions without `exactlyOnce`, oldest first → function that deletes their results. */
   readonly #ended = new Map<string, () => void>();
   /** Lost and ended sessions → function that cancels the timer of their next state. */
@@ -152,32 +154,36 @@ export class ClientSessions {
     for (const earlier of this.#lost.get(page) ?? []) if (earlier.hasSameOwner(session)) this.#end(earlier);
     session.connection = connection;
     previous?.superseded();
-    const earlier = this.#newest.get(page);
-    this.#newest.set(page, session);
-    if (earlier?.hasShares === true && earlier.hasSameOwner(session)) this.#challenge(earlier);
+    const others = this.#connected.get(page) ?? [];
+    this.#connected.set(page, [...others, session].slice(-MAX_TABS));
+    for (const other of others) if (other.hasShares && other.hasSameOwner(session)) this.#challenge(other);
   }
 
   /** Ends a session unless its client answers. The node may notice the end of a page only after its reload, or never. */
   #challenge(session: ClientSession): void {
     const { connection } = session;
-    if (connection?.challenge === undefined || this.#challenged.has(session)) return;
-    const endIfSilent = connection.challenge();
+    if (connection?.challenge === undefined) return;
+    this.#challenges.get(session)?.cancel();
     // A connection that is ended calls `detach`.
-    const cancel = this.#options.timers.after(CHALLENGE_MS, () => {
-      if (!endIfSilent()) this.#challenged.delete(session);
+    const endIfSilent = connection.challenge();
+    const { timers } = this.#options;
+    // Two timers, so that a process that was paused reads its sockets before it decides.
+    let cancel = timers.after(CHALLENGE_MS / 2, () => {
+      cancel = timers.after(CHALLENGE_MS / 2, endIfSilent);
     });
-    this.#challenged.set(session, () => {
-      cancel();
-      this.#challenged.delete(session);
-      return endIfSilent();
-    });
+    this.#challenges.set(session, { endIfSilent, cancel: () => cancel() });
   }
 
   /** Takes the connection from a session. Returns whether a reload of its page has replaced the session. */
   #disconnect(session: ClientSession): boolean {
     session.connection = undefined;
-    if (this.#newest.get(session.page) === session) this.#newest.delete(session.page);
-    return this.#challenged.get(session)?.() === true;
+    const others = this.#connected.get(session.page)?.filter((other) => other !== session) ?? [];
+    if (others.length === 0) this.#connected.delete(session.page);
+    else this.#connected.set(session.page, others);
+    const challenge = this.#challenges.get(session);
+    this.#challenges.delete(session);
+    challenge?.cancel();
+    return challenge?.endIfSilent() === true;
   }
 
   /** Starts the grace period after a lost connection. The session ends unless its client returns. */
