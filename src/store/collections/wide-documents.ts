@@ -1,6 +1,6 @@
 /**
  * Keeps *wide* documents from delaying other clients. Merges or the methods of maps have given such a document more
- * fields than `set` accepts. Each element of a set counts like a field.
+ * fields than `set` accepts, or sets with very many elements.
  *
  * A client reads a wide document in steps. The steps read a copy in a snapshot, so that the client receives the document
  * of one moment, which is the one that a query has tested. Writes and `take` are atomic and cannot pause, so their size
@@ -23,7 +23,9 @@ import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { Fields } from './document-cache.js';
 
 export function isWide(access: Access, document: number): boolean {
-  return widthOf(access, document) > MAX_DOCUMENT_FIELDS;
+  return (
+    access.replica.containers.live(document) > MAX_DOCUMENT_FIELDS || widthOf(access, document) > MAX_DOCUMENT_CHANGES
+  );
 }
 
 /** The number of fields and of elements in them. It is exact up to MAX_DOCUMENT_CHANGES. */

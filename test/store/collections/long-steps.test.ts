@@ -350,8 +350,9 @@ describe('a document with a large set', () => {
 
   it('is read in steps for clients', () => {
     const db = aStoreWithTags();
+    for (const tag of TAGS) db.map('calls:a').add('more', tag);
     const [fields, names] = run(db, db.collection('calls').getInSteps('a') as Steps<object>);
-    expect([fields, names < 1000]).toEqual([{ tags: TAGS.toSorted() }, true]);
+    expect([fields, names < 1000]).toEqual([{ tags: TAGS.toSorted(), more: TAGS.toSorted() }, true]);
   });
 
   it.each([0, 1, 4900])('enters an index in steps, while %i elements are removed', (removed) => {
