@@ -138,7 +138,8 @@ export class Departure {
     const waitedMs = this.#now() - requestedAt;
     if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
     const able = waitedMs < transferMs ? receivers.filter((member) => this.#canTakeData(member)) : [];
-    if (able.length > 0) return `handing over data to ${names(able)} beyond the timeout, because no other copy exists`;
+    if (able.length > 0)
+      return `handing over data to ${names(able)} beyond the timeout, because no member has confirmed all of it`;
     if (waitedMs >= absentMs) return undefined;
     const expected = absent.filter((member) => this.#mayReturn(member, requestedAt));
     if (expected.length === 0) return undefined;

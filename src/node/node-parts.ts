@@ -433,7 +433,8 @@ export class NodeParts {
     this.transferMemory.check(now);
     this.endpoints.sendChanges();
     this.waits.check();
-    if (!this.readiness.isReady) this.readiness.update();
+    if (this.readiness.isReady) this.readiness.noteLateSuppliers(now);
+    else this.readiness.update();
     if (!this.readiness.isReady && !this.hasOwnData) this.#awaitedMembers.remember(this.engine.replica.vv);
     this.memberDialler.check(now);
   }

@@ -93,7 +93,7 @@ export class MerganserNode {
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
     this.#parts.access.watch();
-    this.#exit.stopObjects = runObjectStorage(this.#parts.objects, this.#parts.internalErrors, () => this.isReady);
+    this.#exit.stopObjects = runObjectStorage(this.#parts.objects, this.#parts.internalErrors, () => this.#isServing);
     readiness.begin();
     this.#parts.history.start();
     // A node that is alone becomes ready in its first step.
@@ -111,10 +111,12 @@ export class MerganserNode {
    * and is not stopping.
    */
   get isReady(): boolean {
+    return this.#isServing && this.#parts.readiness.lateTransfer === undefined;
+  }
+
+  get #isServing(): boolean {
     const { admin, readiness } = this.#parts;
-    return (
-      readiness.isReady && readiness.lateTransfer === undefined && admin.refusal === undefined && !this.#exit.hasBegun
-    );
+    return readiness.isReady && admin.refusal === undefined && !this.#exit.hasBegun;
   }
 
   /** The reason why the node is not ready yet; undefined if it is ready or stopping. */

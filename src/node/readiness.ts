@@ -55,6 +55,8 @@ import type { Timers } from './timers.js';
 const ATTEMPTS = 3;
 /** Interval at which a changed `reason` is logged. */
 const LOG_MS = 3_000;
+/** Interval of `noteLateSuppliers`, which examines all peers. */
+const LATE_CHECK_MS = 500;
 /** The states in which a member that has become ready still serves. */
 const SERVING: ReadonlySet<string> = new Set(['alive', 'stopping', 'leaving']);
 /**
@@ -133,6 +135,9 @@ export class Readiness {
   #isSearching = true;
   /** Whether a serving member has sent all its data. Stays true if that member is lost afterwards. */
   #isSupplied = false;
+  /** The members that have sent all their data after the node became ready, and when that was last checked. */
+  readonly #lateSuppliers = new Set<string>();
+  #lateSuppliersAt = Number.NEGATIVE_INFINITY;
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
   #mayBeRedialled = true;
   /** Whether no bulk transfer has advanced in the last period of `joinMs`; also true if none has ever begun. */
@@ -156,10 +161,24 @@ export class Readiness {
    * member has appeared since and sends its data. Example: `eu` was paused while `us` restarted.
    */
   get lateTransfer(): string | undefined {
-    const { hasOwnData, peers, predatesData, transfer } = this.#options;
-    if (!this.isReady || this.#isSupplied || hasOwnData()) return undefined;
-    const sender = peers().find(({ node, state }) => state === 'syncing' && predatesData(node));
+    const { peers, predatesData, transfer } = this.#options;
+    if (!this.#beganEmpty) return undefined;
+    const sender = peers().find(
+      ({ node, state }) => state === 'syncing' && !this.#lateSuppliers.has(node) && predatesData(node),
+    );
     return sender && (transfer() ?? `waiting for the data of ${sender.node}`);
+  }
+
+  /** Notes the members whose late transfer has ended. Their reconnects are ordinary ones. */
+  noteLateSuppliers(now: number): void {
+    if (!this.#beganEmpty || now - this.#lateSuppliersAt < LATE_CHECK_MS) return;
+    this.#lateSuppliersAt = now;
+    for (const node of this.#peersThatSentAll()) if (this.#options.predatesData(node)) this.#lateSuppliers.add(node);
+  }
+
+  /** Whether the node became ready without data from a member or its disk. */
+  get #beganEmpty(): boolean {
+    return this.isReady && !this.#isSupplied && !this.#options.hasOwnData();
   }
 
   /** Milliseconds since the node became ready; negative if it is not. */

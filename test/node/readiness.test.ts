@@ -87,7 +87,7 @@ function joining(
     untriedMembers: () => around.untriedMembers,
     hasCaughtUpWith: () => true,
     hasOwnData: () => around.hasOwnData,
-    predatesData: () => false,
+    predatesData: () => true,
     membersAhead: () => around.membersAhead,
     searching: () => around.searching,
     announceSearch: search,
@@ -420,6 +420,17 @@ describe('a joining node that loses the sender of its data', () => {
 });
 
 describe('a node that has been ready', () => {
+  it('waits for the first transfer of an older member, but not after later reconnects', () => {
+    const { around, readiness, pass } = joining({});
+    pass(RETURN_MS);
+    const reasons = [syncing, live, syncing].map((peers, second) => {
+      around.peers = peers;
+      readiness.noteLateSuppliers(1000 * second);
+      return readiness.lateTransfer;
+    });
+    expect(reasons).toEqual(['waiting for the data of us', undefined, undefined]);
+  });
+
   it.each(['older', 'younger'])('without data waits for a late transfer only from an older member: %s', async (age) => {
     const start = (node: string): Promise<MerganserNode> => aNode({ node, advertise: [], maxBandwidth: 10_000 });
     const nodes = [await start('first'), await start('second')];

@@ -264,7 +264,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
     name: 'stop-timeout',
     value: '<time>',
-    help: 'how long a stopping node waits until another one has all data',
+    help: 'how long a stopping node waits until another one has all data; a running transfer of the only copy may take longer',
     defaultText: `${DEFAULT_STOP_MS}`,
     read: ([time]) => ({ stopMs: milliseconds(time, MAX_NODE_MS.stopMs) }),
   },
