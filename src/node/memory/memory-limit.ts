@@ -30,7 +30,7 @@ export const NEARLY_FULL = 0.65;
 /** Writes are refused from the share FULL on, until less than ACCEPTS_AGAIN is in use. */
 const FULL = 0.75;
 const ACCEPTS_AGAIN = 0.7;
-/** From 80 % of the heap on, V8 ends a process that spends most of its time collecting garbage. */
+/** From 80 % of the heap on, a process can spend most of its time collecting garbage. */
 const HEAP_EXHAUSTED = 0.79;
 /** A collection shows whether the heap is exhausted. It waits for this share, so that collections are not frequent. */
 const HEAP_MAY_BE_EXHAUSTED = 0.82;
@@ -359,7 +359,7 @@ export class MemoryLimit {
     return this.#isFull ? this.#hasFullPauseEnded() : shareOf(use) - lowestShare >= COLLECT_AFTER_SHARE;
   }
 
-  /** A full node pauses between its collections, because V8 ends a process that spends most of its time on them. */
+  /** A full node pauses between its collections, so that they do not take most of its time. */
   #hasFullPauseEnded(): boolean {
     if (!this.#isFull || this.#shortage === undefined) return false;
     const { at, ms } = this.#collection;

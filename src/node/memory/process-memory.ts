@@ -94,6 +94,8 @@ export class ProcessMemory implements MemorySource {
       setFlagsFromString('--expose-gc');
       this.#gc = runInNewContext('gc') as (options?: { readonly type: 'minor' }) => void;
       setFlagsFromString('--no-expose-gc');
+      // V8 would take several of these collections above 80 % of the heap for a hopeless process, and end it.
+      setFlagsFromString('--no-detect-ineffective-gcs-near-heap-limit');
     }
     this.#gc();
     // V8 counts released buffers as used until the next collection begins. A small one is enough.

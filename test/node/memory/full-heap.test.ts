@@ -97,6 +97,30 @@ it.each(LIMITS)(
   },
 );
 
+it('regions that fill their heaps during a partition keep running when it heals', async () => {
+  const died = vi.fn();
+  const regions = ['us', 'eu'] as const;
+  const nodeFlags = (): string[] => ['--max-old-space-size=96'];
+  const cluster = await Cluster.start({ name: `apart-${process.pid}`, regions, oneWayMs: () => 1, nodeFlags, died });
+  atTheEnd(() => cluster.stop());
+  cluster.mesh.link('us-eu').cut();
+  // Two kilobytes on the link take sixty in the heap.
+  const meta = { objects: Array.from({ length: 900 }, () => ({})) };
+  const join = (db: Database, member: string): Promise<unknown> => db.presence('room').join(member, meta);
+  const options = { heartbeat: Number.POSITIVE_INFINITY };
+  await Promise.all(
+    regions.map(async (region) => fill(await aClient(cluster.region(region).clientUrl, options), region, join)),
+  );
+  cluster.mesh.link('us-eu').heal();
+  for (const region of regions)
+    await vi.waitFor(async () => {
+      if (died.mock.calls.length > 0) return;
+      const { peers } = (await (await fetch(`${cluster.region(region).url}/status`)).json()) as NodeStatus;
+      expect(peers).toMatchObject([{ postponed: true }]);
+    }, PATIENT);
+  expect(died).not.toHaveBeenCalled();
+});
+
 it('a region with free memory refuses writes before a smaller one is full', async () => {
   const died = vi.fn();
   const limits = { us: '2gb', eu: '192mb' };
