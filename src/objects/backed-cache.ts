@@ -154,7 +154,7 @@ export class BackedCache {
    *   30 to 60 s   the record is returned, and validated in the background, so that regular readers never wait
    *   over 60 s    the reader waits for the validation. If the store fails or is slow, the old record is returned
    *
-   * @param purpose with 'read', the request for an object without a record fetches its bytes as well
+   * @param purpose unless it is 'describe', the request for an object without a record fetches its bytes as well
    * @param onUnknown called if the object has no record
    */
   async find(key: string, purpose: Purpose, onUnknown?: () => void): Promise<BackedRecord | undefined> {
@@ -162,7 +162,7 @@ export class BackedCache {
     const cached = this.recordOf(key);
     if (cached === undefined) {
       onUnknown?.();
-      return this.#validate(key, cached, purpose === 'read');
+      return this.#validate(key, cached, purpose !== 'describe');
     }
     const local = this.#known.use(key);
     const age = ageOf(cached, local.checkedAt);

@@ -168,8 +168,11 @@ export interface Uploads {
   abort(bucket: string, id: string): Promise<void>;
 }
 
-/** Whether an object's bytes are needed, or only its description. For 'read', a remote store may begin to send them. */
-export type Purpose = 'read' | 'describe';
+/**
+ * Whether an object's bytes are needed, or only its description. If they are, a remote store may begin to send them.
+ * 'send' is like 'read', but returns the stored bytes instead of copies, so the caller must not change them.
+ */
+export type Purpose = 'read' | 'send' | 'describe';
 
 export interface ObjectStore {
   readonly buckets: Buckets;

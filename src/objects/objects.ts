@@ -493,6 +493,11 @@ export class Objects implements ObjectStore {
    * the node waits for the records of the others, and looks again. It asks them and the backing store concurrently.
    */
   async open(bucket: string, key: string, purpose: Purpose = 'read'): Promise<ObjectReader | undefined> {
+    const reader = await this.#open(bucket, key, purpose);
+    return reader === undefined || purpose === 'send' ? reader : copyingReader(reader);
+  }
+
+  async #open(bucket: string, key: string, purpose: Purpose): Promise<ObjectReader | undefined> {
     let caughtUp: Promise<unknown> | undefined;
     // The `catch` prevents an unhandled rejection if the store has the object, so that nobody waits.
     const beginCatchUp = (): void => void (caughtUp = this.#options.caughtUp()).catch(() => undefined);
@@ -913,4 +918,18 @@ function withoutDetails({ id, size }: Blob): Blob {
 
 function infoOf(key: string, { size, etag, modified, headers }: ObjectRecord): ObjectInfo {
   return { key, size, etag, modified, headers };
+}
+
+/** The same reader, whose results the caller may change without damaging the object. */
+function copyingReader(reader: ObjectReader): ObjectReader {
+  return {
+    ...reader,
+    async *read(start, end, signal) {
+      for await (const chunk of reader.read(start, end, signal)) yield Buffer.from(chunk);
+    },
+    readNow(start, end) {
+      const bytes = reader.readNow?.(start, end);
+      return bytes && Buffer.from(bytes);
+    },
+  };
 }

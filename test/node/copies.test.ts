@@ -371,3 +371,13 @@ describe('objects in several nodes', () => {
     expect(node.status().objects.bytesInMemory).toBe(0);
   });
 });
+
+it.each([30, 300_000])('an object of %i bytes stays intact if its reader overwrites what it has read', async (size) => {
+  const node = await aNode();
+  const bytes = bytesOf(size);
+  await put(node, 'a', Buffer.from(bytes));
+  const reader = (await node.objects.open('box', 'a'))!;
+  reader.readNow?.(0, 30)?.fill(0);
+  for await (const chunk of reader.read(0, size, never)) chunk.fill(0);
+  expect((await read(node, 'a')).equals(bytes)).toBe(true);
+});

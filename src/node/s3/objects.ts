@@ -45,7 +45,7 @@ export async function getObject(exchange: Exchange): Promise<void> {
 async function answerWithObject(exchange: Exchange): Promise<void> {
   const { store, request, response, query, bucket, key, permissions } = exchange;
   permissions.check('read', permissionKey(bucket, key));
-  const reader = await store.open(bucket, key, request.method === 'HEAD' ? 'describe' : 'read');
+  const reader = await store.open(bucket, key, request.method === 'HEAD' ? 'describe' : 'send');
   if (reader === undefined) throw noSuchKey(key);
   const part = query['partNumber'] === undefined ? undefined : requestedPart(exchange, reader);
   const headers = returnedHeaders(reader.info.headers);
@@ -161,7 +161,7 @@ export async function openSource(exchange: Exchange): Promise<{ reader: ObjectRe
   if (sourceBucket === undefined || sourceKey === undefined || !['', 'null'].includes(version))
     throw new S3Error('InvalidArgument', 'x-amz-copy-source is BUCKET/KEY, percent-encoded');
   permissions.check('read', permissionKey(sourceBucket, sourceKey));
-  const reader = await store.open(sourceBucket, sourceKey);
+  const reader = await store.open(sourceBucket, sourceKey, 'send');
   if (reader === undefined) throw noSuchKey(sourceKey);
   const condition = (name: string) => headers[`x-amz-copy-source-if-${name}`] as string | undefined;
   const isChanged = checkConditions(reader.info, {

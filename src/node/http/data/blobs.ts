@@ -63,7 +63,7 @@ export async function answerBlob(
   permissions.check('read', key);
   // The bucket exists only after the first POST.
   const hasBucket = (await store.buckets.find(BUCKET)) !== undefined;
-  const reader = hasBucket ? await store.open(BUCKET, id, method === 'HEAD' ? 'describe' : 'read') : undefined;
+  const reader = hasBucket ? await store.open(BUCKET, id, method === 'HEAD' ? 'describe' : 'send') : undefined;
   if (reader === undefined) throw new MerganserError('NOT_FOUND', `there is no blob ${id}`);
   const { info } = reader;
   const headers = safeHeaders({ 'content-type': info.headers['content-type'] ?? DEFAULT_TYPE });
