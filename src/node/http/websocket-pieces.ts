@@ -34,7 +34,10 @@ interface Receiver {
 const TEXT = 1;
 const BINARY = 2;
 /** This many bytes of an unfinished fragment are unmasked at once. */
-const UNMASKED_BYTES = 1 << 18;
+const UNMASKED_BYTES = 1 << 15;
+/** An unfinished message is long from this size on. After TURN_BYTES of such messages, their sockets pause. */
+const LONG_BYTES = 1 << 15;
+const TURN_BYTES = 1 << 19;
 
 /**
  * Lets a server's WebSocket unmask a long message while it arrives, and deliver it as a list of fragments, even if it
@@ -57,6 +60,31 @@ export function receiveInFragments(socket: WebSocket & { readonly _receiver?: Re
     receiver._messageLength += part.length;
     receiver._payloadLength -= part.length;
   });
+}
+
+/**
+ * Limits how much of their long messages all WebSockets together receive in one turn of the event loop. Node.js reads up
+ * to 2 MB from each socket, so thirty senders would keep all other clients waiting for half a second.
+ */
+export class LongMessagePace {
+  #bytesInTurn = 0;
+
+  /** @param tcp its TCP connection */
+  add(socket: WebSocket & { readonly _receiver?: Receiver }, tcp: Socket): void {
+    const receiver = socket._receiver;
+    if (receiver === undefined) return;
+    tcp.on('data', ({ length }: Buffer) => {
+      if (receiver._messageLength + receiver._bufferedBytes < LONG_BYTES) return;
+      if (this.#bytesInTurn === 0) setImmediate(() => (this.#bytesInTurn = 0));
+      this.#bytesInTurn += length;
+      if (this.#bytesInTurn < TURN_BYTES) return;
+      tcp.pause();
+      setImmediate(() => {
+        // The owner of the WebSocket may have paused it as well, and then resumes it.
+        if (!socket.isPaused) tcp.resume();
+      });
+    });
+  }
 }
 
 /** Terminates a WebSocket whose message arrives in too many short pieces. @param tcp its TCP connection */

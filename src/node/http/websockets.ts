@@ -22,7 +22,7 @@ import type { Hosts } from './hosts.js';
 import type { Origins } from './origins.js';
 import type { RefusalLog } from './refusal-log.js';
 import { refuse } from './server.js';
-import { limitPieces, receiveInFragments } from './websocket-pieces.js';
+import { limitPieces, LongMessagePace, receiveInFragments } from './websocket-pieces.js';
 
 export interface WebSocketHandlers {
   readonly access: AccessControl;
@@ -62,6 +62,7 @@ export class WebSocketEndpoints {
   // an error code; a larger one ends the connection.
   readonly #clients = new WebSocketServer({ ...SERVER_OPTIONS, maxPayload: 2 * MAX_CLIENT_MESSAGE_BYTES });
   readonly #peers = new WebSocketServer({ ...SERVER_OPTIONS, ...PEER_SOCKET, maxPayload: 2 * MAX_PEER_MESSAGE_BYTES });
+  readonly #pace = new LongMessagePace();
   readonly #editors = new WebSocketServer({
     ...SERVER_OPTIONS,
     maxPayload: MAX_EDITOR_MESSAGE_BYTES,
@@ -100,10 +101,14 @@ export class WebSocketEndpoints {
     // Browsers hide the reason for a refused upgrade from the page. The sockets of clients and editors are therefore
     // opened, and closed with the reason.
     if (path === '/client')
-      accept(this.#clients, request, head, (client) => handlers.client(client, refusal, request.socket));
+      accept(this.#clients, request, head, (client) => {
+        this.#pace.add(client, request.socket);
+        handlers.client(client, refusal, request.socket);
+      });
     else if (key !== undefined)
       accept(this.#editors, request, head, (editor) => {
         receiveInFragments(editor, request.socket);
+        this.#pace.add(editor, request.socket);
         handlers.doc(editor, refusal, request.socket, key, editorToken(request));
       });
     else if (path === '/peer') {
