@@ -174,22 +174,21 @@ export class ClientSessions {
     this.#challenges.set(session, { endIfSilent, cancel: () => cancel() });
   }
 
-  /** Takes the connection from a session. Returns whether a reload of its page has replaced the session. */
-  #disconnect(session: ClientSession): boolean {
+  /** Takes the connection from a session. */
+  #disconnect(session: ClientSession): void {
     session.connection = undefined;
     const others = this.#connected.get(session.page)?.filter((other) => other !== session) ?? [];
     if (others.length === 0) this.#connected.delete(session.page);
     else this.#connected.set(session.page, others);
-    const challenge = this.#challenges.get(session);
+    this.#challenges.get(session)?.cancel();
     this.#challenges.delete(session);
-    challenge?.cancel();
-    return challenge?.endIfSilent() === true;
   }
 
   /** Starts the grace period after a lost connection. The session ends unless its client returns. */
   detach(session: ClientSession, connection: SessionConnection): void {
     if (session.connection !== connection) return;
-    const isReplaced = this.#disconnect(session);
+    const isReplaced = this.#challenges.get(session)?.endIfSilent() === true;
+    this.#disconnect(session);
     if (this.#isStopped) return;
     // A store that refuses writes could not remove the shares anyway.
     const mayDouble = (): boolean => session.hasShares && !this.#options.store.isFenced;
