@@ -28,6 +28,8 @@ interface Receiver {
   /** The kind of that fragment, and that of the message if it has several. */
   _opcode: number;
   _fragmented: number;
+  /** Whether the library has paused the socket, because earlier messages are not delivered yet. */
+  readonly writableNeedDrain: boolean;
 }
 
 /** Kinds of messages (RFC 6455). */
@@ -80,8 +82,8 @@ export class LongMessagePace {
       if (this.#bytesInTurn < TURN_BYTES) return;
       tcp.pause();
       setImmediate(() => {
-        // The owner of the WebSocket may have paused it as well, and then resumes it.
-        if (!socket.isPaused) tcp.resume();
+        // The owner of the WebSocket, or the library, may have paused it as well, and then resumes it.
+        if (!socket.isPaused && !receiver.writableNeedDrain) tcp.resume();
       });
     });
   }

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { LongMessagePace } from '../../../src/node/http/websocket-pieces.js';
 import { nextTurn } from '../../next-turn.js';
 import { aNode, urlOf } from '../nodes.js';
 
@@ -21,4 +22,17 @@ it.each(['/doc/notes', '/client'])('long messages to %s arrive in small portions
     events.mockClear();
   }
   expect(portions.filter((bytes) => bytes > 3e6)).toEqual([]);
+});
+
+it.each([
+  ['only the pace', false, false],
+  ['its owner', true, false],
+  ['the library', false, true],
+])('a socket that %s has paused continues only if nothing else holds it', async (_, isPaused, writableNeedDrain) => {
+  const tcp = new Socket();
+  const receiver = { _messageLength: 1e6, _bufferedBytes: 0, writableNeedDrain };
+  new LongMessagePace().add({ isPaused, _receiver: receiver } as never, tcp);
+  tcp.emit('data', Buffer.alloc(1e6));
+  await nextTurn();
+  expect(tcp.isPaused()).toBe(isPaused || writableNeedDrain);
 });
