@@ -80,6 +80,34 @@ it('accepts a deletion from a full document, and then overwrites of a large valu
   expect(doc.toJSON()).toEqual({ m: map.toJSON() });
 });
 
+it('counts content once if an update repeats it', () => {
+  const doc = docsOfAMegabyte()('notes');
+  const text = (): Uint8Array => updateOf((page) => page.getText('t').insert(0, 'x'.repeat(600_000)));
+  finish(doc.applyInSteps(text()));
+  for (let i = 0; i < 3; i++) finish(doc.applyInSteps(doc.update()));
+  expect(() => finish(doc.applyInSteps(text()))).toThrow(TOO_LARGE);
+});
+
+it('counts the insertions and deletions of the embedded store', () => {
+  const doc = docsOfAMegabyte()('notes');
+  const insert = (page: Y.Doc): void => page.getText('t').insert(0, 'x'.repeat(600_000));
+  doc.transact(insert);
+  expect(() => finish(doc.applyInSteps(updateOf(insert)))).toThrow(TOO_LARGE);
+  doc.transact((page: Y.Doc) => page.getText('t').delete(0, 600_000));
+  finish(doc.applyInSteps(updateOf(insert)));
+});
+
+it('counts an operation that waits for a missing one, but not the values that are replaced meanwhile', () => {
+  const doc = docsOfAMegabyte()('notes');
+  const [early, editor] = [new Y.Doc(), new Y.Doc()];
+  early.getText('t').insert(0, 'missing');
+  finish(doc.applyInSteps(updateOf(() => early.getText('t').insert(0, 'x'.repeat(500_000)), early)));
+  const set = (length: number): void =>
+    finish(doc.applyInSteps(updateOf(() => editor.getMap('m').set('same', 'x'.repeat(length)), editor)));
+  for (let i = 0; i < 30; i++) set(50_000);
+  expect(() => set(500_000)).toThrow(TOO_LARGE);
+});
+
 it('updates share the limit while they are decoded', () => {
   const open = docsOfAMegabyte();
   const update = updateOf((doc) => doc.getArray('a').push(arrays(6000)));

@@ -83,11 +83,17 @@ export class Doc extends Handle {
     // An update begins with the number of clients that have inserted something.
     const onlyDeletes = update[0] === 0;
     const usedBytes = this.#live.usedBytes * (onlyDeletes ? 1 : GROWTH_MARGIN);
-    return this.access.replica.docMemory.run(usedBytes, (reserve) => this.#decodeAndApply(update, reserve));
+    // An update can repeat the content of the document. That must not count twice, but shows only after decoding.
+    const credit = Math.floor(Math.min(update.length, usedBytes));
+    return this.access.replica.docMemory.run(usedBytes - credit, (reserve) =>
+      this.#decodeAndApply(update, reserve, credit),
+    );
   }
 
-  *#decodeAndApply(bytes: Uint8Array, reserve: Reserve): Steps<void> {
+  /** @param credit bytes of the document that are not counted yet */
+  *#decodeAndApply(bytes: Uint8Array, reserve: Reserve, credit: number): Steps<void> {
     const decoded = yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
+    reserve(Math.max(0, credit - (yield* this.#live.repeatedBytes(decoded))));
     while (this.#live.isBusy) yield LATER;
     yield* this.#apply(bytes, decoded);
   }

@@ -143,6 +143,12 @@ export class DocIntegration {
     return this.remaining > 0;
   }
 
+  /** The operations that are not integrated yet, in several lists. */
+  *waitingOperations(): Generator<readonly Struct[], void> {
+    yield* this.#structs.values();
+    for (const { structs } of this.#arrived) yield* structs.values();
+  }
+
   /** Adds an update, which `run` integrates. */
   add(update: SortedUpdate): void {
     this.#arrived.push(update);

@@ -14,7 +14,7 @@
 import * as Y from 'yjs';
 import { isThenable } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import { forEachInSteps, LATER, type Steps } from '../../base/steps.js';
+import { forEachInSteps, ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
 import { decodeUpdateInSteps } from '../../crdt/doc-checks.js';
 import { type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
@@ -110,14 +110,14 @@ export class LiveDoc {
   /** Added values may have replaced others. Measuring all takes long, so it waits until they could make a difference. */
   *#measureValues(): Steps<void> {
     const grown = this.#addedBytes - this.#measuredBytes;
-    if (grown <= this.#doc.store.clients.size * OPERATION_BYTES || this.#integration.isWaiting) return;
+    if (grown <= this.#doc.store.clients.size * OPERATION_BYTES) return;
     if (grown > this.#structureBytes()) yield* this.#measure();
   }
 
   /** Measures the content now, if it has changed. Returns whether `usedBytes` has fallen. */
   *measureAgain(): Steps<boolean> {
     while (this.isBusy) yield LATER;
-    if (!this.#hasChanged || this.#integration.isWaiting) return false;
+    if (!this.#hasChanged) return false;
     const before = this.usedBytes;
     yield* this.#measure();
     return this.usedBytes < before;
@@ -126,11 +126,24 @@ export class LiveDoc {
   *#measure(): Steps<void> {
     const doc = this.#doc;
     const added = this.#addedBytes;
-    const measured = yield* this.#whileBusy(valueBytes(doc.store.clients.values()));
+    const waiting = yield* this.#whileBusy(valueBytes(this.#integration.waitingOperations()));
+    const measured = waiting + (yield* this.#whileBusy(valueBytes(doc.store.clients.values())));
     if (this.#doc !== doc || this.#addedBytes < added) return;
     this.#measuredBytes = measured;
     this.#addedBytes -= added;
     this.#hasChanged = this.#addedBytes > 0;
+  }
+
+  /** The memory of the content in an update that the document has already. */
+  *repeatedBytes({ structs }: SortedUpdate): Steps<number> {
+    const repeated: Y.AbstractStruct[] = [];
+    let count = 0;
+    for (const [client, operations] of structs)
+      for (const operation of operations) {
+        if (operation.id.clock + operation.length <= Y.getState(this.#doc.store, client)) repeated.push(operation);
+        if (++count % (16 * ITEMS_PER_STEP) === 0) yield;
+      }
+    return yield* valueBytes([repeated]);
   }
 
   /** Applies all updates since the last call. */
@@ -229,6 +242,8 @@ export class LiveDoc {
       for (const update of updates) adoptEncodedValues(doc, update);
       const bytes = updates.length > 1 ? Y.mergeUpdates(updates) : updates[0];
       if (bytes === undefined) return { result, update: undefined };
+      this.#addedBytes += bytes.length;
+      this.#hasChanged = true;
       return {
         result,
         update: { doc, stored: bytes, reported: { bytes, starts: () => Y.parseUpdateMeta(bytes).from } },
