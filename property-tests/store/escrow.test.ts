@@ -71,10 +71,10 @@ vi.mock('../../src/store/escrow/initial-rights.js', async (original) => {
       injected.owners.set(replica, this);
     }
 
-    override lostIn(...[parts, initial]: Parameters<initialRights.InitialRights['lostIn']>): number {
+    override lostIn(...args: Parameters<initialRights.InitialRights['lostIn']>): number {
       const isForgotten =
         injected.bug === 'forgets that a crashed node may have used a counter which no other node knows';
-      return isForgotten ? 0 : super.lostIn(parts, initial);
+      return isForgotten ? 0 : super.lostIn(...args);
     }
   }
   return { ...real, InitialRights };

@@ -1,10 +1,11 @@
 /**
  * Divides the rights with which a bounded counter begins into PARTS equal parts. A right is the permission to change
- * the counter by one (escrow.ts). Each part belongs to one node, the same in all counters
+ * the counter by one (escrow.ts). The owner of each part is known in advance
  * (store/escrow/initial-rights.ts), so the nodes need not agree on anything when a counter is created.
  *
  * Example: a counter begins with 90 rights, so each part contains 3. A node that owns the parts 0 to 9 has 30 rights.
  */
+import { hashText, mix } from '../base/hash.js';
 
 /** 30, because many numbers of members divide it, and a set of 30 parts fits into a small integer. */
 export const PARTS = 30;
@@ -24,6 +25,15 @@ export function addPart(parts: PartSet, part: number): PartSet {
 
 export function withoutParts(parts: PartSet, removed: PartSet): PartSet {
   return parts & ~removed;
+}
+
+/**
+ * The parts of one counter that belong to the owner of `owned`: the same set, rotated by a hash of the key. With fewer
+ * than 30 rights, some parts are empty. Without the rotation, one node would have the rights of all small counters.
+ */
+export function partsInCounter(key: string, owned: PartSet): PartSet {
+  const shift = (mix(hashText(key)) >>> 0) % PARTS;
+  return ((owned << shift) | (owned >>> (PARTS - shift))) & ALL_PARTS;
 }
 
 /**

@@ -438,6 +438,23 @@ describe('a new counter', () => {
     expect(us.store.problems()).toEqual([expect.stringMatching(remedy)]);
   });
 
+  it('with a single right depends on one member, which differs from key to key', () => {
+    const keys = Array.from({ length: 60 }, (_, i) => `seat:${i}`);
+    const refused = [0, 1, 2].map((crashed) => {
+      const { lab, nodes } = mesh(['us', 'eu', 'ap']);
+      lab.run(1000);
+      lab.kill(nodes[crashed] as LabNode);
+      const { store } = nodes[(crashed + 1) % 3] as LabNode;
+      for (let round = 0; round < 20; round++) {
+        for (const key of keys) code(() => store.bounded(key, { max: 1 }).increment());
+        lab.run(100);
+      }
+      return keys.filter((key) => store.bounded(key, { max: 1 }).value() === 0);
+    });
+    for (const { length } of refused) expect(length).toBeLessThan(keys.length / 2);
+    expect(refused.flat().sort()).toEqual(keys.toSorted());
+  });
+
   it('can be used at once in regions that are cut off from each other', () => {
     const { lab, nodes } = mesh(['us', 'eu', 'ap']);
     const [us, eu, ap] = nodes as [LabNode, LabNode, LabNode];

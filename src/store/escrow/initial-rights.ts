@@ -21,7 +21,15 @@
  * Cost: a few writes for each member that joins, leaves or crashes; one look at the list each CHECK_MS.
  */
 import type { Actor } from '../../base/actor.js';
-import { ALL_PARTS, NO_PARTS, type PartSet, reserveOf, rightsIn, withoutParts } from '../../crdt/escrow-parts.js';
+import {
+  ALL_PARTS,
+  NO_PARTS,
+  type PartSet,
+  partsInCounter,
+  reserveOf,
+  rightsIn,
+  withoutParts,
+} from '../../crdt/escrow-parts.js';
 import type { CellWriter } from '../cell-writer.js';
 import { isOnlyNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
@@ -80,27 +88,32 @@ export class InitialRights {
     return this.#neverHadCluster ? ALL_PARTS : this.#ownedAtLastCheck;
   }
 
+  /** The parts of a counter that this node owns, and that are not `taken` yet. */
+  partsToTake(key: string, taken: PartSet): PartSet {
+    return withoutParts(partsInCounter(key, this.ownParts), taken);
+  }
+
   /**
-   * The reserve: how many rights in these parts this node may spend before another node knows the counter.
+   * The reserve: how many rights in these parts of a counter this node may spend before another node knows the counter.
    * @param total the initial rights of the counter, in all parts together
    */
-  reserveIn(parts: PartSet, total: number): number {
+  reserveIn(key: string, parts: PartSet, total: number): number {
     // The next owner counts a reserve as lost only if it finds `usesReserve` in the list of owners. So no reserve may
     // be spent before this node's last write of that list would survive a crash.
     if (!this.#isLastWriteBackedUp) return 0;
-    const partsWithReserve = parts & partsWhere(this.#ownerships, ({ usesReserve }) => usesReserve);
-    return reserveOf(rightsIn(partsWithReserve, total));
+    const partsWithReserve = partsWhere(this.#ownerships, ({ usesReserve }) => usesReserve);
+    return reserveOf(rightsIn(parts & partsInCounter(key, partsWithReserve), total));
   }
 
   /** How many rights in these parts earlier owners may have spent before they crashed. `total`: as for `reserveIn`. */
-  lostIn(parts: PartSet, total: number): number {
+  lostIn(key: string, parts: PartSet, total: number): number {
     if (this.#neverHadCluster) return 0;
     let lost = 0;
     // The parts with the same time of a crash had the same owner, and therefore one reserve.
     for (const time of new Set(this.#ownerships.map(({ crashedAt }) => crashedAt))) {
       if (time === undefined) continue;
-      const partsOfCrashedOwner = parts & partsWhere(this.#ownerships, ({ crashedAt }) => crashedAt === time);
-      lost += reserveOf(rightsIn(partsOfCrashedOwner, total));
+      const partsOfCrashedOwner = partsWhere(this.#ownerships, ({ crashedAt }) => crashedAt === time);
+      lost += reserveOf(rightsIn(parts & partsInCounter(key, partsOfCrashedOwner), total));
     }
     return lost;
   }

@@ -11,7 +11,7 @@ import { boundsOf, publishedLimits, rowOf, rowsOf, safeLimit, value } from '../.
 import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded-rights.js';
 import * as escrow from '../../crdt/escrow.js';
 import type { Bounds, Row, Side } from '../../crdt/escrow.js';
-import { NO_PARTS, rightsIn, withoutParts } from '../../crdt/escrow-parts.js';
+import { NO_PARTS, rightsIn } from '../../crdt/escrow-parts.js';
 import { isOnlyNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
 import type { InitialRights } from './initial-rights.js';
@@ -40,24 +40,24 @@ export class OwnRights {
   }
 
   /** How far this node may change the value right after a rebalance (rebalancer.ts), without any other node. */
-  spendableAfterRebalance(head: number, bounds: Bounds, side: Side): number {
-    return Math.min(this.#rightsAfterRebalance(head, bounds, side), this.#distanceToBound(head, bounds, side));
+  spendableAfterRebalance(key: string, head: number, bounds: Bounds, side: Side): number {
+    return Math.min(this.#rightsAfterRebalance(key, head, bounds, side), this.#distanceToBound(head, bounds, side));
   }
 
-  #rightsAfterRebalance(head: number, bounds: Bounds, side: Side): number {
+  #rightsAfterRebalance(key: string, head: number, bounds: Bounds, side: Side): number {
     const { slots, self, cluster } = this.#replica;
     const initialRights = this.#initialRights;
     const total = escrow.initialRights(bounds, side);
-    const partsToTake = total === 0 ? NO_PARTS : withoutParts(initialRights.ownParts, takenParts(slots, head));
+    const partsToTake = total === 0 ? NO_PARTS : initialRights.partsToTake(key, takenParts(slots, head));
     if (isOnlyNode(cluster)) {
       // The limits of a single node take effect at once.
-      const gained = rightsIn(partsToTake, total) - initialRights.lostIn(partsToTake, total);
+      const gained = rightsIn(partsToTake, total) - initialRights.lostIn(key, partsToTake, total);
       return rightsOf(slots, head, self, side) + gained - escrow.position(rowOf(slots, head, self), side);
     }
     // In a cluster, a higher limit must first reach another node. Only with its first write to the counter may a node
     // spend some rights at once, the reserve.
     const isFirstWrite = !rowsOf(slots, head).has(self);
-    return isFirstWrite ? initialRights.reserveIn(partsToTake, total) : 0;
+    return isFirstWrite ? initialRights.reserveIn(key, partsToTake, total) : 0;
   }
 
   /**

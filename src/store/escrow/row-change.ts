@@ -15,7 +15,7 @@ import { isInherited, rowOf, updateRow } from '../../crdt/bounded.js';
 import { rightsOf, rightsOfEnded, takenParts } from '../../crdt/bounded-rights.js';
 import * as escrow from '../../crdt/escrow.js';
 import { type Bounds, type Row, type Side, SIDES } from '../../crdt/escrow.js';
-import { NO_PARTS, rightsIn, withoutParts } from '../../crdt/escrow-parts.js';
+import { NO_PARTS, rightsIn } from '../../crdt/escrow-parts.js';
 import type { CellWriter } from '../cell-writer.js';
 import type { InitialRights } from './initial-rights.js';
 import type { Replica } from '../replica.js';
@@ -96,16 +96,17 @@ export class RowChange {
 
   /** Takes the parts of the counter's initial rights that this node owns and that no node has taken yet. */
   takeParts(initialRights: InitialRights): void {
-    const parts = withoutParts(initialRights.ownParts, takenParts(this.#replica.slots, this.head));
+    const key = this.#replica.cells.name(this.#cell);
+    const parts = initialRights.partsToTake(key, takenParts(this.#replica.slots, this.head));
     if (parts === NO_PARTS) return;
     this.#row = escrow.withParts(this.#row, parts);
     for (const side of SIDES) {
       const total = escrow.initialRights(this.#bounds, side);
       // An earlier owner of the parts may have spent rights and crashed before any other node knew the counter.
-      const lost = initialRights.lostIn(parts, total);
+      const lost = initialRights.lostIn(key, parts, total);
       this.#row = escrow.withLoss(this.#row, side, lost);
       this.#gain(side, rightsIn(parts, total) - lost);
-      this.#firstLimits[side] = initialRights.reserveIn(parts, total);
+      this.#firstLimits[side] = initialRights.reserveIn(key, parts, total);
     }
   }
 

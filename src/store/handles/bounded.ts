@@ -169,7 +169,7 @@ export class Bounded extends Handle {
   #requireRights(cell: number, bounds: Bounds, side: Side, n: number): void {
     const { rights } = this.access;
     if (n <= rights.own.spendable(this.#headOf(cell), bounds, side)) return;
-    if (n <= rights.own.spendableAfterRebalance(this.#headOf(cell), bounds, side)) {
+    if (n <= rights.own.spendableAfterRebalance(this.key, this.#headOf(cell), bounds, side)) {
       // The rebalance learns from `noteRefused` how many rights are needed.
       rights.noteRefused(cell, bounds, side, n);
       rights.rebalanceNow(cell);
@@ -185,7 +185,7 @@ export class Bounded extends Handle {
     if (bounds === undefined) return 0;
     if (!isBounded(bounds, side)) return Number.MAX_SAFE_INTEGER;
     const { own } = this.access.rights;
-    return Math.max(0, own.spendable(head, bounds, side), own.spendableAfterRebalance(head, bounds, side));
+    return Math.max(0, own.spendable(head, bounds, side), own.spendableAfterRebalance(this.key, head, bounds, side));
   }
 
   #transfer(side: Side, node: string, n: number): void {
