@@ -138,6 +138,8 @@ export class Readiness {
   /** The members that have sent all their data after the node became ready, and when that was last checked. */
   readonly #lateSuppliers = new Set<string>();
   #lateSuppliersAt = Number.NEGATIVE_INFINITY;
+  /** The older members that have begun a bulk transfer after the node became ready, and have not finished it. */
+  readonly #lateSenders = new Set<string>();
   /** True during the first `returnMs`, in which members that know this node from before may dial it. */
   #mayBeRedialled = true;
   /** Whether no bulk transfer has advanced in the last period of `joinMs`; also true if none has ever begun. */
@@ -161,19 +163,29 @@ export class Readiness {
    * member has appeared since and sends its data. Example: `eu` was paused while `us` restarted.
    */
   get lateTransfer(): string | undefined {
-    const { peers, predatesData, transfer } = this.#options;
+    const { membersAhead, peers, predatesData, transfer } = this.#options;
     if (!this.#beganEmpty) return undefined;
     const sender = peers().find(
       ({ node, state }) => state === 'syncing' && !this.#lateSuppliers.has(node) && predatesData(node),
     );
-    return sender && (transfer() ?? `waiting for the data of ${sender.node}`);
+    if (sender !== undefined) return transfer() ?? `waiting for the data of ${sender.node}`;
+    const lost = [...this.#lateSenders].find(
+      (node) => predatesData(node) && membersAhead().includes(node) && !this.#peersThatSentAll().has(node),
+    );
+    return lost && describeLostSender(lost);
   }
 
-  /** Notes the members whose late transfer has ended. Their reconnects are ordinary ones. */
+  /** Notes the members whose late transfer has begun or ended. Their reconnects after its end are ordinary ones. */
   noteLateSuppliers(now: number): void {
     if (!this.#beganEmpty || now - this.#lateSuppliersAt < LATE_CHECK_MS) return;
     this.#lateSuppliersAt = now;
-    for (const node of this.#peersThatSentAll()) if (this.#options.predatesData(node)) this.#lateSuppliers.add(node);
+    for (const { node, state, arriving } of this.#options.peers()) {
+      if (this.#lateSuppliers.has(node) || !this.#options.predatesData(node)) continue;
+      if (state === 'live') {
+        this.#lateSuppliers.add(node);
+        this.#lateSenders.delete(node);
+      } else if (arriving !== undefined) this.#lateSenders.add(node);
+    }
   }
 
   /** Whether the node became ready without data from a member or its disk. */
@@ -323,10 +335,7 @@ export class Readiness {
     const { hasOwnData, membersAhead } = this.#options;
     const peersThatSentAll = this.#peersThatSentAll();
     const lost = hasOwnData() ? undefined : membersAhead().find((node) => !peersThatSentAll.has(node));
-    if (lost === undefined) return undefined;
-    const remedy = `restore the link, or start ${lost} again`;
-    const lastResort = `If its data is gone for good, run merganser evict ${lost} at this node`;
-    return `the link to ${lost} was lost before its data had arrived: ${remedy}. ${lastResort}`;
+    return lost && describeLostSender(lost);
   }
 
   /** Step 4: why a member that knows this node from before may still link to it, or refuse it. */
@@ -394,6 +403,12 @@ export class Readiness {
     this.#options.ready(this.#options.seeds().filter((seed) => !seed.synced && !isRedundant(seed)));
     this.#settle(undefined);
   }
+}
+
+function describeLostSender(node: string): string {
+  const remedy = `restore the link, or start ${node} again`;
+  const lastResort = `If its data is gone for good, run merganser evict ${node} at this node`;
+  return `the link to ${node} was lost before its data had arrived: ${remedy}. ${lastResort}`;
 }
 
 /** How far the contact with a seed has come. */

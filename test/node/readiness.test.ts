@@ -431,6 +431,24 @@ describe('a node that has been ready', () => {
     expect(reasons).toEqual(['waiting for the data of us', undefined, undefined]);
   });
 
+  it('waits for the rest of a late transfer after its link has broken, as long as it lacks data of that member', () => {
+    const { around, readiness, pass } = joining({});
+    pass(RETURN_MS);
+    const down = [{ node: 'us', state: 'down', arriving: undefined }] as const;
+    const sending = [{ node: 'us', state: 'syncing', arriving: { cells: 1, expected: 9000, bytes: 9 } }] as const;
+    around.membersAhead = ['us'];
+    const reasons = [syncing, down, sending, down].map((peers, second) => {
+      around.peers = peers;
+      readiness.noteLateSuppliers(1000 * second);
+      return readiness.lateTransfer;
+    });
+    // A mere claim to have data does not take a serving node out of its load balancer.
+    expect(reasons[1]).toBeUndefined();
+    expect(reasons[3]).toMatch(/^the link to us was lost before its data had arrived/);
+    around.membersAhead = [];
+    expect(readiness.lateTransfer).toBeUndefined();
+  });
+
   it.each(['older', 'younger'])('without data waits for a late transfer only from an older member: %s', async (age) => {
     const start = (node: string): Promise<MerganserNode> => aNode({ node, advertise: [], maxBandwidth: 10_000 });
     const nodes = [await start('first'), await start('second')];
