@@ -1,8 +1,9 @@
 /** Tests browser pages whose tabs are duplicated, reloaded or connected to another node. `sessionStorage` holds the session name. */
 import { describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
+import { ClientConnection } from '../../src/node/clients/connection.js';
 import type { MerganserNode } from '../../src/node/index.js';
-import { aClient, aCluster, aNode, urlOf } from '../node/nodes.js';
+import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 
 const SESSION = 'tab-0123456789abcdef';
@@ -86,6 +87,19 @@ describe('a reloaded page', () => {
       await vi.waitFor(() => expect(online(node)).toEqual([1, 0, 1]));
     },
   );
+
+  it('gives a silent previous page no further time with each reload', async () => {
+    const node = await aNode({ graceMs: DAY_MS });
+    const wire = await Wire.to(urlOf(node));
+    await arrives(await aClient(wire.url, { session: SESSION }), 'lobby');
+    wire.refusing = true;
+    wire.cutClients();
+    const challenge = vi.spyOn(ClientConnection.prototype, 'challenge');
+    atTheEnd(() => challenge.mockRestore());
+    for (let i = 0; i < 3; i++) await (await aClient(urlOf(node), { session: SESSION })).close();
+    expect(challenge.mock.results.filter(({ value }) => value !== undefined)).toHaveLength(1);
+    await vi.waitFor(() => expect(online(node)).toEqual([0, 0, 0]));
+  });
 
   it('and its previous run are both present if the latter returns', async () => {
     const node = await aNode();

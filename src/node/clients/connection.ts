@@ -369,7 +369,8 @@ export class ClientConnection implements RequestConnection {
     this.#outlet.probe(this.#expectedPong);
   }
 
-  challenge(): () => boolean {
+  challenge(): (() => boolean) | undefined {
+    if (this.#isChallenged) return undefined;
     this.#isChallenged = true;
     this.#outlet.probe();
     return () => {

@@ -45,7 +45,7 @@ export interface RequestConnection extends DurabilityWaiter {
   /** Sends the answers, and changed values, in the next step of the driver. */
   requestPush(): void;
   /** See `SessionConnection.challenge`. */
-  challenge(): () => boolean;
+  challenge(): (() => boolean) | undefined;
   /** Reads nothing more, sends the error after the delay, and closes the connection. */
   fail(error: MerganserError, delayMs?: number): void;
 }

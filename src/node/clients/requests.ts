@@ -197,7 +197,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     this.#gateway.closeSession(session, this);
   }
 
-  challenge(): () => boolean {
+  challenge(): (() => boolean) | undefined {
     return this.#connection.challenge();
   }
 

@@ -41,8 +41,11 @@ import type { Timers } from '../timers.js';
 export interface SessionConnection {
   /** Called when another connection continues the session. */
   superseded(): void;
-  /** Requests a sign of life. Returns a function that ends the connection if none has arrived, and returns whether it did. */
-  challenge?(): () => boolean;
+  /**
+   * Requests a sign of life. Returns a function that ends the connection if none has arrived, and returns whether it did.
+   * Returns undefined while an earlier request is unanswered, so that its deadline stays.
+   */
+  challenge?(): (() => boolean) | undefined;
 }
 
 /** Data that all sessions of this process share. */

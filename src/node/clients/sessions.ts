@@ -161,11 +161,10 @@ export class ClientSessions {
 
   /** Ends a session unless its client answers. The node may notice the end of a page only after its reload, or never. */
   #challenge(session: ClientSession): void {
-    const { connection } = session;
-    if (connection?.challenge === undefined) return;
-    this.#challenges.get(session)?.cancel();
     // A connection that is ended calls `detach`.
-    const endIfSilent = connection.challenge();
+    const endIfSilent = session.connection?.challenge?.();
+    if (endIfSilent === undefined) return;
+    this.#challenges.get(session)?.cancel();
     const { timers } = this.#options;
     // Two timers, so that a process that was paused reads its sockets before it decides.
     let cancel = timers.after(CHALLENGE_MS / 2, () => {
