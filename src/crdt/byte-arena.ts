@@ -198,9 +198,9 @@ export class ByteArena {
     return isBlock(reference) ? contentStart(reference & OFFSET_MASK) : 0;
   }
 
-  /** The length of a string that is not on disk. */
   lengthOf(reference: number): number {
-    return isBlock(reference) ? Math.floor(reference / TWO_32) : this.bufferOf(reference).length;
+    if (isBlock(reference)) return Math.floor(reference / TWO_32);
+    return SpilledBytes.isReference(reference) ? SpilledBytes.lengthOf(reference) : this.bufferOf(reference).length;
   }
 
   /** The string. Valid until it is released or moved. Errors: DISK_FAILED. */

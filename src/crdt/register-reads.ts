@@ -61,10 +61,10 @@ export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_D
   return mayHaveSums(written) ? plus(written, sumOfIncrements(slots, head, time)) : written;
 }
 
-/** The memory of the write that wins, in bytes; 0 if there is none, or if it is on disk. */
+/** The size of the write that wins, in memory or on disk; 0 if there is none. */
 export function shownBytes(slots: Slots, head: number): number {
   const slot = shownSlot(slots, head);
-  return slot === NO_SLOT ? 0 : slots.arena.bytesOf(slots.reference(slots.value(slot)));
+  return slot === NO_SLOT ? 0 : slots.arena.lengthOf(slots.reference(slots.value(slot)));
 }
 
 /** Points `into` at the stored bytes. Returns false unless the register has a single, unincremented primitive value. */

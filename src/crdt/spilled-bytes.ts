@@ -79,6 +79,10 @@ export class SpilledBytes {
     return reference <= -TWO_32;
   }
 
+  static lengthOf(reference: number): number {
+    return lengthOf(reference);
+  }
+
   /** Whether a new string of this length, without an owner, belongs here. */
   takesNew(length: number): boolean {
     return this.isMemoryShort && length >= MIN_BYTES && this.#canGrow;

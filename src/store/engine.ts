@@ -20,7 +20,7 @@ import { NO_CELL, WATCHED } from './cells.js';
 import { catalogOf } from './collections/catalog.js';
 import { checkPolicy, type CollectionPolicy, restorePolicy } from './collections/policy.js';
 import type { Waiter } from './collections/waiters.js';
-import { checkWriteSize } from './collections/wide-documents.js';
+import { checkWriteSize, isLargerThan } from './collections/wide-documents.js';
 import { dataTypeOf } from './data-type.js';
 import { DefaultExpiry, type DefaultTtls } from './expiry/default-expiry.js';
 import { digest } from './digest.js';
@@ -336,6 +336,11 @@ export class Engine extends Store {
   /** Errors: VALUE_TOO_LARGE if this write of a document is too long for one step; those of `Collection.get`. */
   checkDocumentWrite(key: string, fields: object, method: 'set' | 'update'): void {
     checkWriteSize(this.#access, catalogOf(this.#access).documents.find(key), fields, method === 'update');
+  }
+
+  /** Whether a key is a document with very many fields, or a document or register with more than about `bytes`. */
+  isLargerThan(key: string, bytes: number): boolean {
+    return isLargerThan(this.#access, key, bytes);
   }
 
   /** A view of the present data, for reads in steps. */

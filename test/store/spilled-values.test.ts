@@ -1,6 +1,7 @@
 /** A store whose values move to disk. */
 import { expect, it, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
+import { finish } from '../../src/base/steps.js';
 import { SpilledBytes } from '../../src/crdt/spilled-bytes.js';
 import type { Engine } from '../../src/store/engine.js';
 import { MemoryFile } from '../crdt/memory-file.js';
@@ -61,4 +62,14 @@ it('accepts writes while the file cannot be read', () => {
   );
   for (let i = 0; i < 1000; i++) db.register('other').set(i);
   expect(db.register('other').get()).toBe(999);
+});
+
+it('passes over a document on disk that is too large for the answer to a take', () => {
+  const { db, spill } = withDisk();
+  const jobs = db.collection('jobs');
+  jobs.set('large', { at: 0 });
+  for (const field of keys(68)) db.map('jobs:large').set(field, new Uint8Array(1e6));
+  jobs.set('small', { at: 1 });
+  spill();
+  expect(finish(jobs.takeInSteps({ order: 'at' }, { atLeastOnce: true }, (take) => take()?.id))).toBe('small');
 });

@@ -15,12 +15,16 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_ANSWER_BYTES, MAX_DOCUMENT_CHANGES, MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { forEachInSteps, isSteps, listInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import { objectInSteps } from '../../base/wide-objects.js';
+import { map } from '../../crdt/map.js';
 import { register, shownBytes } from '../../crdt/register.js';
 import type { Access } from '../access.js';
-import { NO_CELL } from '../cells.js';
+import { LIVE, NO_CELL } from '../cells.js';
 import { MapHandle } from '../handles/map.js';
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { Fields } from './document-cache.js';
+
+/** An answer needs at most this much for a field or element besides its name and stored value, as for a counter. */
+const ITEM_BYTES = 16;
 
 export function isWide(access: Access, document: number): boolean {
   return (
@@ -71,12 +75,26 @@ function countElements(value: unknown): number {
 
 /** Whether a document is too large to be handed to a client in one step, or in one answer. */
 export function isTooLargeToTake(access: Access, document: number): boolean {
+  return widthOf(access, document) > MAX_DOCUMENT_CHANGES || bytesOf(access, document) > MAX_ANSWER_BYTES;
+}
+
+/** Whether a key is a wide document, or a document or register with more than about this many bytes. */
+export function isLargerThan(access: Access, key: string, bytes: number): boolean {
+  const type = access.typeOf(key);
+  if (type !== map.name && type !== register.name) return false;
+  const cell = access.readableCell(type === map.name ? map.tag : register.tag, key);
+  access.replica.resolveTree(cell);
+  return (type === map.name && isWide(access, cell)) || bytesOf(access, cell) > bytes;
+}
+
+/** The approximate size of a cell in an answer: its name, its value, and its fields or elements. */
+function bytesOf(access: Access, cell: number): number {
   const { cells, containers, slots } = access.replica;
-  if (widthOf(access, document) > MAX_DOCUMENT_CHANGES) return true;
-  let bytes = 0;
-  for (const field of containers.candidates(document))
-    if (cells.tag(field) === register.tag) bytes += cells.keyLength(field) + shownBytes(slots, cells.head(field));
-  return bytes > MAX_ANSWER_BYTES;
+  if ((cells.flags(cell) & LIVE) === 0) return 0;
+  let bytes = ITEM_BYTES + cells.keyLength(cell);
+  if (cells.tag(cell) === register.tag) return bytes + shownBytes(slots, cells.head(cell));
+  if (containers.live(cell) > 0) for (const child of containers.candidates(cell)) bytes += bytesOf(access, child);
+  return bytes;
 }
 
 export function tooLargeToTake(key: string): MerganserError {
