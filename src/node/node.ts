@@ -401,7 +401,7 @@ export class MerganserNode {
       waits: {
         waitForToken: (token, options) => waits.waitForToken(token, options),
         fresh: (options) => waits.fresh(options),
-        useBacking: (request, signal) => this.#parts.objects.collections.perform(request, signal),
+        useBacking: (request, signal, encode) => this.#parts.objects.collections.perform(request, signal, encode),
       },
       waitForCopies: (copies, timeoutMs) => waits.waitForCopies(copies, { timeoutMs }),
       fresh: (timeoutMs) => waits.fresh({ timeoutMs }),

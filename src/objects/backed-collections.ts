@@ -28,6 +28,7 @@ import {
 } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
 import { checkKey } from '../base/key.js';
+import { LATER, type Steps } from '../base/steps.js';
 import { ChangedKeys } from '../store/changed-keys.js';
 import { POLICY_PREFIX } from '../store/collections/policy.js';
 import type { Engine } from '../store/engine.js';
@@ -39,10 +40,13 @@ import {
   documentKeyOf,
   type DocumentObject,
   folderOf,
+  isLarge,
   MAX_DOCUMENT_BYTES,
   objectAt,
+  objectAtInSteps,
   objectKeyOf,
   valueAt,
+  valueInSteps,
   writeFrom,
 } from './document-objects.js';
 import type { Records, SavedRecord } from './records.js';
@@ -73,6 +77,12 @@ interface Storage extends Replication {
   change(bucket: string, key: string, object: StoredObject | undefined, otherChanges: () => void): Promise<void>;
 }
 
+/** A document at one moment. A deleted one has no object. */
+interface Version {
+  readonly object: DocumentObject | undefined;
+  readonly expires: number | undefined;
+}
+
 export class BackedCollections {
   readonly #storage: Storage;
   /** The bucket of each collection that has one. */
@@ -92,6 +102,9 @@ export class BackedCollections {
   #nodes: readonly string[] = [];
   /** The last call of `follow`. The calls run one after the other. */
   #following: Promise<void> = Promise.resolve();
+  /** The last work on a large document (`#run`), and the working time that all such work shares. */
+  #lastLargeWork: Promise<unknown> = Promise.resolve();
+  readonly #largeTurn = new Turn();
   #isStopped = false;
 
   constructor(storage: Storage) {
@@ -114,10 +127,22 @@ export class BackedCollections {
 
   // Requests.
 
-  /** Executes the request of a client. Errors: those of its method, and the reason of the signal. */
-  perform({ method, name, id }: BackingRequest, signal: AbortSignal): Promise<unknown> {
-    if (method === 'save') return this.save(name, id, signal);
-    return method === 'load' ? this.load(name, signal) : this.fresh(name, id as string);
+  /**
+   * Executes the request of a client. Errors: those of its method and of `encode`, and the reason of the signal.
+   * @param encode makes the answer from the result, in which large values are still encoded
+   */
+  async perform<T>(request: BackingRequest, signal: AbortSignal, encode: (result: unknown) => Steps<T>): Promise<T> {
+    const { store } = this.#storage;
+    const { method, name, id } = request;
+    if (method !== 'fresh') {
+      const result = await (method === 'save' ? this.save(name, id, signal) : this.load(name, signal));
+      return new Turn().run(encode(result));
+    }
+    const key = await this.#refresh(name, id as string, signal);
+    function* answer(): Steps<T> {
+      return yield* encode(yield* valueInSteps(store, key));
+    }
+    return this.#run(key, answer(), signal);
   }
 
   /**
@@ -125,6 +150,7 @@ export class BackedCollections {
    * and those of writing an object.
    */
   async save(collection: string, id: string | undefined, signal?: AbortSignal): Promise<void> {
+    const { store } = this.#storage;
     const { bucket, backed } = this.#targetOf(collection);
     const saveOne = async (key: string): Promise<void> => {
       const queue = this.#queueOf(bucket);
@@ -141,7 +167,8 @@ export class BackedCollections {
     for await (const keys of this.#keysOf(collection)) await inParallel(keys, saveOne, signal);
     // A deleted document is found only by its saved record.
     for await (const [savedIn, key] of this.#savedKeys(`${bucket}/${documentPrefix(collection)}`))
-      if (this.#isUnsaved(savedIn, key)) await inParallel([key], saveOne, signal);
+      if (!isLarge(store, key) && this.#isUnsaved(savedIn, key, objectAt(store, key)))
+        await inParallel([key], saveOne, signal);
     await inParallel(await backed.changedKeys(folderOf(collection)), (key) => backed.uploadAndWait(key), signal);
   }
 
@@ -150,17 +177,47 @@ export class BackedCollections {
    * BAD_CONFIG, BAD_KEY, BACKING_STORE_FAILED, BAD_VALUE, and those of writing a document.
    */
   async fresh(collection: string, id: string): Promise<unknown> {
-    const { store, records } = this.#storage;
+    return valueAt(this.#storage.store, await this.#refresh(collection, id));
+  }
+
+  /** Like `fresh`, but returns the key of the document. */
+  async #refresh(collection: string, id: string, signal?: AbortSignal): Promise<string> {
+    const { store } = this.#storage;
     const { bucket, backed } = this.#targetOf(collection);
     const key = keyOf(collection, id);
-    const found = this.#isUnsaved(bucket, key)
-      ? 'changed'
-      : await backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
-    // Checked again, because a client may have changed the document during the request.
-    if (found === 'changed' || this.#isUnsaved(bucket, key)) return valueAt(store, key);
-    const present = objectAt(store, key);
-    const isUnchanged = found === undefined ? present === undefined : present?.bytes.equals(found.bytes) === true;
-    if (isUnchanged) return valueAt(store, key);
+    while (!this.#isUnsaved(bucket, key, await this.#run(key, objectAtInSteps(store, key), signal))) {
+      const found = await backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
+      if (found === 'changed') break;
+      if (await this.#run(key, this.#tryLoad(bucket, key, found, this.#savedChecksum(bucket, key)), signal)) break;
+    }
+    return key;
+  }
+
+  /**
+   * Replaces a document with an object, unless a client has changed the document. Returns false if the object may be
+   * outdated, because another version was saved or loaded after its arrival.
+   * @param savedAtArrival the saved checksum when the object arrived
+   */
+  *#tryLoad(bucket: string, key: string, found: StoredObject | undefined, savedAtArrival: string): Steps<boolean> {
+    const { store } = this.#storage;
+    const watch = isLarge(store, key) ? store.keyWatches.add(key) : undefined;
+    try {
+      const present = yield* objectAtInSteps(store, key);
+      // A watch notices the changes of a large frame only when they are merged.
+      if (watch !== undefined) while (store.replica.overlay !== undefined) yield LATER;
+      if (savedAtArrival !== this.#savedChecksum(bucket, key)) return false;
+      if (watch?.hasChanged() === true || this.#isUnsaved(bucket, key, present)) return true;
+      const isUnchanged = found === undefined ? present === undefined : present?.bytes.equals(found.bytes) === true;
+      if (!isUnchanged) this.#replace(bucket, key, found);
+      return true;
+    } finally {
+      watch?.end();
+    }
+  }
+
+  /** Replaces a document and its saved record in one transaction. */
+  #replace(bucket: string, key: string, found: StoredObject | undefined): void {
+    const { store, records } = this.#storage;
     records.write(() => {
       // The loaded version gets an old timestamp, so that a concurrent change in another region wins over it.
       store.replica.clock.backdated(() => (found === undefined ? store.delete(key) : writeFrom(store, key, found)));
@@ -170,7 +227,6 @@ export class BackedCollections {
       const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isMarker);
       this.#noteSaved(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires);
     });
-    return valueAt(store, key);
   }
 
   /** Like `fresh`, for all documents in the backing store. Returns their number. */
@@ -181,7 +237,7 @@ export class BackedCollections {
     for (let after: string | undefined = ''; after !== undefined;) {
       const page = await backed.cache.list({ prefix: folderOf(collection), delimiter: '', after, limit: PAGE });
       const keys = page.objects.flatMap(({ key }) => documentKeyOf(collection, key) ?? []);
-      await inParallel(keys, (key) => this.fresh(collection, key.slice(idStart)), signal);
+      await inParallel(keys, (key) => this.#refresh(collection, key.slice(idStart)), signal);
       count += keys.length;
       after = page.next;
     }
@@ -296,13 +352,16 @@ export class BackedCollections {
 
   /** Queues those of the documents that this node owns and that are unsaved, and notes their deletion markers. */
   async #examine(keys: Iterable<string>): Promise<void> {
+    const { store } = this.#storage;
     const turn = new Turn();
     for (const key of keys) {
       if (turn.isOver) await turn.next();
       const bucket = this.#bucketOf(key);
       if (bucket === undefined || !this.#isOwner(key) || this.#isStopped) continue;
       const isExpiryRecorded = this.#noteExpiry(bucket, key);
-      if (!isExpiryRecorded || this.#isUnsaved(bucket, key)) this.#queueOf(bucket).add(key, Date.now());
+      // `#write` compares a large document, so that the other keys do not wait for it here.
+      if (!isExpiryRecorded || isLarge(store, key) || this.#isUnsaved(bucket, key, objectAt(store, key)))
+        this.#queueOf(bucket).add(key, Date.now());
       const versions = this.#storage.records.saved(bucket, key).values();
       if (versions.length > 0 && versions.every(isMarker)) this.#markers.add(key, { bucket, versions });
     }
@@ -318,11 +377,11 @@ export class BackedCollections {
     const expires = store.expiryTime(key);
     const versions = records.saved(bucket, key).values();
     if (versions.every((record) => isMarker(record) || record.expires === expires)) return true;
-    const object = objectAt(store, key);
-    if (object === undefined) return false;
-    // The new record replaces all versions. It keeps a checksum that differs, so an unsaved document stays unsaved.
-    const { md5 } = versions.find((record) => record.md5 !== object.md5) ?? object;
-    return records.tryWrite(() => this.#noteSaved(bucket, key, { ...object, md5 }, expires));
+    const type = store.type(key);
+    if (type !== 'map' && type !== 'register') return false;
+    // The new record replaces all versions. If these differ, the document is unsaved, and must stay so.
+    const md5 = this.#savedChecksum(bucket, key);
+    return records.tryWrite(() => this.#noteSaved(bucket, key, { md5, isRegister: type === 'register' }, expires));
   }
 
   #isOwner(key: string): boolean {
@@ -340,12 +399,20 @@ export class BackedCollections {
     return queue;
   }
 
-  /** Whether a document was changed or deleted since the bucket has received it. */
-  #isUnsaved(bucket: string, key: string): boolean {
+  /** The checksum on which all versions of a saved record agree; otherwise NO_MD5. */
+  #savedChecksum(bucket: string, key: string): string {
+    const [first, ...others] = this.#storage.records.saved(bucket, key).values();
+    return first !== undefined && others.every(({ md5 }) => md5 === first.md5) ? first.md5 : NO_MD5;
+  }
+
+  /**
+   * Whether a document was changed or deleted since the bucket has received it.
+   * @param object of the present document
+   */
+  #isUnsaved(bucket: string, key: string, object: DocumentObject | undefined): boolean {
+    if (object !== undefined) return object.md5 !== this.#savedChecksum(bucket, key);
     const { store, records } = this.#storage;
     const versions = records.saved(bucket, key).values();
-    const md5 = objectAt(store, key)?.md5;
-    if (md5 !== undefined) return versions.length === 0 || versions.some((record) => record.md5 !== md5);
     // The document is gone. Only a deletion must be saved, not an eviction from a cache or an expiry. If either clock
     // has passed the expiry time, a deletion looks like an expiry; see `#isExpiryInDoubt`.
     const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
@@ -366,16 +433,12 @@ export class BackedCollections {
 
   /** Passes the present version of a document to its bucket. */
   async #write(bucket: string, key: string): Promise<void> {
-    const { store } = this.#storage;
     const isRequested = this.#requested.delete(key);
     if (this.#policyBucketOf(key) !== bucket) return;
     const { backed } = this.#targetOf(readDocumentKey(key)?.[0] ?? '');
-    // Read first, because the document can expire at any moment.
-    const expires = store.expiryTime(key);
-    const object = objectAt(store, key);
-    if (object === undefined && this.#isExpiryInDoubt(bucket, key)) return void this.#toExamine.add(key);
-    const mustSend = this.#isUnsaved(bucket, key) || (isRequested && object !== undefined);
-    if (!mustSend) return this.#noteSaved(bucket, key, object, expires);
+    const version = await this.#run(key, this.#versionToSend(bucket, key, isRequested));
+    if (version === undefined) return;
+    const { object, expires } = version;
     if (object !== undefined && object.bytes.length > MAX_DOCUMENT_BYTES)
       throw new MerganserError(
         'VALUE_TOO_LARGE',
@@ -387,11 +450,52 @@ export class BackedCollections {
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
 
+  /** Reads the version that a bucket must receive. If there is none, updates the saved record and returns undefined. */
+  *#versionToSend(bucket: string, key: string, isRequested: boolean): Steps<Version | undefined> {
+    const { store, records } = this.#storage;
+    for (;;) {
+      const savedBefore = this.#savedChecksum(bucket, key);
+      const object = yield* objectAtInSteps(store, key);
+      // Read before the next check, because the document can expire at any moment.
+      const expires = store.expiryTime(key);
+      // A mere change meanwhile is saved later. Otherwise a busy document would never be saved.
+      const isGone = object !== undefined && store.type(key) === undefined;
+      if (isGone || savedBefore !== this.#savedChecksum(bucket, key)) continue;
+      if (object === undefined && this.#isExpiryInDoubt(bucket, key)) return void this.#toExamine.add(key);
+      if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined)) return { object, expires };
+      // Each write of the record queues a large document again.
+      const hasOtherExpiry = records
+        .saved(bucket, key)
+        .values()
+        .some((record) => record.expires !== expires);
+      if (object === undefined || hasOtherExpiry) this.#noteSaved(bucket, key, object, expires);
+      return undefined;
+    }
+  }
+
+  /** Runs work that reads a document. Large documents wait for each other, because each of them takes memory. */
+  #run<T>(key: string, work: Steps<T>, signal?: AbortSignal): Promise<T> {
+    if (!isLarge(this.#storage.store, key)) return new Turn().run(work);
+    const result = this.#lastLargeWork.then(async () => {
+      if (this.#largeTurn.isOver) await this.#largeTurn.next();
+      signal?.throwIfAborted();
+      return this.#largeTurn.run(work);
+    });
+    // Keeps neither the result nor the error.
+    this.#lastLargeWork = Promise.allSettled([result]).then(() => undefined);
+    return result;
+  }
+
   /**
    * Writes the saved record of a document.
    * @param object undefined if the document is gone; the record goes too, unless it has a deletion marker
    */
-  #noteSaved(bucket: string, key: string, object: DocumentObject | undefined, expires: number | undefined): void {
+  #noteSaved(
+    bucket: string,
+    key: string,
+    object: Pick<DocumentObject, 'md5' | 'isRegister'> | undefined,
+    expires: number | undefined,
+  ): void {
     const register = this.#storage.records.saved(bucket, key);
     if (object === undefined)
       return register.values().some(isMarker) ? this.#noteDeleted(bucket, key) : register.delete();

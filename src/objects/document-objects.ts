@@ -3,20 +3,24 @@
  * with the JSON that HTTP clients receive. In the store, that document is a map with the key `jobs:web/1`. If that key
  * is a register instead, its value is saved in the same way.
  */
-import { createHash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
 import { isPlainObject } from '../base/argument.js';
 import { documentPrefix, readDocumentKey } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
+import { isSteps, joinInSteps, type Steps } from '../base/steps.js';
+import { namesOf } from '../base/wide-objects.js';
 import { AS_COPY } from '../store/collections/collection.js';
 import type { Engine } from '../store/engine.js';
 import { stringify } from '../store/export/json-text.js';
-import { fromJson, toJson } from '../store/export/json-value.js';
+import { fromJson, isAmbiguous, OBJECT, toJson } from '../store/export/json-value.js';
 import { makeRoomForJson } from '../store/export/parsed-size.js';
 import type { StoredObject } from './backing/whole-object.js';
 import type { StoredHeaders } from './object-store.js';
 
 /** The longest object. It is parsed in one step. */
 export const MAX_DOCUMENT_BYTES: number = 16 << 20;
+/** A larger document is converted in steps, and in pieces of about this size. */
+const STEP_BYTES = 32 << 10;
 const SUFFIX = '.json';
 const JSON_HEADERS: StoredHeaders = { 'content-type': 'application/json' };
 /** Marks the object of a register, whose JSON could otherwise be taken for a document. */
@@ -58,6 +62,20 @@ export function valueAt(store: Engine, key: string): unknown {
   return type === 'map' ? store.collection(collection).get(id) : undefined;
 }
 
+/** Like `valueAt`, but large values stay encoded. Returns the value of the first step. */
+export function* valueInSteps(store: Engine, key: string): Steps<unknown> {
+  const type = store.type(key);
+  if (type === 'register') return store.register(key).getInSteps();
+  const [collection = '', id = ''] = readDocumentKey(key) ?? [];
+  const read = type === 'map' ? store.collection(collection).getInSteps(id) : undefined;
+  return isSteps(read) ? yield* read as Steps<unknown> : read;
+}
+
+/** Whether `objectAt` would delay other clients. */
+export function isLarge(store: Engine, key: string): boolean {
+  return store.isLargerThan(key, STEP_BYTES);
+}
+
 /** The object for the present value of a key. */
 export function objectAt(store: Engine, key: string): DocumentObject | undefined {
   const value = valueAt(store, key);
@@ -65,7 +83,60 @@ export function objectAt(store: Engine, key: string): DocumentObject | undefined
   const isRegister = store.type(key) === 'register';
   const bytes = Buffer.from(stringify(toJson(value)));
   const headers = isRegister ? { ...JSON_HEADERS, [TYPE_HEADER]: 'register' } : JSON_HEADERS;
-  return { bytes, headers, isRegister, md5: createHash('md5').update(`${isRegister}`).update(bytes).digest('hex') };
+  return { bytes, headers, isRegister, md5: newChecksum(isRegister).update(bytes).digest('hex') };
+}
+
+/**
+ * Like `objectAt`, for the value of the first step. Pauses only for a large document. The bytes end early if they exceed
+ * MAX_DOCUMENT_BYTES, because such an object is never saved. Errors: OUT_OF_MEMORY, SNAPSHOT_CLOSED.
+ */
+export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObject | undefined> {
+  if (store.type(key) !== 'map' || !isLarge(store, key)) return objectAt(store, key);
+  const fields = (yield* valueInSteps(store, key)) as Readonly<Record<string, unknown>> | undefined;
+  if (fields === undefined) return undefined;
+  const checksum = newChecksum(false);
+  const pieces: Buffer[] = [];
+  let length = 0;
+  for (const piece of inPieces(jsonTexts(fields))) {
+    checksum.update(piece);
+    pieces.push(piece);
+    length += piece.length;
+    if (length > MAX_DOCUMENT_BYTES) break;
+    yield;
+  }
+  const bytes = Buffer.from((yield* joinInSteps(pieces)).buffer);
+  return { bytes, headers: JSON_HEADERS, isRegister: false, md5: checksum.digest('hex') };
+}
+
+function newChecksum(isRegister: boolean): Hash {
+  return createHash('md5').update(`${isRegister}`);
+}
+
+/** The JSON of a document, field by field. Arrays come item by item, because a set can have any number of elements. */
+function* jsonTexts(fields: Readonly<Record<string, unknown>>): Generator<string, void> {
+  const names = namesOf(fields);
+  yield isAmbiguous(names) ? `{"${OBJECT}":{` : '{';
+  for (const [n, name] of names.entries()) {
+    const value = fields[name];
+    yield `${n === 0 ? '' : ','}${JSON.stringify(name)}:`;
+    if (Array.isArray(value) && value.length > 0) {
+      for (const [i, item] of value.entries()) yield (i === 0 ? '[' : ',') + stringify(toJson(item));
+      yield ']';
+    } else yield stringify(toJson(value));
+  }
+  yield isAmbiguous(names) ? '}}' : '}';
+}
+
+/** Joins short texts to pieces of about STEP_BYTES. */
+function* inPieces(texts: Iterable<string>): Generator<Buffer, void> {
+  let joined = '';
+  for (const text of texts) {
+    joined += text;
+    if (joined.length < STEP_BYTES) continue;
+    yield Buffer.from(joined);
+    joined = '';
+  }
+  yield Buffer.from(joined);
 }
 
 /** Gives a key the value in an object, and the expiry of its collection. Errors: BAD_VALUE, and those of the write. */

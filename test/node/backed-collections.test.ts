@@ -10,6 +10,7 @@ import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
+import { Collection } from '../../src/store/collections/collection.js';
 import { run } from '../cli/run.js';
 import { testFolder } from '../objects/an-object-store.js';
 import { type S3Server, startS3InNewFolder } from '../objects/minio.js';
@@ -149,6 +150,41 @@ describe('a collection with a backing store', () => {
     expect(await node.backing('calls').fresh('a')).toBeUndefined();
     proxy.refusesWrites = false;
     await reaches([node], {});
+  });
+
+  it('never reads a large document in one step to save it, or to answer a client', async () => {
+    const node = await aBackedNode();
+    const fields = Object.fromEntries(Array.from({ length: 10_001 }, (_, i) => [`n${10_000 + i}`, i]));
+    const get = vi.spyOn(Collection.prototype, 'get');
+    onTestFinished(() => get.mockRestore());
+    for (const [name, value] of Object.entries(fields)) node.store.map('calls:a').set(name, value);
+    await reaches([node], { 'calls/a.json': JSON.stringify(fields) });
+    node.store.expire('calls:a', 3_600_000);
+    await reaches([node], { 'calls/a.json': JSON.stringify(fields) });
+    expect(await (await aClient(urlOf(node))).collection('calls').fresh('a')).toEqual(fields);
+    expect(await (await fetch(`${urlOf(node)}/v1/backing/calls/a`)).json()).toEqual(fields);
+    expect(get.mock.calls).toEqual([]);
+  });
+
+  it('loads nothing over a large document that changes while it is compared', async () => {
+    const node = await aBackedNode();
+    const text = 'x'.repeat(100_000);
+    node.store.collection('calls').set('a', { text });
+    await reaches([node], { 'calls/a.json': JSON.stringify({ text }) });
+    await storeElsewhere('calls/a.json', '{"n":1}');
+    const holding = holdNext(proxy, 'GET');
+    const loading = node.backing('calls').fresh('a');
+    const resume = await holding;
+    const read = vi.spyOn(Collection.prototype, 'getInSteps').mockImplementationOnce(() => {
+      node.store.map('calls:a').set('n', 2);
+      return { text };
+    });
+    onTestFinished(() => read.mockRestore());
+    resume();
+    expect(await loading).toEqual({ n: 2, text });
+    await reaches([node], { 'calls/a.json': JSON.stringify({ n: 2, text }) });
+    await storeElsewhere('calls/a.json', '{"n":3}');
+    expect(await node.backing('calls').fresh('a')).toEqual({ n: 3 });
   });
 
   it('leaves an expired document in S3, from where it can be loaded', async () => {

@@ -6,11 +6,14 @@
  * Cost: the node checks each wait for replication after each step of the driver, so their number is limited.
  */
 import type { BackingRequest } from '../../base/collection-name.js';
+import { EncodedValue } from '../../base/encoded-value.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_TIMER_MS, MAX_TOKEN_CHARACTERS } from '../../base/limits.js';
+import { joinInSteps, type Steps } from '../../base/steps.js';
 import { readBackingRequest } from '../../protocol/collections.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
+import { ValueEncoder } from '../../protocol/value-encoder.js';
 import type { Engine } from '../../store/engine.js';
 import type { Fresh, WaitOptions } from '../waits.js';
 
@@ -21,7 +24,7 @@ export interface NodeWaits {
   /** Errors: SHUTTING_DOWN. */
   fresh(options: WaitOptions): Promise<Fresh>;
   /** Errors: those of objects/backed-collections.ts. */
-  useBacking(request: BackingRequest, signal: AbortSignal): Promise<unknown>;
+  useBacking<T>(request: BackingRequest, signal: AbortSignal, encode: (result: unknown) => Steps<T>): Promise<T>;
 }
 
 /** After this time, `fresh` names the regions whose writes have not arrived. */
@@ -82,7 +85,7 @@ export class ReplicationWaits {
     const { signal } = this.#closed;
     this.#backingRequests++;
     try {
-      return await unlessAborted(signal, this.#waits.useBacking(readBackingRequest(operation), signal));
+      return await unlessAborted(signal, this.#waits.useBacking(readBackingRequest(operation), signal, encodeResult));
     } finally {
       this.#backingRequests--;
     }
@@ -117,4 +120,8 @@ function queueFull(count: number, awaited: string): MerganserError {
     'QUEUE_FULL',
     `${count} calls of this client already wait for ${awaited}; await them first`,
   );
+}
+
+function* encodeResult(result: unknown): Steps<EncodedValue> {
+  return new EncodedValue(yield* joinInSteps(yield* new ValueEncoder().encode(result)));
 }

@@ -34,7 +34,7 @@ async function aGateway(): Promise<{ gateway: Gateway; timers: ManualTimers; url
     waits: {
       waitForToken: () => Promise.resolve(),
       fresh: () => Promise.resolve({ unreachable: [] }),
-      useBacking: () => Promise.resolve(),
+      useBacking: () => Promise.reject(new Error('no backing store')),
     },
     isReady: () => true,
     isSettling: () => false,

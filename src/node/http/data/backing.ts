@@ -9,13 +9,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type BackingRequest, checkCollectionName } from '../../../base/collection-name.js';
 import { MerganserError } from '../../../base/error.js';
-import { stringify } from '../../../store/export/json-text.js';
-import { toJson } from '../../../store/export/json-value.js';
+import { joinInSteps, type Steps } from '../../../base/steps.js';
 import { checkBackingRequest } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Gateway } from '../../clients/gateway.js';
+import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { connectionSignal } from '../objects/connection-signal.js';
 import { addressIn, takeSwitch } from './address.js';
+import { encodeJson } from './json-answer.js';
 import { JSON_TYPE, send } from './value-answers.js';
 
 const PATH = '/v1/backing/';
@@ -27,17 +28,21 @@ export function isBackingUrl(url = ''): boolean {
 /** Errors: BAD_ARGUMENT, NOT_ALLOWED, NOT_FOUND, and those of the method. */
 export async function answerBacking(
   { waits }: Gateway,
+  memory: ConnectionMemory,
   request: IncomingMessage,
   response: ServerResponse,
   permissions: Permissions,
 ): Promise<void> {
   const backingRequest = requestIn(request);
   checkBackingRequest(permissions, backingRequest);
-  const result = await waits.useBacking(backingRequest, connectionSignal(response));
+  function* encode(result: unknown): Steps<Uint8Array | undefined> {
+    return result === undefined ? undefined : yield* joinInSteps(yield* encodeJson(memory, result));
+  }
+  const body = await waits.useBacking(backingRequest, connectionSignal(response), encode);
   if (backingRequest.method === 'save') return void response.writeHead(204).end();
-  if (result === undefined)
+  if (body === undefined)
     throw new MerganserError('NOT_FOUND', `${backingRequest.name} has no document ${backingRequest.id}`);
-  send(response, `${stringify(toJson(result))}\n`, JSON_TYPE, ['cache-control', 'no-store']);
+  send(response, body, JSON_TYPE, ['cache-control', 'no-store']);
 }
 
 /** Errors: BAD_ARGUMENT, BAD_KEY. */

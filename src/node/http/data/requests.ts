@@ -125,7 +125,7 @@ export class DataRequests {
   #answerBacking(exchange: Exchange): void {
     const { request, response, permissions } = exchange;
     this.#closeWhenCredentialsEnd(exchange);
-    const answered = answerBacking(this.#host.gateway, request, response, permissions);
+    const answered = answerBacking(this.#host.gateway, this.#host.connectionMemory, request, response, permissions);
     answered.catch((error: unknown) => this.#fail(exchange, error));
   }
 
