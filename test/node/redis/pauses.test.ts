@@ -541,3 +541,23 @@ it.each(['LPOP list', 'ZPOPMIN sorted'])(
     expect([popped.length, new Set(popped).size]).toEqual([removed, removed]);
   },
 );
+
+it.each(['DUMP hash', 'DUMP stream', 'MEMORY USAGE hash', 'MEMORY USAGE stream'])(
+  '%s reads the string that replaces the key meanwhile',
+  async (command) => {
+    store.map('hash').add('tags', 'a');
+    await call('XADD stream * f v');
+    const reply = await interrupted(command, () => {
+      for (const key of ['hash', 'stream']) {
+        store.delete(key);
+        store.register(key).set('text');
+      }
+    });
+    expect(reply).toEqual(await call(command));
+  },
+);
+
+it('DUMP returns null for a key that is deleted meanwhile', async () => {
+  store.map('hash').add('tags', 'a');
+  expect(await interrupted('DUMP hash', () => store.delete('hash'))).toBe(null);
+});

@@ -7,6 +7,7 @@ import { payloadCounter } from '../large-reads.js';
 import { replyPieces } from '../long-replies.js';
 import { RedisError, syntaxError } from '../redis-error.js';
 import type { Request } from '../request.js';
+import { readAnyType } from '../types.js';
 
 const BUSY_KEY = 'BUSYKEY Target key name already exists.';
 
@@ -16,9 +17,12 @@ export const DUMP: Commands = {
     keys: ONE_KEY,
     effects: ['read'],
     *run(context, request) {
-      refuseKeyInImport(context.store, request.key(1));
-      const content = yield* readContent(context, request.key(1));
-      const { reply } = context;
+      const { store, reply } = context;
+      const key = request.key(1);
+      const content = yield* readAnyType(store, key, () => {
+        refuseKeyInImport(store, key);
+        return readContent(context, key);
+      });
       if (content === undefined) reply.null();
       else yield* replyPieces(reply, yield* payloadOf(content, (bytes) => reply.checkRoom(bytes)));
     },

@@ -9,6 +9,7 @@ import { atLeast, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommand
 import { syntaxError } from '../redis-error.js';
 import { FIRST_PAGE, scanElements } from '../scan.js';
 import { isString, textInSteps } from '../strings.js';
+import { readAnyType } from '../types.js';
 
 /** The fixed memory of each key or element (store/cells.ts). */
 const CELL_BYTES = 64;
@@ -45,7 +46,9 @@ const SUBCOMMANDS: Commands = {
       if (request.count > 3 && !hasSamples) throw syntaxError();
       const samples = hasSamples ? request.integer(4) : DEFAULT_SAMPLES;
       // SAMPLES 0 means all elements.
-      const bytes = yield* bytesOfKey(context, request.key(2), samples === 0 ? Number.POSITIVE_INFINITY : samples);
+      const count = samples === 0 ? Number.POSITIVE_INFINITY : samples;
+      const key = request.key(2);
+      const bytes = yield* readAnyType(context.store, key, () => bytesOfKey(context, key, count));
       if (bytes === undefined) context.reply.null();
       else context.reply.integer(bytes);
     },
