@@ -193,8 +193,6 @@ export interface Popped<T> {
   begin(this: void, count: number): void;
   write(this: void, item: T): void;
   remove(this: void, item: T): void;
-  /** Repeats the pop, if other clients have taken all its items. An empty reply would mean that the key is empty. */
-  again(this: void): Steps<void>;
   /** Whether an item is still there and has not changed. */
   isThere(this: void, item: T): boolean;
   /** The length of the item's text in the reply, in bytes. */
@@ -203,14 +201,17 @@ export interface Popped<T> {
 
 /**
  * Removes items and replies with them. If there are many, other clients can change some during the pauses; a changed
- * item is neither removed nor in the reply. Errors: ERR if the reply would be too large; then nothing is removed.
+ * item is neither removed nor in the reply. Returns false without a reply if no item is left; the caller must then
+ * examine the key again. Errors: ERR if the reply would be too large; then nothing is removed.
  */
-export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<void> {
+export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boolean> {
   const { items, begin, write, remove, isThere, sizeOf } = popped;
+  if (items.length === 0) return false;
   if (items.length <= ITEMS_AT_ONCE && popped.hasPaused !== true) {
     begin(items.length);
     items.forEach(write);
-    return items.forEach(remove);
+    items.forEach(remove);
+    return true;
   }
   // Check the size first: an error after the first removal would lose the removed items.
   let bytes = SPARE_BYTES;
@@ -228,9 +229,10 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<voi
     count += part.length;
     yield;
   }
-  if (count === 0 && items.length > 0) return yield* popped.again();
+  if (count === 0) return false;
   const whole = new ReplyParts(reply);
   whole.add(() => begin(count));
   whole.append(parts);
-  return yield* whole.endInSteps();
+  yield* whole.endInSteps();
+  return true;
 }

@@ -25,8 +25,8 @@ export interface Popping<End extends string> {
   readonly ends: readonly End[];
   /** Replies with the key and its element at one end, and removes the element. Returns false if there is none. */
   popOne(this: void, context: Context, key: string, end: End): boolean;
-  /** Returns steps that remove up to `count` elements and reply with the key and these. Undefined if there are none. */
-  popMany(this: void, context: Context, key: string, end: End, count: number): Steps<void> | undefined;
+  /** Removes up to `count` elements, and replies with the key and these. Returns false if there are none. */
+  popMany(this: void, context: Context, key: string, end: End, count: number): Steps<boolean>;
   /** How many of `count` elements fit into one step, if their values can be long. */
   countAtOnce?(this: void, context: Context, key: string, end: End, count: number): number;
 }
@@ -57,13 +57,10 @@ export function multiPop<End extends string>({ mergeNote, ends, popMany }: Poppi
     effects: ['read', 'write'],
     handsOutData: true,
     mergeNote,
-    run(context, request) {
+    *run(context, request) {
       const { keys, end, length } = multiPopOptions(request, 1, ends);
-      for (const key of keys) {
-        const steps = popMany(context, key, end, length);
-        if (steps !== undefined) return steps;
-      }
-      return context.reply.nullArray();
+      for (const key of keys) if (yield* popMany(context, key, end, length)) return;
+      context.reply.nullArray();
     },
   };
 }
@@ -89,9 +86,7 @@ export function blockingMultiPop<End extends string>({
         candidates.some((key) => {
           // Other clients can wait for the same elements, so pop only as many as fit into one step.
           const count = Math.min(length, ITEMS_AT_ONCE);
-          const steps = popMany(context, key, end, countAtOnce?.(context, key, end, count) ?? count);
-          if (steps !== undefined) finish(steps);
-          return steps !== undefined;
+          return finish(popMany(context, key, end, countAtOnce?.(context, key, end, count) ?? count));
         }),
       );
     },

@@ -561,3 +561,18 @@ it('DUMP returns null for a key that is deleted meanwhile', async () => {
   store.map('hash').add('tags', 'a');
   expect(await interrupted('DUMP hash', () => store.delete('hash'))).toBe(null);
 });
+
+it.each<[string, Reply]>([
+  ['LPOP list 600', null],
+  ['RPOP list 600', null],
+  ['LMPOP 1 list LEFT COUNT 600', null],
+  ['LMPOP 2 list next LEFT COUNT 600', ['next', ['b']]],
+  ['ZMPOP 1 sorted MIN COUNT 600', null],
+  ['ZPOPMIN sorted 600', []],
+  ['SPOP set 600', []],
+])('%s treats a key that is drained meanwhile as absent', async (command, expected) => {
+  await call('RPUSH list a', 'RPUSH next b', 'ZADD sorted 1 a');
+  fillSet('set');
+  const drain = (): void => ['list', 'sorted', 'set'].forEach((key) => store.delete(key));
+  expect(await interrupted(command, drain)).toEqual(expected);
+});

@@ -314,18 +314,27 @@ function encodedLength(value: unknown): number {
   return EncodedValue.is(value) && value.isNested ? value.encoded.length : 0;
 }
 
-/** Removes elements at one end and replies with them. @param begin writes their number */
-function* popAll(context: Context, list: List, end: End, length: number, begin: (count: number) => void): Steps<void> {
+/** Removes elements at one end and replies with them. False if there are none. @param begin writes their number */
+function* popAll(
+  context: Context,
+  list: List,
+  end: End,
+  length: number,
+  begin: (count: number) => void,
+): Steps<boolean> {
   const { reply } = context;
-  yield* popInParts(reply, {
-    ...(yield* outermost(context, list, length, end)),
-    begin,
-    write: ({ text }) => reply.bulk(text),
-    remove: ({ id }) => list.delete(id),
-    again: () => popAll(context, list, end, length, begin),
-    isThere: (item) => isUnchanged(list, item),
-    sizeOf: ({ text }) => Buffer.byteLength(text),
-  });
+  while (list.size() > 0) {
+    const hasPopped = yield* popInParts(reply, {
+      ...(yield* outermost(context, list, length, end)),
+      begin,
+      write: ({ text }) => reply.bulk(text),
+      remove: ({ id }) => list.delete(id),
+      isThere: (item) => isUnchanged(list, item),
+      sizeOf: ({ text }) => Buffer.byteLength(text),
+    });
+    if (hasPopped) return true;
+  }
+  return false;
 }
 
 /** Whether the list still has an element that was read before a pause, with the same value. */
@@ -352,18 +361,21 @@ function pop(end: End): Command {
         return undefined;
       }
       if (list.size() === 0) return reply.nullArray();
-      return popAll(context, list, end, length, (count) => reply.array(count));
+      return length === 0 ? reply.array(0) : popOrNull(context, list, end, length);
     }),
     effects: ['read', 'write'],
     handsOutData: true,
   };
 }
 
-function popMany(context: Context, key: string, end: End, length: number): Steps<void> | undefined {
+function* popOrNull(context: Context, list: List, end: End, length: number): Steps<void> {
+  const { reply } = context;
+  if (!(yield* popAll(context, list, end, length, (count) => reply.array(count)))) reply.nullArray();
+}
+
+function popMany(context: Context, key: string, end: End, length: number): Steps<boolean> {
   const { reply, store } = context;
-  const list = store.list(key);
-  if (list.size() === 0) return undefined;
-  return popAll(context, list, end, length, (count) => beginPopped(reply, key, count));
+  return popAll(context, store.list(key), end, length, (count) => beginPopped(reply, key, count));
 }
 
 function popOne({ store, reply }: Context, key: string, end: End): boolean {

@@ -157,16 +157,18 @@ function* popRandom(context: Context, request: Request): Steps<void> {
   // Other clients may have removed elements during the pauses. `popInParts` notices that only for many elements, so
   // a few are drawn again, without a pause.
   if (chosen.length <= ITEMS_AT_ONCE && !chosen.every(isThere)) chosen = finish(sample());
-  yield* popInParts(reply, {
+  const hasPopped = yield* popInParts(reply, {
     items: chosen,
     begin: (length) => (hasCount ? reply.set(length) : undefined),
     write: (element) => reply.bulk(bytesOfName(element)),
     remove: (element) => set.delete(element),
-    again: () => popRandom(context, request),
     isThere,
     sizeOf: (element) => Buffer.byteLength(element),
   });
-  if (!hasCount && chosen.length === 0) reply.null();
+  if (hasPopped) return;
+  if (chosen.length > 0) yield* popRandom(context, request);
+  else if (hasCount) reply.set(0);
+  else reply.null();
 }
 
 /** The result is a set, or a map whose keys are the elements. */

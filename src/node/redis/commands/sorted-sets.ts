@@ -317,7 +317,7 @@ function* outermost(sorted: Sorted, length: number, end: End): Steps<Scored[]> {
   return length <= ITEMS_AT_ONCE ? finish(steps) : yield* steps;
 }
 
-/** Removes members at one end and replies with them. @param begin writes their number */
+/** Removes members at one end and replies with them. False if there are none. @param begin writes their number */
 function* popAll(
   context: Context,
   sorted: Sorted,
@@ -325,18 +325,22 @@ function* popAll(
   length: number,
   layout: Layout,
   begin: (count: number) => void,
-): Steps<void> {
+): Steps<boolean> {
   const { reply } = context;
-  yield* popInParts(reply, {
-    items: yield* outermost(sorted, length, end),
-    hasPaused: length > ITEMS_AT_ONCE,
-    begin,
-    write: (member) => replyMember(reply, member, layout),
-    remove: ({ member }) => sorted.delete(member),
-    again: () => popAll(context, sorted, end, length, layout, begin),
-    isThere: ({ member, score }) => scoreOf(sorted, member) === score,
-    sizeOf: ({ member }) => Buffer.byteLength(member),
-  });
+  if (length === 0) return false;
+  while (sorted.size() > 0) {
+    const hasPopped = yield* popInParts(reply, {
+      items: yield* outermost(sorted, length, end),
+      hasPaused: length > ITEMS_AT_ONCE,
+      begin,
+      write: (member) => replyMember(reply, member, layout),
+      remove: ({ member }) => sorted.delete(member),
+      isThere: ({ member, score }) => scoreOf(sorted, member) === score,
+      sizeOf: ({ member }) => Buffer.byteLength(member),
+    });
+    if (hasPopped) return true;
+  }
+  return false;
 }
 
 function pop(end: End): Command {
@@ -346,21 +350,19 @@ function pop(end: End): Command {
     effects: ['read', 'write'],
     handsOutData: true,
     mergeNote: POPS,
-    run(context, request) {
+    *run(context, request) {
       const { reply, store } = context;
       // Even in RESP 3, only a request with a count has a reply of pairs.
       const layout = request.count === 3 && reply.respVersion === 3 ? 'pairs' : 'flat';
       const begin = (count: number): void => beginMembers(reply, count, layout);
-      return popAll(context, store.sorted(request.key(1)), end, popCount(request), layout, begin);
+      if (!(yield* popAll(context, store.sorted(request.key(1)), end, popCount(request), layout, begin))) begin(0);
     },
   };
 }
 
-function popMany(context: Context, key: string, end: End, length: number): Steps<void> | undefined {
+function popMany(context: Context, key: string, end: End, length: number): Steps<boolean> {
   const { reply, store } = context;
-  const sorted = store.sorted(key);
-  if (sorted.size() === 0) return undefined;
-  return popAll(context, sorted, end, length, 'pairs', (count) => beginPopped(reply, key, count));
+  return popAll(context, store.sorted(key), end, length, 'pairs', (count) => beginPopped(reply, key, count));
 }
 
 function popOne({ store, reply }: Context, key: string, end: End): boolean {
