@@ -148,7 +148,7 @@ function encode(value: unknown): Uint8Array {
 }
 
 /** Errors: VALUE_TOO_LARGE. */
-function checkSize(bytes: number): void {
+export function checkSize(bytes: number): void {
   if (bytes > MAX_VALUE_BYTES)
     throw new MerganserError('VALUE_TOO_LARGE', `${bytes} bytes encoded; the limit is ${MAX_VALUE_BYTES}`);
 }

@@ -15,9 +15,10 @@
 import { Request } from './request.js';
 import { RedisError } from './redis-error.js';
 
-/** The limit for one argument. The store has lower limits, and reports those by itself. */
+/** The limit for one argument, except the payload of RESTORE. The store has lower limits, and reports those itself. */
 const MAX_ARGUMENT_BYTES = 16 << 20;
-const MAX_REQUEST_BYTES = 64 << 20;
+/** Has room for RESTORE with the longest reply of DUMP, a key and options. */
+const MAX_REQUEST_BYTES = (64 << 20) + 4096;
 const MAX_ARGUMENTS = 1 << 20;
 const MAX_LINE_BYTES = 64 << 10;
 /**
@@ -216,7 +217,7 @@ export class RequestReader {
     if (kind !== DOLLAR) throw protocolError(`expected '$', got '${String.fromCharCode(kind)}'`);
     const length = this.#readNumber('bulk');
     if (length === INCOMPLETE) return false;
-    if (length < 0 || length > MAX_ARGUMENT_BYTES) throw protocolError('invalid bulk length');
+    if (length < 0 || (length > MAX_ARGUMENT_BYTES && !this.#isAtPayload())) throw protocolError('invalid bulk length');
     const start = this.#at;
     const end = start + length;
     if (end - this.#start > MAX_REQUEST_BYTES) throw protocolError('too big request');
@@ -230,6 +231,13 @@ export class RequestReader {
     request.ends[request.count++] = end - this.#start;
     this.#at = end + 2;
     return true;
+  }
+
+  /** Whether the next argument is the payload in RESTORE KEY TTL PAYLOAD. */
+  #isAtPayload(): boolean {
+    const { count, starts, ends } = this.request;
+    const name = this.#bytes.subarray(this.#start).subarray(starts[0], ends[0]);
+    return count === 3 && name.toString('latin1').toLowerCase() === 'restore';
   }
 
   /**

@@ -78,3 +78,24 @@ it('HMGET joins the replies to the parts of a long request in steps', async () =
   };
   expect(await mostCopied(reply)).toBeLessThan(5 * VALUE.length);
 });
+
+/** A node whose list `list` has so many long values. `mostChanged` is the most elements that a step adds or removes. */
+async function aLongList(length: number): Promise<{ redis: Redis; mostChanged: () => number }> {
+  const node = await aNode();
+  const redis = new Redis(Number(new URL(urlOf(node)).port), '127.0.0.1');
+  atTheEnd(() => redis.disconnect());
+  for (let i = 0; i < length; i++) node.store.list('list').append(VALUE);
+  let [before, most] = [length, 0];
+  vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => {
+    const size = node.store.list('list').size() + node.store.list('copy').size();
+    [before, most] = [size, Math.max(most, Math.abs(size - before))];
+    return false;
+  });
+  return { redis, mostChanged: () => most };
+}
+
+it('RESTORE writes one long value in each step', async () => {
+  const { redis, mostChanged } = await aLongList(5);
+  await redis.restore('copy', 0, await redis.dumpBuffer('list'));
+  expect([await redis.llen('copy'), mostChanged()]).toEqual([5, 1]);
+});

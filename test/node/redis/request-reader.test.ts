@@ -57,6 +57,14 @@ it('does not keep each short piece of an argument by itself', () => {
   expect([reader.next(), reader.request.text(0)]).toEqual([true, 'a'.repeat(100)]);
 });
 
+it('allows more than 16 MiB only for the payload of RESTORE', () => {
+  const announce = (name: string, bytes: number): unknown =>
+    requestsIn([Buffer.from(`*4\r\n$7\r\n${name}\r\n$1\r\nk\r\n$1\r\n0\r\n$${bytes}\r\n`)]);
+  expect(announce('Restore', 64 << 20)).toEqual([]);
+  expect(announce('RESTORE', 65 << 20)).toEqual(['ERR Protocol error: too big request']);
+  expect(announce('HINCRBY', 17 << 20)).toEqual(['ERR Protocol error: invalid bulk length']);
+});
+
 /** The arguments of all complete requests, and the message of the error that ends them. */
 function requestsIn(pieces: readonly Buffer[]): (string | string[])[] {
   const reader = new RequestReader();

@@ -42,9 +42,8 @@ export const DUMP: Commands = {
         refuseKeyInImport(store, key);
       };
       checkFree();
-      const payload = Buffer.from(request.bytesAt(3));
       const count = payloadCounter(context);
-      const parts = yield* plainPartsOf(key, yield* contentIn(payload, count), count);
+      const parts = yield* plainPartsOf(key, yield* contentIn(request.bytesAt(3), count), count);
       yield* store.completeDeletions([key]);
       // Another client may have created the key while the payload was read.
       checkFree();

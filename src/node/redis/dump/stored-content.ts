@@ -5,14 +5,8 @@
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { toBase64url } from '../../../base/base64url.js';
 import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';
-import {
-  collectInSteps,
-  forEachInSteps,
-  ITEMS_PER_STEP,
-  listInSteps,
-  mapInSteps,
-  type Steps,
-} from '../../../base/steps.js';
+import { forEachInSteps, ITEMS_PER_STEP, listInSteps, mapInSteps, type Steps } from '../../../base/steps.js';
+import { checkSize } from '../../../base/value.js';
 import { FIRST_ID } from '../../../crdt/stream-id.js';
 import { decodeRegisters, encodeRegisters } from '../../../crdt/unique.js';
 import { bytesIn, toJson } from '../../../store/export/json-value.js';
@@ -33,6 +27,9 @@ import type { GroupContent, StreamContent } from './stream-payload.js';
 
 /** Type in Redis → type in the store. */
 const STORED_TYPES = { list: 'list', set: 'set', stream: 'stream', hash: 'map', zset: 'sorted' } as const;
+
+/** A part of an import ends after this many bytes. */
+const BYTES_PER_PART = 512 << 10;
 
 /** Counts the memory for a copy of the bytes, and returns them. */
 type Counted = (bytes: Buffer) => Buffer;
@@ -147,27 +144,38 @@ function* elementsOf(content: Exclude<Content, { type: 'string' }>, counted: Cou
       yield content.type === 'set' ? storedName(counted(item)) : toJson(storedValueOf(counted(item)));
 }
 
-/** A key with this value, for an import; in several parts if it has many elements. Errors: those of `count`. */
+/** A key with this value, for an import; in several parts if it is large. Errors: VALUE_TOO_LARGE, those of `count`. */
 export function* plainPartsOf(key: string, content: Content, count: CountMemory): Steps<PlainKey[]> {
   if (content.type === 'string') {
+    checkSize(content.value.length);
     const registers = registersIn(content.value);
     if (registers !== undefined) return [{ key, type: 'unique', value: toBase64url(encodeRegisters(registers)) }];
     return [{ key, type: 'register', value: toJson(storedValueOf(content.value)) }];
   }
   const type = STORED_TYPES[content.type];
+  const parts: PlainKey[] = [];
+  let elements: unknown[] = [];
+  let partBytes = 0;
   const counted: Counted = (bytes) => {
+    checkSize(bytes.length);
     count(bytes.length);
+    partBytes += bytes.length;
     return bytes;
   };
-  const elements = yield* collectInSteps(elementsOf(content, counted));
-  const parts: PlainKey[] = [];
-  // A value without elements still has one part.
-  for (let from = 0; from < Math.max(1, elements.length); from += MAX_TRANSACTION_WRITES) {
-    if (from > 0) yield;
-    const part = elements.slice(from, from + MAX_TRANSACTION_WRITES);
-    const value = type === 'map' ? Object.fromEntries(part as [string, unknown][]) : part;
-    parts.push({ key, type, value, more: from + part.length < elements.length });
+  const endPart = (more: boolean): void => {
+    const value = type === 'map' ? Object.fromEntries(elements as [string, unknown][]) : elements;
+    parts.push({ key, type, value, more });
+    elements = [];
+  };
+  let isFull = false;
+  for (const element of elementsOf(content, counted)) {
+    if (isFull) endPart(true);
+    // The import writes each part in one step.
+    isFull = elements.push(element) === MAX_TRANSACTION_WRITES || partBytes >= BYTES_PER_PART;
+    if (isFull) partBytes = 0;
+    if (isFull || elements.length % ITEMS_PER_STEP === 0) yield;
   }
+  endPart(false);
   return parts;
 }
 
