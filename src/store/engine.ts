@@ -185,8 +185,8 @@ export class Engine extends Store {
   }
 
   /** See `WriteGuard.withLastMemory`. */
-  withLastMemory(work: () => void): void {
-    this.#access.guard.withLastMemory(work);
+  withLastMemory<T>(work: () => T): T {
+    return this.#access.guard.withLastMemory(work);
   }
 
   /**

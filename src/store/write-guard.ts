@@ -146,7 +146,7 @@ export class WriteGuard {
   }
 
   /** Runs writes that are refused only if there is no room even for the writes of other nodes. */
-  withLastMemory(work: () => void): void {
+  withLastMemory<T>(work: () => T): T {
     const admit = this.#admitWrites;
     const admitAnyway = (): number => {
       try {
@@ -163,7 +163,7 @@ export class WriteGuard {
     };
     this.#admitWrites = admitAnyway;
     try {
-      work();
+      return work();
     } finally {
       if (this.#admitWrites === admitAnyway) this.#admitWrites = admit;
     }

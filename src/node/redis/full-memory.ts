@@ -3,6 +3,7 @@
  * accepted then. Example: `DEL list` followed by `RPUSH list …` would delete the list and fail to write it again.
  *
  * - A command that adds several items, such as `RPUSH list a b c`, is refused before the first one, or not at all.
+ *   If it takes several steps, that holds while the node has any room (`completeWrites`).
  * - A transaction is refused as a whole, unless it only reads and removes.
  * - The commands of a script are not known in advance. Once it has removed something, it may complete its writes in the
  *   room that the node keeps for the writes of other nodes.
@@ -10,6 +11,7 @@
  * The setting `maxmemory` is a second limit, only for the Redis clients of this node. It is checked before a command.
  */
 import { MerganserError } from '../../base/error.js';
+import { isSteps, type Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { changesData, type Command, type Context } from './command.js';
 import { RedisError, textOfError } from './redis-error.js';
@@ -41,10 +43,29 @@ export function runAsOneWrite(
   command: Command,
   request: Request,
 ): ReturnType<Command['run']> {
-  const addsItems = command.splitting !== undefined && changesData(command) && !REMOVALS.has(name);
-  return addsItems
-    ? context.store.withCheckedMemory(() => command.run(context, request))
-    : command.run(context, request);
+  if (!addsItems(name, command)) return command.run(context, request);
+  const rest = context.store.withCheckedMemory(() => command.run(context, request));
+  return rest !== undefined && isSteps(rest) ? completeWrites(context.store, rest) : rest;
+}
+
+export function addsItems(name: string, command: Command): boolean {
+  return command.splitting !== undefined && changesData(command) && !REMOVALS.has(name);
+}
+
+/**
+ * Runs the steps of a write that the node has admitted. They continue if memory becomes full, in the room for the
+ * writes of other nodes. Errors: OUT_OF_MEMORY if that room is used up too.
+ */
+export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> {
+  try {
+    for (;;) {
+      const step = store.withLastMemory(() => steps.next());
+      if (step.done === true) return;
+      yield step.value;
+    }
+  } finally {
+    steps.return();
+  }
 }
 
 /** Errors: EXECABORT if memory is full, and the transaction may need some. */

@@ -11,6 +11,8 @@ import { checkElement } from '../../base/element.js';
 import { MAX_ELEMENT_BYTES, MAX_OPENED_KEYS } from '../../base/limits.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Command, Context, Splitting } from './command.js';
+import { addsItems, completeWrites } from './full-memory.js';
+import { checkRoom } from './large-reads.js';
 import { ITEMS_AT_ONCE, ReplyParts } from './long-replies.js';
 import { RedisError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -19,6 +21,8 @@ import { checkPermissions } from './request-keys.js';
 
 /** A longer request is split, and a part ends after this many bytes. Storing them takes about ten milliseconds. */
 const BYTES_PER_PART = 4 << 20;
+/** The estimated memory for the items of a request: a multiple of its length, and a fixed amount for each item. */
+const [MEMORY_FACTOR, ITEM_BYTES] = [2, 200];
 /** The most keys of a request that must take effect as a whole. */
 const MAX_ATOMIC_KEYS = 1000;
 /** The most characters of all these keys. Opening a key takes time for each of them. */
@@ -88,20 +92,32 @@ export function splittingIfLong({ splitting }: Command, request: Request): Split
   return Number.isInteger(countItems(request, splitting)) ? splitting : undefined;
 }
 
-/** Errors: those of the command. Permissions and `Splitting.check` are checked before anything changes. */
+/** Errors: those of the command. Permissions, memory and `Splitting.check` are checked before anything changes. */
 export function* executeInParts(
   context: Context,
   command: Command,
   splitting: Splitting,
   request: Request,
 ): Steps<void> {
-  const { client, reply } = context;
+  const { client, store } = context;
   const first = firstItemIn(request, splitting);
   for (const part of partsOf(request, splitting)) {
     checkPermissions(client.permissions, command, part);
     splitting.check?.(context, part, first);
     yield;
   }
+  const steps = executeParts(context, command, splitting, request);
+  const name = request.word(0);
+  if (!addsItems(name, command)) return yield* steps;
+  store.checkMemory();
+  // A HyperLogLog does not keep its elements.
+  const bytes = name === 'pfadd' ? 0 : MEMORY_FACTOR * request.usedBytes + ITEM_BYTES * countItems(request, splitting);
+  checkRoom(context, bytes, bytes);
+  return yield* completeWrites(store, steps);
+}
+
+function* executeParts(context: Context, command: Command, splitting: Splitting, request: Request): Steps<void> {
+  const { reply } = context;
   const replies: Buffer[] = [];
   let keptBytes = 0;
   for (const part of partsOf(request, splitting)) {

@@ -125,7 +125,7 @@ export class Strings {
       if (!isString(this.#store.type(key))) yield* this.deleteInSteps(key);
       yield;
     }
-    write();
+    this.#store.withLastMemory(write);
   }
 
   /**

@@ -28,8 +28,10 @@ let engine: Engine;
 const call = (command: string): Promise<Reply> => client.call(...command.split(' '));
 const content = (): string[] => DATA.map((command) => engine.version(command.split(' ')[1] as string));
 
+const FULL = new MerganserError('OUT_OF_MEMORY', 'memory is full');
+
 function refuse(): never {
-  throw new MerganserError('OUT_OF_MEMORY', 'memory is full');
+  throw FULL;
 }
 
 beforeEach(async () => {
@@ -92,4 +94,42 @@ it('a script that has removed something completes its writes, while there is any
   expect(String(await call('RPUSH other 5'))).toMatch(/^Error: OOM/);
   engine.replica.checkMemory = refuse;
   expect(String(await move('list'))).toMatch(/^Error: OOM/);
+});
+
+const ITEMS = Array.from({ length: 1200 }, (_, i) => i).join(' ');
+
+it.each([
+  ['MSET', '0', 'OK'],
+  ['HSET new', 'new', 600],
+  ['ZADD new', 'new', 600],
+  ['SADD new', 'new', 1200],
+  ['RPUSH new', 'new', 1200],
+])('a long %s is refused before its first part, or completed', async (start, firstKey, reply) => {
+  const command = `${start} ${ITEMS}`;
+  expect(String(await call(command))).toMatch(/^Error: OOM/);
+  // The node becomes full with the first item.
+  engine.admitWrites = () => (engine.type(firstKey) === undefined ? 0 : refuse());
+  engine.replica.checkRoomForCommand = (_, neededBytes = 0) => (neededBytes > ITEMS.length ? refuse() : undefined);
+  expect([String(await call(command)), engine.type(firstKey)]).toEqual([expect.stringMatching('OOM'), undefined]);
+  engine.replica.checkRoomForCommand = () => undefined;
+  expect(await call(command)).toBe(reply);
+});
+
+it('a long command ends when the node has no room at all, and a long removal continues', async () => {
+  engine.admitWrites = () => (engine.type('new') === undefined ? 0 : refuse());
+  engine.replica.checkMemory = refuse;
+  expect(String(await call(`SADD new ${ITEMS}`))).toMatch(/^Error: OOM/);
+  expect(await call(`SREM new ${ITEMS}`)).toBeGreaterThan(0);
+});
+
+it.each([
+  ['SET large a', 'OK'],
+  ['MSET large a', 'OK'],
+  ['HSET large tags a', 0],
+])('%s writes its value although memory becomes full while it removes the old one', async (command, reply) => {
+  engine.admitWrites = () => 0;
+  const map = engine.map('large');
+  for (let i = 0; i < 600; i++) map.add(command.startsWith('HSET') ? 'tags' : `${i}`, `${i}`);
+  engine.admitWrites = () => (engine.type('large') === undefined ? refuse() : 0);
+  expect(await call(command)).toBe(reply);
 });
