@@ -453,7 +453,10 @@ export class RedisConnection implements ClientConnection {
       this.#pause();
       return false;
     }
-    if (!this.#isPostponed && !this.#reader.next()) return false;
+    if (!this.#isPostponed && !this.#reader.next()) {
+      if (this.#reader.isJoining) this.#pause();
+      return false;
+    }
     this.#isPostponed = (client.hasFilledOutbox && this.#pauseForOutbox()) || this.#pauseForHeldKey();
     if (this.#isPostponed) return false;
     const sizeBefore = replies.size;

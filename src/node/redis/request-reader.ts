@@ -27,6 +27,10 @@ const MAX_LINE_BYTES = 64 << 10;
  */
 const FREE_PIECES = 16;
 const BYTES_PER_PIECE = 1024;
+/** One call of `next` copies at most this many bytes, which takes a few milliseconds. */
+const JOINED_AT_ONCE = 4 << 20;
+/** A new buffer has at most this much room for further pieces, because that room counts as used memory. */
+const MAX_SPARE_BYTES = 16 << 20;
 /** An idle reader releases its memory if it holds more bytes, or the positions of more arguments, than these. */
 const KEPT_BYTES = 4096;
 const KEPT_ARGUMENTS = 256;
@@ -78,6 +82,11 @@ export class RequestReader {
     return this.#bytes.length + this.#pieceBytes + POSITION_BYTES * this.request.starts.length;
   }
 
+  /** After `next` has returned false: whether another call can continue without further bytes. */
+  get isJoining(): boolean {
+    return this.#pieceBytes > 0 && this.usedBytes >= this.#neededBytes;
+  }
+
   /** Adds received bytes. The reader keeps them. */
   add(bytes: Buffer): void {
     const isAllRead = this.#start === this.#bytes.length && this.#pieceBytes === 0;
@@ -95,8 +104,8 @@ export class RequestReader {
   }
 
   /**
-   * Reads the next request into `request`. Returns false if no complete request is left. Errors: a `RedisError` for
-   * bytes that violate the protocol; nothing after them can be read.
+   * Reads the next request into `request`. Returns false if no complete request is left, or if it `isJoining`.
+   * Errors: a `RedisError` for bytes that violate the protocol; nothing after them can be read.
    */
   next(): boolean {
     if (this.#pieceBytes > 0 && !this.#join()) return false;
@@ -123,29 +132,35 @@ export class RequestReader {
     this.#start = this.#at = 0;
   }
 
-  /** Appends the pieces to `#bytes`. Does nothing and returns false if the next argument would still be incomplete. */
+  /** Appends the pieces to `#bytes`. Returns false if some are left, or if the next argument would be incomplete. */
   #join(): boolean {
     if (this.usedBytes < this.#neededBytes) return false;
-    let end = this.#bytes.length;
-    if (end + this.#pieceBytes > this.#joinBuffer.length) end = this.#moveToNewBuffer();
-    for (const piece of this.#pieces) end += piece.copy(this.#joinBuffer, end);
-    this.#bytes = this.#joinBuffer.subarray(0, end);
-    this.#pieces = [];
-    this.#pieceBytes = 0;
-    return true;
+    if (this.#bytes.length + this.#pieceBytes > this.#joinBuffer.length) this.#beginNewBuffer();
+    let at = this.#bytes.length;
+    const length = Math.min(this.#pieceBytes, JOINED_AT_ONCE);
+    this.#bytes = this.#joinBuffer.subarray(0, at + length);
+    this.#pieceBytes -= length;
+    const left: Buffer[] = [];
+    for (const piece of this.#pieces) {
+      const copied = piece.copy(this.#bytes, at);
+      at += copied;
+      if (copied < piece.length) left.push(copied === 0 ? piece : piece.subarray(copied));
+    }
+    this.#pieces = left;
+    return left.length === 0;
   }
 
-  /**
-   * Moves the incomplete request to a buffer twice as large as it and the pieces need. Returns the request's length.
-   */
-  #moveToNewBuffer(): number {
+  /** Allocates a buffer up to twice as large as needed. The incomplete request becomes the first piece to join. */
+  #beginNewBuffer(): void {
     // The finished request would otherwise keep the old buffer from being freed.
     this.request.bytes = NOTHING;
     const rest = this.#bytes.subarray(this.#start);
-    this.#joinBuffer = Buffer.allocUnsafeSlow(2 * (rest.length + this.#pieceBytes));
+    this.#pieces.unshift(rest);
+    this.#pieceBytes += rest.length;
+    this.#bytes = NOTHING;
+    this.#joinBuffer = Buffer.allocUnsafeSlow(this.#pieceBytes + Math.min(this.#pieceBytes, MAX_SPARE_BYTES));
     this.#at -= this.#start;
     this.#start = 0;
-    return rest.copy(this.#joinBuffer);
   }
 
   /**

@@ -57,6 +57,19 @@ it('does not keep each short piece of an argument by itself', () => {
   expect([reader.next(), reader.request.text(0)]).toEqual([true, 'a'.repeat(100)]);
 });
 
+it('joins a long request in several calls, between which further bytes can arrive', () => {
+  const long = Buffer.alloc(9 << 20, 'abcdefg');
+  const reader = new RequestReader();
+  reader.add(Buffer.concat([Buffer.from(`PING\r\n*2\r\n$${long.length}\r\n`), long, Buffer.from('\r\n')]));
+  expect([reader.next(), reader.next()]).toEqual([true, false]);
+  reader.add(Buffer.from('$1\r\na\r\n'));
+  expect([reader.next(), reader.isJoining]).toEqual([false, true]);
+  reader.add(Buffer.from('QUIT\r\n'));
+  expect([reader.next(), reader.next()]).toEqual([false, true]);
+  expect([reader.request.bytesAt(0).equals(long), reader.request.text(1)]).toEqual([true, 'a']);
+  expect([reader.next(), reader.request.text(0), reader.isJoining]).toEqual([true, 'QUIT', false]);
+});
+
 it('allows more than 16 MiB only for the payload of RESTORE', () => {
   const announce = (name: string, bytes: number): unknown =>
     requestsIn([Buffer.from(`*4\r\n$7\r\n${name}\r\n$1\r\nk\r\n$1\r\n0\r\n$${bytes}\r\n`)]);
