@@ -80,6 +80,46 @@ it('accepts a deletion from a full document, and then overwrites of a large valu
   expect(doc.toJSON()).toEqual({ m: map.toJSON() });
 });
 
+/** Returns an editor with a text of this length, which the document has too. */
+function editorOfText(doc: Doc, length: number): Y.Doc {
+  const editor = new Y.Doc();
+  doc.apply(updateOf(() => editor.getText('t').insert(0, 'x'.repeat(length)), editor));
+  return editor;
+}
+
+/** An update that deletes every second letter from a position on. It repeats the editor's earlier deletions. */
+function scatteredDeletions(editor: Y.Doc, count: number, from = 0): Uint8Array {
+  return updateOf(() => arrays(count).forEach((_, i) => editor.getText('t').delete(from + i, 1)), editor);
+}
+
+it.each([1500, 3000])('refuses %i scattered deletions, which would take a document beyond the limit', (count) => {
+  const doc = docsOfAMegabyte()('notes');
+  const update = scatteredDeletions(editorOfText(doc, 6000), count);
+  expect(() => finish(doc.applyInSteps(update))).toThrow(TOO_LARGE);
+  expect(doc.toJSON()).toEqual({ t: 'x'.repeat(6000) });
+});
+
+it('lets clients copy and shrink a document that scattered deletions have filled', () => {
+  const open = docsOfAMegabyte();
+  const doc = open('notes');
+  const editor = editorOfText(doc, 500_000);
+  expect(() => {
+    for (let i = 0; i < 1000; i += 50) finish(doc.applyInSteps(scatteredDeletions(editor, 50, i)));
+  }).toThrow(TOO_LARGE);
+  finish(open('whole').applyInSteps(doc.update()));
+  finish(doc.applyInSteps(updateOf(() => editor.getText('t').delete(5000, 400_000), editor)));
+  finish(doc.applyInSteps(updateOf(() => editor.getText('t').insert(0, 'fits'), editor)));
+  expect(doc.toJSON()).toEqual({ t: editor.getText('t').toJSON() });
+});
+
+it('accepts only deletions that do not enlarge a document which is beyond the limit', () => {
+  const doc = docsOfAMegabyte()('notes');
+  const editor = editorOfText(doc, 1_500_000);
+  finish(doc.applyInSteps(updateOf(() => editor.getText('t').delete(5000, 100_000), editor)));
+  const update = scatteredDeletions(editor, 10);
+  for (let i = 0; i < 2; i++) expect(() => finish(doc.applyInSteps(update))).toThrow(TOO_LARGE);
+});
+
 it('counts content once if an update repeats it', () => {
   const doc = docsOfAMegabyte()('notes');
   const text = (): Uint8Array => updateOf((page) => page.getText('t').insert(0, 'x'.repeat(600_000)));

@@ -28,6 +28,8 @@ import { Handle } from './handle.js';
  * update also lists its deletions. Without this margin, the next node would refuse a document that small edits have filled.
  */
 const GROWTH_MARGIN = 1.125;
+/** The margin for growth by deletions. It is smaller, so that a document that insertions have filled accepts some. */
+const DELETION_MARGIN = 1.0625;
 
 export class Doc extends Handle {
   readonly #live: LiveDoc;
@@ -82,7 +84,8 @@ export class Doc extends Handle {
   #applyWithinLimit(update: Uint8Array): Steps<void> {
     // An update begins with the number of clients that have inserted something.
     const onlyDeletes = update[0] === 0;
-    const usedBytes = this.#live.usedBytes * (onlyDeletes ? 1 : GROWTH_MARGIN);
+    // Only `LiveDoc.apply` can tell whether deletions shrink the document or enlarge it.
+    const usedBytes = onlyDeletes ? 0 : this.#live.usedBytes * GROWTH_MARGIN;
     // An update can repeat the content of the document. That must not count twice, but shows only after decoding.
     const credit = Math.floor(Math.min(update.length, usedBytes));
     return this.access.replica.docMemory.run(usedBytes - credit, (reserve) =>
@@ -94,8 +97,11 @@ export class Doc extends Handle {
   *#decodeAndApply(bytes: Uint8Array, reserve: Reserve, credit: number): Steps<void> {
     const decoded = yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
     reserve(Math.max(0, credit - (yield* this.#live.repeatedBytes(decoded))));
+    const limitBytes = this.access.replica.docMemory.limit / DELETION_MARGIN;
+    // A document beyond the limit may keep its size, so the estimate of that size must not include deleted content.
+    if (this.#live.usedBytes > limitBytes) yield* this.#live.measureAgain();
     while (this.#live.isBusy) yield LATER;
-    yield* this.#apply(bytes, decoded);
+    yield* this.#apply(bytes, decoded, limitBytes);
   }
 
   /** Estimated memory of the Yjs document of this handle. */
@@ -223,9 +229,9 @@ export class Doc extends Handle {
     yield* this.#applyNewUpdates();
   }
 
-  *#apply(bytes: Uint8Array, decoded: SortedUpdate): Steps<void> {
+  *#apply(bytes: Uint8Array, decoded: SortedUpdate, limitBytes?: number): Steps<void> {
     yield* this.#applyNewUpdates();
-    const newPart = yield* this.#live.apply(bytes, decoded);
+    const newPart = yield* this.#live.apply(bytes, decoded, limitBytes);
     if (newPart !== undefined) this.#write(newPart);
   }
 

@@ -3,7 +3,7 @@
  * of a document is not enough.
  *
  * An update of a client is refused if it would take its document beyond the limit. Updates that are being decoded at
- * the same time share this limit.
+ * the same time share this limit. A deletion that does not enlarge its document is accepted even beyond the limit.
  *
  * The public types reach this file, so it must not import Yjs: its types need those of browsers.
  */
@@ -26,10 +26,7 @@ export class DocMemory {
     const reserve = (bytes: number): void => {
       own += bytes;
       this.#reserved += bytes;
-      if (usedBytes + own > this.limit) {
-        const message = `the document would take more than ${Math.round(this.limit / 1e6)} MB of memory; divide it, or give the node a larger heap`;
-        throw new MerganserError('VALUE_TOO_LARGE', message);
-      }
+      if (usedBytes + own > this.limit) throw docTooLarge(this.limit);
       if (this.#reserved > this.limit)
         throw new MerganserError('OVER_BUDGET', 'the node is applying other large updates of documents; try again');
     };
@@ -39,4 +36,9 @@ export class DocMemory {
       this.#reserved -= own;
     }
   }
+}
+
+export function docTooLarge(limitBytes: number): MerganserError {
+  const message = `the document would take more than ${Math.round(limitBytes / 1e6)} MB of memory; divide it, or give the node a larger heap`;
+  return new MerganserError('VALUE_TOO_LARGE', message);
 }

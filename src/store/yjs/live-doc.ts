@@ -21,6 +21,7 @@ import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
 import type { DocLogs, UpdateRange } from '../../crdt/doc-state.js';
 import { adoptEncodedValues } from './doc-encoded-values.js';
 import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration.js';
+import { docTooLarge } from './doc-memory.js';
 import { markSplitPairs, replaceLoneHalves } from './doc-surrogates.js';
 import { valueBytes } from './doc-value-bytes.js';
 import type { NewUpdate } from './yjs-document.js';
@@ -258,13 +259,31 @@ export class LiveDoc {
 
   /**
    * Applies an update of a Yjs client. Returns undefined if nothing of it is new. If the work fails or is interrupted,
-   * the document is rebuilt. Errors: BAD_VALUE, TOO_MANY_CONFLICTS.
+   * the document is rebuilt. Errors: BAD_VALUE, TOO_MANY_CONFLICTS, VALUE_TOO_LARGE.
+   * @param limitBytes the memory up to which the update may enlarge the document by splitting its operations
    */
-  apply(update: Uint8Array, decoded: SortedUpdate): Steps<LocalChange | undefined> {
-    return this.#whileBusy(this.#apply(update, decoded));
+  apply(update: Uint8Array, decoded: SortedUpdate, limitBytes: number = Infinity): Steps<LocalChange | undefined> {
+    return this.#whileBusy(this.#apply(update, decoded, limitBytes));
   }
 
-  *#apply(update: Uint8Array, decoded: SortedUpdate): Steps<LocalChange | undefined> {
+  /**
+   * Integrates an update of a client. A deletion within a text splits one operation into three, so the memory of an
+   * update shows only afterwards. A document that is beyond the limit already may keep its size.
+   */
+  *#integrateWithin(limitBytes: number, decoded: SortedUpdate): Steps<DocChanges> {
+    const maxBytes = Math.max(limitBytes, this.usedBytes);
+    // Each deleted range leaves at least one operation.
+    if (decoded.rangeCount * OPERATION_BYTES > maxBytes) throw docTooLarge(limitBytes);
+    const bytesWithoutSplits = this.#structureBytes() + decoded.structCount * OPERATION_BYTES;
+    this.#add(decoded);
+    const changes = yield* this.#integrate(refuseUpdate);
+    if (this.usedBytes <= maxBytes || this.#structureBytes() <= bytesWithoutSplits) return changes;
+    yield* this.#measure();
+    if (this.usedBytes > maxBytes) throw docTooLarge(limitBytes);
+    return changes;
+  }
+
+  *#apply(update: Uint8Array, decoded: SortedUpdate, limitBytes: number): Steps<LocalChange | undefined> {
     const doc = this.#doc;
     const integration = this.#integration;
     const { isWaiting: wasWaiting, replacedPairs } = integration;
@@ -272,8 +291,7 @@ export class LiveDoc {
     try {
       integration.comparisons = 0;
       integration.limit = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
-      this.#add(decoded);
-      const changes = yield* this.#integrate(refuseUpdate);
+      const changes = yield* this.#integrateWithin(limitBytes, decoded);
       // The changes lack operations that still wait for others, and replaced surrogate pairs.
       const exceedsChanges = integration.isWaiting || integration.replacedPairs > replacedPairs;
       const isStoredWhole = exceedsChanges || !(yield* isPartlyKnown(decoded, changes));
