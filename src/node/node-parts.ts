@@ -262,7 +262,7 @@ export class NodeParts {
       isAlone: () => this.isAlone,
       hasSeeds: join.length > 0,
       acceptDamage,
-      checkMemory: () => this.memory.check(),
+      checkMemory: () => this.memory.checkWhileLoading(),
       ghostBytes: ghostBudget(maxMemory),
     });
   }

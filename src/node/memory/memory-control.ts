@@ -11,6 +11,7 @@
  * count for the above while they borrow free memory. They are released when that is needed
  * (store/snapshots/snapshot-copies.ts).
  */
+import { MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
 import type { NodeLog } from '../log.js';
 import { DiskSpillFile } from '../storage/spill-file.js';
@@ -97,6 +98,18 @@ export class MemoryControl {
     if (!this.limit.isFull) return;
     beforeImages.limitKeptBytes(snapshotCopies.harmlessBytes);
     snapshotCopies.shrink();
+  }
+
+  /**
+   * Like `check`, between two records of the data folder. A node that was full must start again, so this fails only
+   * when the process is about to end. Errors: OUT_OF_MEMORY.
+   */
+  checkWhileLoading(): void {
+    this.check();
+    const { limit } = this;
+    if (limit.hasRoomFor(0)) return;
+    if (limit.isHeapExhausted() || limit.missingBytes(-this.releasableBytes) > 0)
+      throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for the next record');
   }
 
   /** Problems for the operator. */

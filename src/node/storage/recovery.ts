@@ -39,7 +39,7 @@ export interface RecoveryOptions {
   readonly cluster: string;
   /** Monotonic time in milliseconds. */
   readonly now: () => number;
-  /** Called often, so that the data does not use up the memory. */
+  /** Called often, so that the data does not use up the memory. Errors: OUT_OF_MEMORY. */
   readonly checkMemory: () => void;
   /** Whether to start with the data that precedes the damage. Otherwise the node refuses to start. */
   readonly acceptDamage: boolean;

@@ -63,6 +63,18 @@ it('a node whose memory is too small for its data folder names the folder and th
   await expect(createNode({ data })).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
 });
 
+it('short records end the start of a node whose heap is exhausted, but not of one that is only full', async () => {
+  const data = await aFolder();
+  const before = await createNode({ data });
+  before.store.log('calls').append('short');
+  await before.close();
+  atTheEnd(() => void vi.restoreAllMocks());
+  vi.spyOn(MemoryLimit.prototype, 'hasRoomFor').mockReturnValue(false);
+  await (await createNode({ data })).close();
+  vi.spyOn(MemoryLimit.prototype, 'isHeapExhausted').mockReturnValue(true);
+  await expect(createNode({ data })).rejects.toMatchObject({ code: 'BAD_CONFIG' });
+});
+
 describe('bounded counters on disk', () => {
   const SEATS = { max: 900 };
 
