@@ -9,17 +9,21 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_EXACTLY_ONCE_SESSIONS } from '../../base/limits.js';
 import type { ClientSession } from './session.js';
 
+/** The limit for new sessions while the node has no memory for writes. Clients must still connect to delete data. */
+const SESSIONS_WHILE_FULL = 500;
+
 export class SessionQuota {
   /** The name of an access token (`ClientSession.owner`) → the ids of its sessions. */
   readonly #sessions = new Map<string, Set<string>>();
 
   /** Counts a session for its token. Errors: TOO_MANY_SESSIONS if the session is new and the limit is reached. */
-  add({ owner, id }: ClientSession): void {
+  add({ owner, id, isStored }: ClientSession, isMemoryFull: boolean): void {
+    const limit = isMemoryFull && !isStored ? SESSIONS_WHILE_FULL : MAX_EXACTLY_ONCE_SESSIONS;
     const sessions = this.#sessions.get(owner) ?? new Set();
-    if (sessions.size >= MAX_EXACTLY_ONCE_SESSIONS && !sessions.has(id))
+    if (sessions.size >= limit && !sessions.has(id))
       throw new MerganserError(
         'TOO_MANY_SESSIONS',
-        `the access token has ${sessions.size} sessions with exactlyOnce at this node`,
+        `the access token has ${sessions.size} sessions with exactlyOnce at this node${isMemoryFull ? ', whose memory is full' : ''}`,
       );
     this.#sessions.set(owner, sessions.add(id));
   }

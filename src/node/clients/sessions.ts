@@ -69,6 +69,7 @@ export class ClientSessions {
   readonly #sessions = new Map<string, ClientSession>();
   /** Page → its lost sessions. */
   readonly #lost = new Map<string, Set<ClientSession>>();
+  #lostCount = 0;
   /** Page → its newest connected sessions, up to MAX_TABS. */
   readonly #connected = new Map<string, readonly ClientSession[]>();
   /** Connected session → the last request for a sign of life (`SessionConnection.challenge`), with its timer. */
@@ -109,9 +110,9 @@ export class ClientSessions {
     return this.#sessions.size;
   }
 
-  /** Memory of the sessions without a connection, in bytes. A page rarely has more than one lost session. */
+  /** Memory of the sessions without a connection, in bytes. */
   usedBytes(): number {
-    return (this.#lost.size + this.#ended.size) * SESSION_BYTES;
+    return (this.#lostCount + this.#ended.size) * SESSION_BYTES;
   }
 
   /**
@@ -119,7 +120,7 @@ export class ClientSessions {
    * older half of them ends first, before their grace period is over.
    */
   release(): void {
-    if (this.#lost.size > this.#ended.size)
+    if (this.#lostCount > this.#ended.size)
       for (const sessions of olderHalf(this.#lost)) for (const session of sessions) this.#end(session);
     for (const forget of olderHalf(this.#ended)) forget();
   }
@@ -145,7 +146,7 @@ export class ClientSessions {
    * Errors: TOO_MANY_SESSIONS.
    */
   attach(session: ClientSession, connection: SessionConnection, page: string = session.id): void {
-    if (session.countsOnce) this.#quota.add(session);
+    if (session.countsOnce) this.#quota.add(session, this.#options.store.replica.isMemoryFull());
     const previous = session.connection;
     this.#disconnect(session);
     this.#leaveState(session);
@@ -196,6 +197,7 @@ export class ClientSessions {
     const lost = this.#lost.get(session.page);
     if (lost === undefined) this.#lost.set(session.page, new Set([session]));
     else lost.add(session);
+    this.#lostCount++;
     const cancel = this.#options.timers.after(this.#options.times.graceMs, () => this.#end(session));
     const unwatch = mayDouble() ? session.watchWindow(() => hasMoved() && this.#end(session)) : undefined;
     this.#stateTimers.set(session.id, () => {
@@ -235,7 +237,8 @@ export class ClientSessions {
     this.#stateTimers.delete(session.id);
     this.#ended.delete(session.id);
     const lost = this.#lost.get(session.page);
-    if (lost?.delete(session) === true && lost.size === 0) this.#lost.delete(session.page);
+    if (lost?.delete(session) === true) this.#lostCount--;
+    if (lost?.size === 0) this.#lost.delete(session.page);
   }
 
   /** Moves a session from the state `lost` to `ended`. */

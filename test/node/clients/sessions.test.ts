@@ -122,6 +122,17 @@ describe("a client's session", () => {
     expect([sessions.usedBytes(), sessions.size, store.keys()]).toEqual([0, 0, []]);
   });
 
+  it('counts towards the memory even if it shares its page with other lost sessions', () => {
+    const { sessions } = setUp();
+    const carrier = new Carrier();
+    const tabs = Array.from({ length: 100 }, (_, i) => sessions.find(`${SESSION}-${i}`).session);
+    for (const session of tabs) sessions.attach(session, carrier, 'page');
+    for (const session of tabs) sessions.detach(session, carrier);
+    expect(sessions.usedBytes()).toBeGreaterThan(100_000);
+    sessions.release();
+    expect(sessions.usedBytes()).toBe(0);
+  });
+
   it('does not change the gauge shares of others', () => {
     const { store, sessions, calls } = setUp();
     store.gauge('calls').add(100);
@@ -519,4 +530,18 @@ describe('the record of refused writes', () => {
     }
     expect(runs.isFull).toBe(true);
   });
+});
+
+it('a full node accepts few new sessions with exactlyOnce, and continues the stored ones', () => {
+  const { store, sessions } = setUp();
+  store.replica.isMemoryFull = () => true;
+  const open = (i: number, isStored = false): void => {
+    const { session } = sessions.find(`${SESSION}-${i}`);
+    session.countsOnce = true;
+    if (isStored) session.save();
+    sessions.attach(session, new Carrier());
+  };
+  for (let i = 0; i < 500; i++) open(i);
+  expect(() => open(500)).toThrow(expect.objectContaining({ code: 'TOO_MANY_SESSIONS' }));
+  open(501, true);
 });
