@@ -24,6 +24,8 @@ const OPERATIONS_PER_STEP = 128;
 const BYTES_PER_STEP = 8192;
 const DELETIONS_PER_STEP = 4096;
 const CLIENTS_PER_STEP = 1024;
+/** An update up to this length reserves only its length, although it can take a hundred times as much. */
+const AT_ONCE_BYTES = 1024;
 
 /** Measured memory of a deleted range. */
 const DELETION_BYTES = 48;
@@ -79,7 +81,7 @@ export function* decodeInSteps(
 
 /** Whether `decodeInSteps` passes the whole update to Yjs. It then does not look for flaws (doc-flaws.ts). */
 export function isDecodedAtOnce(bytes: Uint8Array): boolean {
-  return bytes.length <= BYTES_PER_STEP;
+  return bytes.length <= AT_ONCE_BYTES;
 }
 
 /** Like `Y.decodeUpdate`. Errors: those of `checks`, and those of Yjs for invalid bytes. */

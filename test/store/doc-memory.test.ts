@@ -1,6 +1,7 @@
 /** Tests that updates of clients cannot fill the heap with a document whose encoding is small. */
 import { expect, it } from 'vitest';
 import * as Y from 'yjs';
+import { MerganserError } from '../../src/base/error.js';
 import { finish, LATER, type Steps } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
 import type { Doc } from '../../src/store/handles/doc.js';
@@ -196,4 +197,26 @@ it('builds a document in a transaction at once, and others after a build was aba
   begun(store, 'a');
   store.transaction(() => finish(store.doc('b').followInSteps()));
   expect([...store.doc('c').followInSteps()]).toContain(LATER);
+});
+
+it('counts an update of a few kilobytes by its decoded size', () => {
+  const update = updateOf((doc) => doc.getArray('a').push(arrays(3900)));
+  const open = docsOfAMegabyte();
+  expect(() => {
+    for (let i = 0; i < 10; i++) open(`notes ${i}`).applyInSteps(update).next();
+  }).toThrow(expect.objectContaining({ code: 'OVER_BUDGET' }));
+});
+
+it.each([1, 20])('frees a document of %i updates that exhausts the memory, and builds it later', (updates) => {
+  const store = storeWithDocs();
+  const [writer, reader] = [store.doc('rows'), store.doc('rows')];
+  for (let i = 0; i < updates; i++) writer.apply(updateOf((doc) => doc.getArray('a').push(arrays(4000 / updates))));
+  store.replica.checkRoomForCommand = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  expect(() => reader.toJSON()).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
+  expect([reader.isBusy, reader.usedBytes < 20_000]).toEqual([false, true]);
+  expect(store.doc('a').toJSON()).toEqual({ t: 'x'.repeat(10_000) });
+  store.replica.checkRoomForCommand = () => undefined;
+  expect(reader.toJSON()).toEqual({ a: arrays(4000) });
 });

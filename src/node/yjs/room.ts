@@ -47,12 +47,15 @@ const UPDATE = 2;
 /** Close codes. Providers do not reconnect after 4400 to 4499. */
 const REFUSED = 4400;
 const DELETED = 4410;
-const TRY_AGAIN = 1013;
+export const TRY_AGAIN = 1013;
 /** The connection ended without a close frame. */
 const BROKEN = 1006;
 
 /** Longer content is sent as a fragment of its own, and so is not copied. */
 const MAX_COPIED_BYTES = 1 << 18;
+
+/** Approximate memory of an editor whose connection broke, with its closed WebSocket. */
+const LOST_EDITOR_BYTES = 8000;
 
 /** An awareness update without clients. */
 const NO_STATES = Uint8Array.of(0);
@@ -100,7 +103,7 @@ export class Room {
   #isReleased = false;
   readonly #stopFollowing: () => void;
 
-  /** Errors: BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT. */
+  /** Errors: BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT, OUT_OF_MEMORY. */
   constructor(options: RoomOptions) {
     const { store, key, timers } = options;
     this.#options = options;
@@ -135,13 +138,13 @@ export class Room {
     return this.#editors.size;
   }
 
-  /** Memory used for all editors together, in bytes: the Yjs doc. */
+  /** Memory used for all editors together, in bytes: the Yjs doc, and the editors that may return. */
   usedBytes(): number {
-    return this.#isReleased ? 0 : this.#doc.usedBytes;
+    return this.#isReleased ? 0 : this.#doc.usedBytes + this.#graceTimers.size * LOST_EDITOR_BYTES;
   }
 
   /**
-   * Ends the room, because the node's memory budget is exceeded. Editors may return, and send again what was not
+   * Ends the room, because the node has no memory for it. Editors may return, and send again what was not
    * processed.
    */
   release(reason: MerganserError): void {
@@ -157,6 +160,8 @@ export class Room {
   enter(socket: WebSocket, tcp: TcpConnection): () => number {
     if (this.#isReleased) {
       socket.close(TRY_AGAIN, 'OVER_BUDGET');
+      // The room can have been released before its first editor.
+      this.#endIfEmpty();
       return () => 0;
     }
     const editor: Editor = new Editor(socket, tcp, () =>
@@ -195,6 +200,9 @@ export class Room {
       }
     } catch (error) {
       this.#options.guard(() => {
+        // A room without memory for its doc would leave the editors without changes.
+        if (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY')
+          this.release(new MerganserError('OVER_BUDGET', error.message));
         throw error;
       });
     }
@@ -255,6 +263,10 @@ export class Room {
   #forget(editor: Editor): void {
     this.#graceTimers.delete(editor);
     this.#awareness.leave(editor);
+    this.#endIfEmpty();
+  }
+
+  #endIfEmpty(): void {
     if (this.#editors.size > 0 || this.#graceTimers.size > 0) return;
     this.#stopFollowing();
     this.#options.onEmpty();

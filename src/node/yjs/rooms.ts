@@ -2,6 +2,7 @@
  * Accepts the editors of docs (texts of Yjs), which connect over WebSockets. Each doc has one room (room.ts), for as
  * long as an editor is connected or may return.
  */
+import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { truncate } from '../../base/text.js';
 import type { MerganserError } from '../../base/error.js';
@@ -10,12 +11,12 @@ import { noteCredentialsEnd } from '../access/strangers.js';
 import type { Engine } from '../../store/engine.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { NodeLog } from '../log.js';
-import type { ConnectionMemory, TcpConnection } from '../memory/connection-memory.js';
+import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { MessagePace } from '../message-pace.js';
 import { logSocketError } from '../socket-error.js';
 import type { TurnQueue } from '../clients/turn-queue.js';
 import type { Timers } from '../timers.js';
-import { Room } from './room.js';
+import { Room, TRY_AGAIN } from './room.js';
 
 /** Close codes: providers reconnect after 1012 (RFC 6455), and do not after 4400. */
 const RESTARTING = 1012;
@@ -78,7 +79,7 @@ export class Rooms {
    * its editors. Returns whether the editor was accepted.
    * @param tcp the TCP connection of the WebSocket
    */
-  accept(socket: WebSocket, tcp: TcpConnection, key: string, { refusal, token, from = '' }: Visitor): boolean {
+  accept(socket: WebSocket, tcp: Socket, key: string, { refusal, token, from = '' }: Visitor): boolean {
     const { log, internalErrors, isReady, connectionMemory, access, timers } = this.#options;
     let isAccepted = false;
     socket.on('error', (error) => logSocketError(log, isAccepted, { key }, error, 'an editor failed'));
@@ -112,7 +113,8 @@ export class Rooms {
       isAccepted = true;
       return true;
     } catch (error) {
-      socket.close(REFUSED, internalErrors.report(error).code);
+      const { code } = internalErrors.report(error);
+      socket.close(code === 'OUT_OF_MEMORY' ? TRY_AGAIN : REFUSED, code);
       return false;
     }
   }
@@ -166,7 +168,7 @@ export class Rooms {
     });
   }
 
-  /** Returns the room of a doc, and opens it if necessary. Errors: BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT. */
+  /** Returns the room of a doc, and opens it if necessary. Errors: those of its constructor. */
   #room(key: string): Room {
     const existing = this.#rooms.get(key);
     if (existing !== undefined) return existing;

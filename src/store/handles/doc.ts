@@ -36,7 +36,11 @@ export class Doc extends Handle {
 
   constructor(access: Access, key: string) {
     super(access, key, type.doc.tag);
-    this.#live = new LiveDoc(() => access.nextYjsClient());
+    this.#live = new LiveDoc(
+      () => access.nextYjsClient(),
+      // Hundreds of documents can grow at once, so none counts as too small to exhaust the memory.
+      () => access.replica.checkRoomForCommand(Number.POSITIVE_INFINITY),
+    );
   }
 
   /**

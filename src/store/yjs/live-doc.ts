@@ -44,8 +44,12 @@ const COMPARISONS_PER_OPERATION = 32;
 /** An update is stored as it is if it repeats at most this many deleted ranges. */
 const MAX_REPEATED_RANGES = 16;
 
+/** One use of a document may add this much however short memory is, so that small documents stay readable. */
+const UNCHECKED_BYTES = 64 << 10;
+
 export class LiveDoc {
   readonly #nextClient: () => number;
+  readonly #checkRoom: () => void;
   #doc: Y.Doc;
   #integration: DocIntegration;
   /** Memory of the texts and plain values when they were last measured, and of those that were added since. */
@@ -53,6 +57,8 @@ export class LiveDoc {
   #addedBytes = 0;
   /** Whether an update has arrived since that measurement. */
   #hasChanged = false;
+  /** Estimated memory of the updates that the present use of the document has added. */
+  #grownBytes = 0;
   /** Actor → last dot whose update the document contains. */
   #applied = new Map<number, number>();
   /** Actor → last dot that observers have received. A rebuilt document does not report old updates again. */
@@ -70,8 +76,12 @@ export class LiveDoc {
   /** Called whenever the document takes more memory because of an update. */
   onGrowth: (() => void) | undefined;
 
-  /** @param nextClient returns a 32-bit number that no Yjs client has used */
-  constructor(nextClient: () => number) {
+  /**
+   * @param nextClient returns a 32-bit number that no Yjs client has used
+   * @param checkRoom throws if the memory is about to run out
+   */
+  constructor(nextClient: () => number, checkRoom: () => void) {
+    this.#checkRoom = checkRoom;
     this.#nextClient = nextClient;
     this.#doc = this.#newDocument();
     this.#integration = new DocIntegration(this.#doc);
@@ -147,8 +157,9 @@ export class LiveDoc {
     return yield* valueBytes([repeated]);
   }
 
-  /** Applies all updates since the last call. */
+  /** Applies all updates since the last call. Errors: OUT_OF_MEMORY. */
   *applyNewUpdates(logs: DocLogs): Steps<void> {
+    this.#grownBytes = 0;
     if (this.#hasLostUpdates(logs)) {
       this.rebuild();
       this.#reported.clear();
@@ -203,12 +214,28 @@ export class LiveDoc {
   #add(decoded: SortedUpdate): void {
     this.#hasChanged = true;
     this.#addedBytes += decoded.valueBytes;
+    this.#grownBytes += decoded.valueBytes + (decoded.structCount + decoded.rangeCount) * OPERATION_BYTES;
     this.#integration.add(decoded);
     this.onGrowth?.();
   }
 
   *#decode(bytes: Uint8Array): Steps<SortedUpdate> {
-    return yield* sortUpdate(yield* decodeUpdateInSteps(bytes));
+    let decodedBytes = 0;
+    return yield* sortUpdate(yield* decodeUpdateInSteps(bytes, (more) => this.#checkGrowth((decodedBytes += more))));
+  }
+
+  /**
+   * Discards the document if its growth is about to exhaust the memory. A node with more memory can have accepted a
+   * document that does not fit here. Errors: OUT_OF_MEMORY.
+   */
+  #checkGrowth(decodedBytes = 0): void {
+    if (this.#grownBytes + decodedBytes < UNCHECKED_BYTES) return;
+    try {
+      this.#checkRoom();
+    } catch (error) {
+      this.rebuild();
+      throw error;
+    }
   }
 
   *#whileBusy<T>(work: Steps<T>): Steps<T> {
@@ -259,7 +286,7 @@ export class LiveDoc {
 
   /**
    * Applies an update of a Yjs client. Returns undefined if nothing of it is new. If the work fails or is interrupted,
-   * the document is rebuilt. Errors: BAD_VALUE, TOO_MANY_CONFLICTS, VALUE_TOO_LARGE.
+   * the document is rebuilt. Errors: BAD_VALUE, TOO_MANY_CONFLICTS, VALUE_TOO_LARGE, OUT_OF_MEMORY.
    * @param limitBytes the memory up to which the update may enlarge the document by splitting its operations
    */
   apply(update: Uint8Array, decoded: SortedUpdate, limitBytes: number = Infinity): Steps<LocalChange | undefined> {
@@ -349,7 +376,10 @@ export class LiveDoc {
     recorders.add(changes);
     this.#isPartial = true;
     try {
-      yield* this.#whileBusy(this.#integration.run(onError));
+      for (const step of this.#whileBusy(this.#integration.run(onError))) {
+        this.#checkGrowth();
+        yield step;
+      }
       this.#isPartial = false;
     } finally {
       recorders.delete(changes);

@@ -2,8 +2,10 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import * as decoding from 'lib0/decoding';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
+import type * as Y from 'yjs';
+import { MerganserError } from '../../../src/base/error.js';
 import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { InternalErrors } from '../../../src/node/internal-errors.js';
 import { Rooms } from '../../../src/node/yjs/rooms.js';
@@ -20,18 +22,26 @@ import { anEditor, type Editor, knows, textOf, until } from './editors.js';
 const GRACE_MS = 1000;
 
 /** Returns documents behind a real listener, with manual timers. */
-async function someRooms(): Promise<{ rooms: Rooms; timers: ManualTimers; url: string }> {
+async function someRooms(): Promise<{
+  rooms: Rooms;
+  timers: ManualTimers;
+  url: string;
+  store: Engine;
+  memory: ConnectionMemory;
+}> {
   const timers = new ManualTimers();
+  const store = new Engine({ node: 'us-1', incarnation: 1, clock: Date.now });
+  const memory = new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog);
   const rooms = new Rooms(
     {
       access: openAccess,
-      store: new Engine({ node: 'us-1', incarnation: 1, clock: Date.now }),
+      store,
       log: silentLog,
       internalErrors: new InternalErrors(silentLog),
       timers,
       times: { graceMs: GRACE_MS },
       isReady: () => true,
-      connectionMemory: new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog),
+      connectionMemory: memory,
     },
     new TurnQueue(),
   );
@@ -43,7 +53,7 @@ async function someRooms(): Promise<{ rooms: Rooms; timers: ManualTimers; url: s
   atTheEnd(() => {
     server.close();
   });
-  return { rooms, timers, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+  return { rooms, timers, store, memory, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
 function call(editor: Editor, name: string): void {
@@ -217,4 +227,30 @@ describe('a silent editor', () => {
     const d = decoding.createDecoder(new Uint8Array(message));
     expect([decoding.readVarUint(d), [...decoding.readVarUint8Array(d)]]).toEqual([1, [0]]);
   });
+});
+
+it('an editor that may return counts towards the memory for connections', async () => {
+  const { rooms, memory, url } = await someRooms();
+  const socket = new WebSocket(`${url}/doc/page`);
+  await once(socket, 'message');
+  socket.terminate();
+  await vi.waitUntil(() => rooms.editors === 0);
+  memory.check(0);
+  expect(memory.status.heldBytes).toBeGreaterThan(8000);
+});
+
+it.each([
+  ['in the first step', Array.from({ length: 2000 }, () => []), 'OUT_OF_MEMORY'],
+  ['in a later step', Array.from({ length: 100 }, () => 'x'.repeat(1000)), 'OVER_BUDGET'],
+])('an editor may try again if its doc exhausts the memory %s', async (_, values, reason) => {
+  const { rooms, store, url } = await someRooms();
+  store.doc('page').transact((doc: Y.Doc) => doc.getArray('rows').push(values));
+  store.replica.checkRoomForCommand = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  const socket = new WebSocket(`${url}/doc/page`);
+  atTheEnd(() => socket.terminate());
+  const event = await Promise.race([once(socket, 'close'), once(socket, 'message')]);
+  expect(event.map(String)).toEqual(['1013', reason]);
+  await vi.waitUntil(() => rooms.docs === 0);
 });
