@@ -18,8 +18,8 @@ interface Receiver {
   _fragments: Buffer[];
   _messageLength: number;
   /** The pieces of the next fragment, and their length. */
-  readonly _buffers: readonly Buffer[];
-  readonly _bufferedBytes: number;
+  _buffers: readonly Buffer[];
+  _bufferedBytes: number;
   /** Removes bytes from these pieces. */
   consume(length: number): Buffer;
   /** The four bytes with which that fragment is masked; undefined until its header is read. */
@@ -87,6 +87,35 @@ export class LongMessagePace {
       });
     });
   }
+}
+
+/**
+ * Frees the unfinished message of a WebSocket when it closes. No budget counts a closed WebSocket, but its owner may
+ * keep it, as a room does while it waits for an editor to return.
+ */
+export function freePiecesOnClose(socket: WebSocket): void {
+  socket.on('close', () => freePieces(socket));
+}
+
+/**
+ * Frees a long unfinished message of a WebSocket that is closing, which then receives nothing more. A thousand other
+ * connections can be read before the event `close`.
+ * @param tcp its TCP connection
+ */
+export function dropLongMessage(socket: WebSocket & { readonly _receiver?: Receiver }, tcp: Socket): void {
+  const receiver = socket._receiver;
+  if (receiver === undefined || receiver._messageLength + receiver._bufferedBytes < LONG_BYTES) return;
+  socket.removeAllListeners('message');
+  socket.pause();
+  tcp.removeAllListeners('data');
+  freePieces(socket);
+}
+
+function freePieces({ _receiver: receiver }: WebSocket & { readonly _receiver?: Receiver }): void {
+  if (receiver === undefined) return;
+  receiver._fragments = [];
+  receiver._buffers = [];
+  receiver._messageLength = receiver._bufferedBytes = 0;
 }
 
 /** Terminates a WebSocket whose message arrives in too many short pieces. @param tcp its TCP connection */

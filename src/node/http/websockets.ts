@@ -22,7 +22,7 @@ import type { Hosts } from './hosts.js';
 import type { Origins } from './origins.js';
 import type { RefusalLog } from './refusal-log.js';
 import { refuse } from './server.js';
-import { limitPieces, LongMessagePace, receiveInFragments } from './websocket-pieces.js';
+import { freePiecesOnClose, limitPieces, LongMessagePace, receiveInFragments } from './websocket-pieces.js';
 
 export interface WebSocketHandlers {
   readonly access: AccessControl;
@@ -174,6 +174,7 @@ function accept(
 ): void {
   server.handleUpgrade(request, request.socket, head, (socket) => {
     limitPieces(socket, request.socket);
+    freePiecesOnClose(socket);
     opened(socket);
   });
 }

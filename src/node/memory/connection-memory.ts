@@ -15,6 +15,7 @@ import type { WebSocket } from 'ws';
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 import { crowdOf } from '../access/strangers.js';
+import { dropLongMessage } from '../http/websocket-pieces.js';
 import type { NodeLog } from '../log.js';
 import type { ConnectionMemoryStatus, Purpose } from '../status.js';
 import type { ConnectionLimit } from './budgets.js';
@@ -61,6 +62,10 @@ const CHECK_MS = 100;
 const HTTP_BYTES = 2000;
 /** An event stream that begins with more memory is counted at once. Many could begin before the next check. */
 const LARGE_STREAM_BYTES = 64 << 10;
+/** A WebSocket that receives this much in one read is measured at once. It could receive megabytes until the next check. */
+const LARGE_READ_BYTES = 8 << 10;
+/** Such reads cause releases only beyond this multiple of the budget, because each release sorts all consumers. */
+const TOLERATED_FACTOR = 1.25;
 /** Approximate memory of a TLS handshake, besides the bytes that it has received. */
 const HANDSHAKE_BYTES = 40_000;
 /** The least number of consumers that one check measures. It measures at least a tenth of all. */
@@ -192,9 +197,9 @@ export class ConnectionMemory {
   }
 
   /** Counts the unfinished message and unread answers of a WebSocket, and the memory of its owner, until it closes. */
-  countSocket(purpose: Purpose, name: string, socket: WebSocket, tcp: TcpConnection, owner?: Owner): void {
+  countSocket(purpose: Purpose, name: string, socket: WebSocket, tcp: Socket, owner?: Owner): void {
     const unfinished = unfinishedBytes(socket, tcp);
-    this.#countUntilClosed(socket, {
+    this.#countUntilClosed(socket, tcp, {
       purpose,
       name,
       connection: tcp,
@@ -259,8 +264,8 @@ export class ConnectionMemory {
    * Counts the unfinished message of a peer, until its WebSocket closes. Data that the peer has not read yet is exempt
    * from the budget, because a joining node receives all data of the store.
    */
-  countPeerSocket(name: string, socket: WebSocket, tcp: TcpConnection): void {
-    this.#countUntilClosed(socket, {
+  countPeerSocket(name: string, socket: WebSocket, tcp: Socket): void {
+    this.#countUntilClosed(socket, tcp, {
       purpose: 'peers',
       name,
       connection: tcp,
@@ -340,13 +345,20 @@ export class ConnectionMemory {
   }
 
   /** Counts a consumer until its WebSocket closes or is released. */
-  #countUntilClosed(socket: WebSocket, consumer: Consumer): void {
-    const remove = this.add({
+  #countUntilClosed(socket: WebSocket, tcp: Socket, consumer: Consumer): void {
+    const counted: Consumer = {
       ...consumer,
       release: (reason) => {
         remove();
         consumer.release(reason);
+        dropLongMessage(socket, tcp);
       },
+    };
+    const remove = this.add(counted);
+    tcp.on('data', ({ length }: Buffer) => {
+      if (length < LARGE_READ_BYTES || !this.#consumers.has(counted)) return;
+      this.#setSize(counted, counted.usedBytes());
+      if (this.#totalBytes > TOLERATED_FACTOR * this.#lastBudget) this.#enforce();
     });
     socket.once('close', remove);
   }

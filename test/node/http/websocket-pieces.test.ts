@@ -3,6 +3,8 @@ import { Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { LongMessagePace } from '../../../src/node/http/websocket-pieces.js';
+import { silentLog } from '../../../src/node/log.js';
+import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { nextTurn } from '../../next-turn.js';
 import { aNode, urlOf } from '../nodes.js';
 
@@ -35,4 +37,45 @@ it.each([
   tcp.emit('data', Buffer.alloc(1e6));
   await nextTurn();
   expect(tcp.isPaused()).toBe(isPaused || writableNeedDrain);
+});
+
+/** Connects an editor. Returns its WebSocket, and the WebSocket and TCP connection of the node. */
+async function bothEnds(): Promise<{ editor: WebSocket; socket: WebSocket; tcp: Socket }> {
+  const counted = vi.spyOn(ConnectionMemory.prototype, 'countSocket');
+  onTestFinished(() => counted.mockRestore());
+  const editor = new WebSocket(`${urlOf(await aNode())}/doc/notes`).on('error', () => undefined);
+  onTestFinished(() => editor.terminate());
+  await once(editor, 'open');
+  const [, , socket, tcp] = counted.mock.calls[0]!;
+  return { editor, socket, tcp };
+}
+
+function heldPieces({
+  _receiver: receiver,
+}: WebSocket & { _receiver?: Record<'_fragments' | '_buffers', Buffer[]> }): number {
+  return receiver!._fragments.length + receiver!._buffers.length;
+}
+
+it('a broken connection keeps nothing of its unfinished message', async () => {
+  const { editor, socket } = await bothEnds();
+  editor.send(Buffer.alloc(100_000), { fin: false });
+  await vi.waitUntil(() => heldPieces(socket) > 0);
+  editor.terminate();
+  await once(socket, 'close');
+  expect(heldPieces(socket)).toBe(0);
+});
+
+it('a message beyond the budget is freed as it arrives, before the next check', async () => {
+  const { editor, socket, tcp } = await bothEnds();
+  const memory = new ConnectionMemory(() => 100_000, silentLog);
+  memory.check(0);
+  memory.countSocket('documents', 'editor', socket, tcp);
+  const pieces = new Promise((resolve) =>
+    tcp.on('data', () => {
+      if (memory.status.released > 0 || tcp.bytesRead > 300_000) resolve(heldPieces(socket));
+    }),
+  );
+  editor.send(Buffer.alloc(400_000), { fin: false });
+  expect(await pieces).toBe(0);
+  await once(socket, 'close');
 });
