@@ -216,7 +216,19 @@ it.each([1, 20])('frees a document of %i updates that exhausts the memory, and b
   };
   expect(() => reader.toJSON()).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
   expect([reader.isBusy, reader.usedBytes < 20_000]).toEqual([false, true]);
+  // The JSON of a built document needs memory too.
+  expect(() => finish(writer.toJsonInSteps())).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
   expect(store.doc('a').toJSON()).toEqual({ t: 'x'.repeat(10_000) });
   store.replica.checkRoomForCommand = () => undefined;
   expect(reader.toJSON()).toEqual({ a: arrays(4000) });
+});
+
+it('refuses the JSON of a text beyond the limit if the heap has no room for it', () => {
+  const store = storeWithDocs();
+  store.replica.docMemory.limit = 50_000;
+  store.replica.makeRoomFor = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  finish(store.doc('a').toJsonInSteps());
+  expect(() => finish(store.doc('long').toJsonInSteps())).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
 });

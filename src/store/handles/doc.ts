@@ -152,7 +152,11 @@ export class Doc extends Handle {
 
   *toJsonInSteps(): Steps<Record<string, unknown>> {
     yield* this.#catchUp();
-    return yield* docToJsonInSteps(this.#live.doc);
+    const { replica } = this.access;
+    const contentBytes = Math.min(this.#live.usedBytes, type.size(replica.slots, this.head));
+    // V8 joins a text in one allocation, with up to two bytes per letter. That of a larger node may not fit.
+    if (contentBytes > replica.docMemory.limit) replica.makeRoomFor(2 * contentBytes);
+    return yield* this.#live.whileRoomIsLeft(docToJsonInSteps(this.#live.doc));
   }
 
   /**

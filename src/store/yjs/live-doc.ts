@@ -238,6 +238,20 @@ export class LiveDoc {
     }
   }
 
+  /** Runs a read whose result can take as much memory as the document. Errors: OUT_OF_MEMORY; those of the read. */
+  *whileRoomIsLeft<T>(read: Steps<T>): Steps<T> {
+    if (this.usedBytes < UNCHECKED_BYTES) return yield* read;
+    try {
+      for (let step = read.next(); ; step = read.next()) {
+        if (step.done === true) return step.value;
+        yield step.value;
+        this.#checkRoom();
+      }
+    } finally {
+      read.return(undefined as T);
+    }
+  }
+
   *#whileBusy<T>(work: Steps<T>): Steps<T> {
     this.#busyCount++;
     try {
