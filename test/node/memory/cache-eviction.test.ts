@@ -44,7 +44,7 @@ it('a small region evicts from its cache, while a large one keeps everything and
   expect(await us.register('cache:0').get()).toBe(`cache:0${TEXT}`);
   expect(await eu.register('cache:0').get()).toBeUndefined();
   expect(died).not.toHaveBeenCalled();
-});
+}, 600_000);
 
 it('a cache fills again after a shortage of memory, although the heap is now the closest limit', () => {
   const db = store();

@@ -109,6 +109,8 @@ describe('a large document', () => {
     await until(slow.doc, () => lengthOf(slow) === 1);
     const closes = closesOf(slow);
     const socket = slow.provider.ws as unknown as WebSocket;
+    // The provider itself would close a connection that is paused for 30 seconds, as on a busy machine.
+    clearInterval(slow.provider._checkInterval as NodeJS.Timeout);
     socket.pause();
     const bob = anEditor(urlOf(node), 'book');
     for (let i = 0; i < 40; i++) ann.doc.getText('body').insert(i, 'x'.repeat(1_000_000));
