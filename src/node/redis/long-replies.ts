@@ -5,7 +5,7 @@
  *
  * Cost: a copy of the reply, unless it is short.
  */
-import { isSteps, joinInSteps, type Steps } from '../../base/steps.js';
+import { forEachInSteps, isSteps, joinInSteps, type Steps } from '../../base/steps.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { bytesOf } from '../../protocol/pieces.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -215,13 +215,7 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boo
   }
   // Check the size first: an error after the first removal would lose the removed items.
   let bytes = SPARE_BYTES;
-  let pausedAt = bytes;
-  for (const item of items) {
-    bytes += sizeOf(item) + ITEM_BYTES;
-    if (bytes - pausedAt < BYTES_AT_ONCE) continue;
-    pausedAt = bytes;
-    yield;
-  }
+  yield* forEachInSteps(items, (item) => (bytes += sizeOf(item) + ITEM_BYTES));
   reply.checkRoom(bytes);
   const parts = new ReplyParts(reply);
   let count = 0;

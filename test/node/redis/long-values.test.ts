@@ -99,15 +99,3 @@ it('RESTORE writes one long value in each step', async () => {
   await redis.restore('copy', 0, await redis.dumpBuffer('list'));
   expect([await redis.llen('copy'), mostChanged()]).toEqual([5, 1]);
 });
-
-it.each([
-  ['LPOP list 6', 0, 1],
-  ['LMPOP 1 list RIGHT COUNT 6', 0, 1],
-  ['BLMPOP 0 1 list LEFT COUNT 6', 2, 4],
-])('%s pops only a few long strings in each step', async (line, left, most) => {
-  const { redis, mostChanged } = await aLongList(6);
-  const [command = '', ...rest] = line.split(' ');
-  const reply = (await redis.call(command, ...rest)) as unknown[];
-  expect(reply.flat().filter((text) => text === VALUE).length).toBe(6 - left);
-  expect([await redis.llen('list'), mostChanged()]).toEqual([left, most]);
-});

@@ -261,7 +261,7 @@ function* positions(list: List, request: Request, context: Context): Steps<void>
 
 /**
  * Up to `length` elements at one end, the outermost first. A few are read without a pause, so that no other client can
- * pop them as well, unless they are too long for one step.
+ * pop them as well, unless they are longer together than one value may be.
  */
 function* outermost(
   context: Context,
@@ -302,17 +302,16 @@ function countAtOnce(context: Context, key: string, end: End, count: number): nu
   return finishWithinMemory(context, countInSteps());
 }
 
-/** The number of leading elements that one step can convert and write; at least one. */
+/** The number of leading elements that are together no longer than one value may be; at least one. */
 function countFitting(elements: readonly Omit<Item, 'text'>[]): number {
   let bytes = 0;
-  const tooMany = elements.findIndex(({ value }) => (bytes += costOf(value)) > MAX_VALUE_BYTES);
+  const tooMany = elements.findIndex(({ value }) => (bytes += encodedLength(value)) > MAX_VALUE_BYTES);
   return tooMany < 0 ? elements.length : Math.max(1, tooMany);
 }
 
-/** The length of a value. A string counts a quarter, because it needs no conversion to JSON. */
-function costOf(value: unknown): number {
-  if (EncodedValue.is(value)) return value.encoded.length / (value.isNested ? 1 : 4);
-  return typeof value === 'string' || value instanceof Uint8Array ? value.length / 4 : 0;
+/** The encoded length of a value that must be converted to JSON, or else 0. */
+function encodedLength(value: unknown): number {
+  return EncodedValue.is(value) && value.isNested ? value.encoded.length : 0;
 }
 
 /** Removes elements at one end and replies with them. False if there are none. @param begin writes their number */
