@@ -5,6 +5,7 @@
  *
  * Cost: a copy of the reply, unless it is short.
  */
+import { MerganserError } from '../../base/error.js';
 import { forEachInSteps, isSteps, joinInSteps, type Steps } from '../../base/steps.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { bytesOf } from '../../protocol/pieces.js';
@@ -222,7 +223,7 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boo
   for (let from = 0, to = 0; from < items.length; from = to) {
     const end = Math.min(items.length, from + ITEMS_AT_ONCE);
     for (let size = 0; to < end && size < BYTES_AT_ONCE; to++) size += sizeOf(items[to] as T);
-    const part = items.slice(from, to).filter(isThere);
+    const part = remaining(items.slice(from, to), isThere);
     // The writer would ask for three bytes per character, however many it uses.
     parts.add(() => reply.withoutLimit(() => part.forEach(write)));
     part.forEach(remove);
@@ -235,4 +236,14 @@ export function* popInParts<T>(reply: ReplyWriter, popped: Popped<T>): Steps<boo
   whole.append(parts);
   yield* whole.endInSteps();
   return true;
+}
+
+/** The items that are still there: none if the key has another type now. An error would lose the items popped so far. */
+function remaining<T>(items: readonly T[], isThere: (item: T) => boolean): T[] {
+  try {
+    return items.filter(isThere);
+  } catch (error) {
+    if (error instanceof MerganserError && error.code === 'TYPE_CONFLICT') return [];
+    throw error;
+  }
 }

@@ -12,7 +12,7 @@ import { MAX_ELEMENT_BYTES, MAX_OPENED_KEYS } from '../../base/limits.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Command, Context, Splitting } from './command.js';
 import { addsItems, completeWrites } from './full-memory.js';
-import { checkRoom } from './large-reads.js';
+import { checkRoom, mayRefuse } from './large-reads.js';
 import { ITEMS_AT_ONCE, ReplyParts } from './long-replies.js';
 import { RedisError } from './redis-error.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -112,7 +112,8 @@ export function* executeInParts(
   store.checkMemory();
   // A HyperLogLog does not keep its elements.
   const bytes = name === 'pfadd' ? 0 : MEMORY_FACTOR * request.usedBytes + ITEM_BYTES * countItems(request, splitting);
-  checkRoom(context, bytes, bytes);
+  // The estimate can be far too high, so it must not end a transaction or script that has written.
+  if (mayRefuse(context)) checkRoom(context, bytes, bytes);
   return yield* completeWrites(store, steps);
 }
 

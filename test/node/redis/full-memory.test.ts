@@ -133,3 +133,22 @@ it.each([
   engine.admitWrites = () => (engine.type('large') === undefined ? refuse() : 0);
   expect(await call(command)).toBe(reply);
 });
+
+it('a transaction that replaces a set does not end after its deletion because of an estimate', async () => {
+  engine.admitWrites = () => 0;
+  engine.replica.checkLastRoomForCommand = (_, neededBytes = 0) => (neededBytes > 100_000 ? refuse() : undefined);
+  for (const command of ['SADD new a', 'MULTI', 'DEL new', `SADD new ${ITEMS}`]) await call(command);
+  expect(await call('EXEC')).toEqual([1, 1200]);
+});
+
+it.each([
+  ['SUNIONSTORE set set set2', 'set', 3],
+  ['ZUNIONSTORE sorted 1 sorted WEIGHTS 0.5', 'sorted', 2],
+  ['SORT list STORE list', 'list', 3],
+])(
+  '%s fills its target although memory becomes full after it has removed the old content',
+  async (command, key, size) => {
+    engine.admitWrites = () => (engine.type(key) === undefined ? refuse() : 0);
+    expect(await call(command)).toBe(size);
+  },
+);

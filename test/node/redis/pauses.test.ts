@@ -576,3 +576,22 @@ it.each<[string, Reply]>([
   const drain = (): void => ['list', 'sorted', 'set'].forEach((key) => store.delete(key));
   expect(await interrupted(command, drain)).toEqual(expected);
 });
+
+it.each([
+  ['RPUSH', 'LPOP'],
+  ['SADD', 'SPOP'],
+])('after %s, %s returns the elements that it has removed before the key gets another type', async (add, pop) => {
+  await call(`${add} key ${Array.from({ length: 1200 }, (_, i) => i).join(' ')}`);
+  const handle = add === 'SADD' ? store.set('key') : store.list('key');
+  let removed = 0;
+  const checks = vi.spyOn(TurnShare.prototype, 'renewIfUsedUp').mockImplementation(() => {
+    if (removed > 0 || handle.size() === 1200) return false;
+    removed = 1200 - handle.size();
+    store.delete('key');
+    store.register('key').set('text');
+    return false;
+  });
+  onTestFinished(() => checks.mockRestore());
+  expect(await call(`${pop} key 1100`)).toHaveLength(removed);
+  expect(removed).toBeLessThan(1100);
+});

@@ -14,6 +14,7 @@ import {
   ONE_KEY,
   TWO_KEYS,
 } from '../command.js';
+import { completeWrites } from '../full-memory.js';
 import { withHeldTarget } from '../held-target.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
 import { BY_NAMES, checkNames } from '../long-requests.js';
@@ -232,7 +233,10 @@ function storeCombined(combine: Combine): Command {
     const found = yield* combine(context, sources);
     yield* context.strings.clearTargetInSteps(key, found.size);
     const set = context.store.set(key);
-    yield* forEachInSteps(found.keys(), (element) => set.add(element));
+    yield* completeWrites(
+      context.store,
+      forEachInSteps(found.keys(), (element) => set.add(element)),
+    );
     return found.size;
   }
   return {

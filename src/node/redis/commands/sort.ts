@@ -11,6 +11,7 @@ import { compareBytes } from '../../../base/byte-array.js';
 import { LARGE_BYTES } from '../../../base/encoded-items.js';
 import { ITEMS_PER_STEP, mapInSteps, sortInSteps, type Steps } from '../../../base/steps.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../command.js';
+import { completeWrites } from '../full-memory.js';
 import { withHeldTarget } from '../held-target.js';
 import { countMemory } from '../large-reads.js';
 import { replyTexts } from '../long-replies.js';
@@ -92,10 +93,13 @@ function* replaceList({ store, strings }: Context, key: string, result: Steps<(B
   const texts = yield* result;
   yield* strings.clearTargetInSteps(key, texts.length);
   const list = store.list(key);
-  for (const [i, text] of texts.entries()) {
-    list.append(storedValueOf(text ?? Buffer.alloc(0)));
-    if (endsStep(i + 1, text)) yield;
+  function* fill(): Steps<void> {
+    for (const [i, text] of texts.entries()) {
+      list.append(storedValueOf(text ?? Buffer.alloc(0)));
+      if (endsStep(i + 1, text)) yield;
+    }
   }
+  yield* completeWrites(store, fill());
   return texts.length;
 }
 

@@ -3,6 +3,7 @@ import { finish, forEachInSteps, LATER, type Steps } from '../../../base/steps.j
 import { sorted as sortedType } from '../../../crdt/sorted.js';
 import type { Scored, Sorted } from '../../../store/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../command.js';
+import { completeWrites } from '../full-memory.js';
 import { withHeldTarget } from '../held-target.js';
 import { uncounted } from '../large-reads.js';
 import { ITEMS_AT_ONCE, popInParts, replyInParts } from '../long-replies.js';
@@ -224,7 +225,10 @@ export function replaceMembers(context: Context, key: string, compute: Steps<rea
     yield* forEachInSteps(members, ({ score }) => checkScore(score));
     yield* context.strings.clearTargetInSteps(key, members.length);
     const sorted = context.store.sorted(key);
-    yield* forEachInSteps(members, ({ member, score }) => setScore(sorted, member, score));
+    yield* completeWrites(
+      context.store,
+      forEachInSteps(members, ({ member, score }) => setScore(sorted, member, score)),
+    );
     return members.length;
   }
   return withHeldTarget(context, key, replace());
