@@ -354,16 +354,24 @@ export class BackedCollections {
   async #examine(keys: Iterable<string>): Promise<void> {
     const { store } = this.#storage;
     const turn = new Turn();
+    // Key → bucket. These documents come last, so that the others need not wait for them.
+    const large = new Map<string, string>();
     for (const key of keys) {
       if (turn.isOver) await turn.next();
       const bucket = this.#bucketOf(key);
       if (bucket === undefined || !this.#isOwner(key) || this.#isStopped) continue;
       const isExpiryRecorded = this.#noteExpiry(bucket, key);
-      // `#write` compares a large document, so that the other keys do not wait for it here.
-      if (!isExpiryRecorded || isLarge(store, key) || this.#isUnsaved(bucket, key, objectAt(store, key)))
+      if (isExpiryRecorded && isLarge(store, key)) large.set(key, bucket);
+      else if (!isExpiryRecorded || this.#isUnsaved(bucket, key, objectAt(store, key)))
         this.#queueOf(bucket).add(key, Date.now());
       const versions = this.#storage.records.saved(bucket, key).values();
       if (versions.length > 0 && versions.every(isMarker)) this.#markers.add(key, { bucket, versions });
+    }
+    for (const [key, bucket] of large) {
+      if (this.#isStopped) return;
+      // After an error, the queue tries again and reports it.
+      const object = await this.#run(key, objectAtInSteps(store, key)).catch(() => undefined);
+      if (object === undefined || this.#isUnsaved(bucket, key, object)) this.#queueOf(bucket).add(key, Date.now());
     }
   }
 
@@ -452,23 +460,21 @@ export class BackedCollections {
 
   /** Reads the version that a bucket must receive. If there is none, updates the saved record and returns undefined. */
   *#versionToSend(bucket: string, key: string, isRequested: boolean): Steps<Version | undefined> {
-    const { store, records } = this.#storage;
+    const { store } = this.#storage;
     for (;;) {
       const savedBefore = this.#savedChecksum(bucket, key);
+      // Each expiry is read before the document, which can expire at any moment.
+      const expiresBefore = store.expiryTime(key);
       const object = yield* objectAtInSteps(store, key);
-      // Read before the next check, because the document can expire at any moment.
-      const expires = store.expiryTime(key);
-      // A mere change meanwhile is saved later. Otherwise a busy document would never be saved.
+      const expiresAfter = store.expiryTime(key);
       const isGone = object !== undefined && store.type(key) === undefined;
-      if (isGone || savedBefore !== this.#savedChecksum(bucket, key)) continue;
+      const expires = isGone ? expiresBefore : expiresAfter;
+      // The version is sent even if the document has changed or expired since. A busy one would otherwise never be saved.
+      const isDeleted = isGone && (expires ?? Number.POSITIVE_INFINITY) > store.replica.expiryIndex.clock.now();
+      if (isDeleted || savedBefore !== this.#savedChecksum(bucket, key)) continue;
       if (object === undefined && this.#isExpiryInDoubt(bucket, key)) return void this.#toExamine.add(key);
       if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined)) return { object, expires };
-      // Each write of the record queues a large document again.
-      const hasOtherExpiry = records
-        .saved(bucket, key)
-        .values()
-        .some((record) => record.expires !== expires);
-      if (object === undefined || hasOtherExpiry) this.#noteSaved(bucket, key, object, expires);
+      this.#noteSaved(bucket, key, object, expires);
       return undefined;
     }
   }

@@ -7,7 +7,7 @@ import { createHash, type Hash } from 'node:crypto';
 import { isPlainObject } from '../base/argument.js';
 import { documentPrefix, readDocumentKey } from '../base/collection-name.js';
 import { MerganserError } from '../base/error.js';
-import { isSteps, joinInSteps, type Steps } from '../base/steps.js';
+import { isSteps, joinInSteps, sortInSteps, type Steps } from '../base/steps.js';
 import { namesOf } from '../base/wide-objects.js';
 import { AS_COPY } from '../store/collections/collection.js';
 import type { Engine } from '../store/engine.js';
@@ -94,10 +94,12 @@ export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObje
   if (store.type(key) !== 'map' || !isLarge(store, key)) return objectAt(store, key);
   const fields = (yield* valueInSteps(store, key)) as Readonly<Record<string, unknown>> | undefined;
   if (fields === undefined) return undefined;
+  // The checksum must equal that of `objectAt`, so the fields need the same order.
+  const names = yield* sortInSteps([...namesOf(fields)], (a, b) => rankOf(a) - rankOf(b));
   const checksum = newChecksum(false);
   const pieces: Buffer[] = [];
   let length = 0;
-  for (const piece of inPieces(jsonTexts(fields))) {
+  for (const piece of inPieces(jsonTexts(fields, names))) {
     checksum.update(piece);
     pieces.push(piece);
     length += piece.length;
@@ -108,13 +110,18 @@ export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObje
   return { bytes, headers: JSON_HEADERS, isRegister: false, md5: checksum.digest('hex') };
 }
 
+/** JavaScript lists the fields whose names are array indexes first, by their numbers. */
+function rankOf(name: string): number {
+  const index = Number(name) >>> 0;
+  return `${index}` === name ? index : 2 ** 32 - 1;
+}
+
 function newChecksum(isRegister: boolean): Hash {
   return createHash('md5').update(`${isRegister}`);
 }
 
 /** The JSON of a document, field by field. Arrays come item by item, because a set can have any number of elements. */
-function* jsonTexts(fields: Readonly<Record<string, unknown>>): Generator<string, void> {
-  const names = namesOf(fields);
+function* jsonTexts(fields: Readonly<Record<string, unknown>>, names: readonly string[]): Generator<string, void> {
   yield isAmbiguous(names) ? `{"${OBJECT}":{` : '{';
   for (const [n, name] of names.entries()) {
     const value = fields[name];

@@ -11,6 +11,7 @@ import { DelayedLink, type MerganserNode, type NodeOptions } from '../../src/nod
 import type { Objects } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
 import { Collection } from '../../src/store/collections/collection.js';
+import { engineOf } from '../../src/store/engine.js';
 import { run } from '../cli/run.js';
 import { testFolder } from '../objects/an-object-store.js';
 import { type S3Server, startS3InNewFolder } from '../objects/minio.js';
@@ -185,6 +186,20 @@ describe('a collection with a backing store', () => {
     await reaches([node], { 'calls/a.json': JSON.stringify({ n: 2, text }) });
     await storeElsewhere('calls/a.json', '{"n":3}');
     expect(await node.backing('calls').fresh('a')).toEqual({ n: 3 });
+  });
+
+  it('saves a large document that expires while it is read', async () => {
+    const node = await aBackedNode();
+    const text = 'x'.repeat(100_000);
+    onTestFinished(() => void vi.restoreAllMocks());
+    vi.spyOn((node.objects as Objects).collections, 'follow').mockResolvedValue();
+    node.store.collection('calls').set('a', { text }, { ttl: 3_600_000 });
+    vi.spyOn(Collection.prototype, 'getInSteps').mockImplementationOnce(() => {
+      vi.spyOn(engineOf(node.store).replica.expiryIndex.clock, 'now').mockReturnValue(Date.now() + 7_200_000);
+      return { text };
+    });
+    await node.backing('calls').save('a');
+    expect([node.store.type('calls:a'), Object.keys(await stored())]).toEqual([undefined, ['calls/a.json']]);
   });
 
   it('leaves an expired document in S3, from where it can be loaded', async () => {

@@ -15,6 +15,10 @@ const NAMES = Array.from({ length: 10_001 }, (_, i) => `n${i}`);
 
 it.each<[string, (map: MapHandle) => void]>([
   ['many fields', (map) => NAMES.forEach((name, i) => map.set(name, [[], [-0, null], { 2: name }][i % 3]))],
+  [
+    'numbers as names',
+    (map) => [...NAMES.keys(), -1, '01', 2 ** 32 - 2, 2 ** 32 - 1].forEach((n) => map.set(`${n}`, 1)),
+  ],
   ['a large set', (map) => NAMES.forEach((name) => map.add('tags', name))],
   ['long values', (map) => ['b', '10', '9'].forEach((name) => map.set(name, ['é', new Uint8Array(50_000)]))],
   ['a name that needs an escape', (map) => map.set('$bytes', 'x'.repeat(50_000))],
