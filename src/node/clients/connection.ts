@@ -102,6 +102,7 @@ export class ClientConnection implements RequestConnection {
   #requiredPongs = 0;
   /** Whether no pong has arrived since the last `challenge`. */
   #isChallenged = false;
+  #hasChallengeDeadline = false;
 
   /** @param address the IP address of the client */
   constructor(gateway: ConnectionGateway, socket: WebSocket, address: string) {
@@ -370,10 +371,12 @@ export class ClientConnection implements RequestConnection {
   }
 
   challenge(): (() => boolean) | undefined {
-    if (this.#isChallenged) return undefined;
+    if (this.#isChallenged && this.#hasChallengeDeadline) return undefined;
+    this.#hasChallengeDeadline = true;
     this.#isChallenged = true;
     this.#outlet.probe();
     return () => {
+      this.#hasChallengeDeadline = false;
       const isDead = this.#isChallenged && (this.#isClosed || !this.#outlet.mayDelayPong);
       if (isDead) this.terminate();
       return isDead;

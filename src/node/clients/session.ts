@@ -43,7 +43,7 @@ export interface SessionConnection {
   superseded(): void;
   /**
    * Requests a sign of life. Returns a function that ends the connection if none has arrived, and returns whether it did.
-   * Returns undefined while an earlier request is unanswered, so that its deadline stays.
+   * Returns undefined while an earlier request is unanswered and has time left, so that its deadline stays.
    */
   challenge?(): (() => boolean) | undefined;
 }
