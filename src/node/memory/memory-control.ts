@@ -41,6 +41,8 @@ export class MemoryControl {
   readonly #log: NodeLog;
   readonly #spill: Spill | undefined;
   readonly #eviction: CacheEviction;
+  /** False if the application or other processes had used up the memory before the node read any data. */
+  readonly #hadRoomAtStart: boolean;
   #nextCheckOfCopies = 0;
 
   constructor(engine: Engine, { maxBytes, folder, log, fullMember }: MemoryControlOptions) {
@@ -64,6 +66,7 @@ export class MemoryControl {
         else log.error({ code: refusal.code }, `writes are refused: ${refusal.message}`);
       },
     });
+    this.#hadRoomAtStart = this.limit.missingBytesWithGarbage(0) === 0;
     this.#eviction = new CacheEviction(engine, this.limit, folder !== undefined);
     this.#spill = folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder));
     engine.admitWrites = this.#admit;
@@ -108,7 +111,7 @@ export class MemoryControl {
     this.check();
     const { limit } = this;
     if (limit.hasRoomFor(0)) return;
-    if (limit.isHeapExhausted() || limit.missingBytes(-this.releasableBytes) > 0)
+    if (limit.isHeapExhausted() || (this.#hadRoomAtStart && limit.missingBytes(-this.releasableBytes) > 0))
       throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for the next record');
   }
 
