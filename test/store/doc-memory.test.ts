@@ -113,6 +113,13 @@ it('lets clients copy and shrink a document that scattered deletions have filled
   expect(doc.toJSON()).toEqual({ t: editor.getText('t').toJSON() });
 });
 
+it('accepts a single deletion within the text of a nearly full document', () => {
+  const doc = docsOfAMegabyte()('notes');
+  const editor = editorOfText(doc, 920_000);
+  finish(doc.applyInSteps(scatteredDeletions(editor, 1, 100)));
+  expect(doc.toJSON()['t']).toHaveLength(919_999);
+});
+
 it('accepts only deletions that do not enlarge a document which is beyond the limit', () => {
   const doc = docsOfAMegabyte()('notes');
   const editor = editorOfText(doc, 1_500_000);

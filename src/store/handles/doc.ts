@@ -101,9 +101,11 @@ export class Doc extends Handle {
   *#decodeAndApply(bytes: Uint8Array, reserve: Reserve, credit: number): Steps<void> {
     const decoded = yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
     reserve(Math.max(0, credit - (yield* this.#live.repeatedBytes(decoded))));
-    const limitBytes = this.access.replica.docMemory.limit / DELETION_MARGIN;
+    const splits = yield* this.#live.countSplits(decoded);
+    // A single deletion may use the margin, because a refusal disconnects the editor that tries to shrink the document.
+    const limitBytes = this.access.replica.docMemory.limit / (splits > 2 ? DELETION_MARGIN : 1);
     // A document beyond the limit may keep its size, so the estimate of that size must not include deleted content.
-    if (this.#live.usedBytes > limitBytes) yield* this.#live.measureAgain();
+    if (splits > 0 && this.#live.usedBytes > limitBytes) yield* this.#live.measureAgain();
     while (this.#live.isBusy) yield LATER;
     yield* this.#apply(bytes, decoded, limitBytes);
   }

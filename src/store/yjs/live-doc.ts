@@ -145,6 +145,21 @@ export class LiveDoc {
     this.#hasChanged = this.#addedBytes > 0;
   }
 
+  /** How many ends of the deleted ranges in an update lie within content, whose operation they would split. */
+  *countSplits({ deletions }: SortedUpdate): Steps<number> {
+    const { store } = this.#doc;
+    let [splits, examined] = [0, 0];
+    for (const [client, ranges] of deletions)
+      for (const range of ranges)
+        for (const end of [range.clock, range.end]) {
+          if (++examined % ITEMS_PER_STEP === 0) yield;
+          if (end >= Y.getState(store, client)) continue;
+          const item = Y.getItem(store, Y.createID(client, end));
+          if (!item.deleted && item.id.clock < end) splits++;
+        }
+    return splits;
+  }
+
   /** The memory of the content in an update that the document has already. */
   *repeatedBytes({ structs }: SortedUpdate): Steps<number> {
     const repeated: Y.AbstractStruct[] = [];
@@ -220,8 +235,14 @@ export class LiveDoc {
   }
 
   *#decode(bytes: Uint8Array): Steps<SortedUpdate> {
-    let decodedBytes = 0;
-    return yield* sortUpdate(yield* decodeUpdateInSteps(bytes, (more) => this.#checkGrowth((decodedBytes += more))));
+    let [decodedBytes, nextCheck] = [0, 0];
+    const reserve = (more: number): void => {
+      decodedBytes += more;
+      if (decodedBytes < nextCheck) return;
+      nextCheck = decodedBytes + UNCHECKED_BYTES;
+      this.#checkGrowth(decodedBytes);
+    };
+    return yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
   }
 
   /**
