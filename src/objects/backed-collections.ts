@@ -354,24 +354,16 @@ export class BackedCollections {
   async #examine(keys: Iterable<string>): Promise<void> {
     const { store } = this.#storage;
     const turn = new Turn();
-    // Key → bucket. These documents come last, so that the others need not wait for them.
-    const large = new Map<string, string>();
     for (const key of keys) {
       if (turn.isOver) await turn.next();
       const bucket = this.#bucketOf(key);
       if (bucket === undefined || !this.#isOwner(key) || this.#isStopped) continue;
       const isExpiryRecorded = this.#noteExpiry(bucket, key);
-      if (isExpiryRecorded && isLarge(store, key)) large.set(key, bucket);
-      else if (!isExpiryRecorded || this.#isUnsaved(bucket, key, objectAt(store, key)))
+      // `#write` compares a large document. A wait for that would delay `#noteExpiry` for other keys.
+      if (!isExpiryRecorded || isLarge(store, key) || this.#isUnsaved(bucket, key, objectAt(store, key)))
         this.#queueOf(bucket).add(key, Date.now());
       const versions = this.#storage.records.saved(bucket, key).values();
       if (versions.length > 0 && versions.every(isMarker)) this.#markers.add(key, { bucket, versions });
-    }
-    for (const [key, bucket] of large) {
-      if (this.#isStopped) return;
-      // After an error, the queue tries again and reports it.
-      const object = await this.#run(key, objectAtInSteps(store, key)).catch(() => undefined);
-      if (object === undefined || this.#isUnsaved(bucket, key, object)) this.#queueOf(bucket).add(key, Date.now());
     }
   }
 
@@ -460,7 +452,7 @@ export class BackedCollections {
 
   /** Reads the version that a bucket must receive. If there is none, updates the saved record and returns undefined. */
   *#versionToSend(bucket: string, key: string, isRequested: boolean): Steps<Version | undefined> {
-    const { store } = this.#storage;
+    const { store, records } = this.#storage;
     for (;;) {
       const savedBefore = this.#savedChecksum(bucket, key);
       // Each expiry is read before the document, which can expire at any moment.
@@ -474,7 +466,10 @@ export class BackedCollections {
       if (isDeleted || savedBefore !== this.#savedChecksum(bucket, key)) continue;
       if (object === undefined && this.#isExpiryInDoubt(bucket, key)) return void this.#toExamine.add(key);
       if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined)) return { object, expires };
-      this.#noteSaved(bucket, key, object, expires);
+      // Each write of the record queues a large document again.
+      const versions = records.saved(bucket, key).values();
+      if (object === undefined || versions.some((record) => record.expires !== expires))
+        this.#noteSaved(bucket, key, object, expires);
       return undefined;
     }
   }

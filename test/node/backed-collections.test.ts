@@ -188,17 +188,17 @@ describe('a collection with a backing store', () => {
     expect(await node.backing('calls').fresh('a')).toEqual({ n: 3 });
   });
 
-  it('saves a large document that expires while it is read', async () => {
+  it.each(['on request', 'in the background'])('saves a large document %s that expires meanwhile', async (when) => {
     const node = await aBackedNode();
     const text = 'x'.repeat(100_000);
     onTestFinished(() => void vi.restoreAllMocks());
-    vi.spyOn((node.objects as Objects).collections, 'follow').mockResolvedValue();
     node.store.collection('calls').set('a', { text }, { ttl: 3_600_000 });
     vi.spyOn(Collection.prototype, 'getInSteps').mockImplementationOnce(() => {
       vi.spyOn(engineOf(node.store).replica.expiryIndex.clock, 'now').mockReturnValue(Date.now() + 7_200_000);
       return { text };
     });
-    await node.backing('calls').save('a');
+    if (when === 'on request') await node.backing('calls').save('a');
+    else await reaches([node], { 'calls/a.json': JSON.stringify({ text }) });
     expect([node.store.type('calls:a'), Object.keys(await stored())]).toEqual([undefined, ['calls/a.json']]);
   });
 
