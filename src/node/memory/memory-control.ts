@@ -66,7 +66,7 @@ export class MemoryControl {
         else log.error({ code: refusal.code }, `writes are refused: ${refusal.message}`);
       },
     });
-    this.#hadRoomAtStart = this.limit.missingBytesWithGarbage(0) === 0;
+    this.#hadRoomAtStart = folder === undefined || this.limit.missingBytes(0) === 0;
     this.#eviction = new CacheEviction(engine, this.limit, folder !== undefined);
     this.#spill = folder === undefined ? undefined : new Spill(engine, this.limit, new DiskSpillFile(folder));
     engine.admitWrites = this.#admit;

@@ -72,7 +72,6 @@ it('short records end the start of a node whose heap is exhausted, but not of on
   vi.spyOn(MemoryLimit.prototype, 'hasRoomFor').mockReturnValue(false);
   await (await createNode({ data })).close();
   // The application has used up the memory before the start.
-  vi.spyOn(MemoryLimit.prototype, 'missingBytesWithGarbage').mockReturnValue(1);
   vi.spyOn(MemoryLimit.prototype, 'missingBytes').mockReturnValue(1);
   await (await createNode({ data })).close();
   vi.spyOn(MemoryLimit.prototype, 'isHeapExhausted').mockReturnValue(true);
