@@ -112,7 +112,7 @@ export function* executeInParts(
   store.checkMemory();
   // A HyperLogLog does not keep its elements.
   const bytes = name === 'pfadd' ? 0 : MEMORY_FACTOR * request.usedBytes + ITEM_BYTES * countItems(request, splitting);
-  // The estimate can be far too high, so it must not end a transaction or script that has written.
+  // The estimate can be far too high, so it must not end a transaction or script that may have removed data.
   if (mayRefuse(context)) checkRoom(context, bytes, bytes);
   return yield* completeWrites(store, steps);
 }
