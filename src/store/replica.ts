@@ -36,6 +36,7 @@ import { Cells, CHILD, CONTESTED, EXPIRED, EXPIRES, GHOST, INTERNAL, LIVE, NO_CE
 import { BeforeImages } from './snapshots/before-images.js';
 import { SnapshotCopies } from './snapshots/snapshot-copies.js';
 import type { Caches } from './caches.js';
+import { DocBackoff } from './yjs/doc-backoff.js';
 import { DocBuilds } from './yjs/doc-builds.js';
 import { DocMemory } from './yjs/doc-memory.js';
 import { Changes } from './changes.js';
@@ -106,6 +107,10 @@ export class Replica {
   caches: Caches | undefined;
   readonly docMemory: DocMemory = new DocMemory();
   readonly docBuilds: DocBuilds = new DocBuilds();
+  readonly docBackoff: DocBackoff = new DocBackoff(
+    () => this.expiryIndex.clock.now(),
+    () => this.isMemoryFull(),
+  );
   /**
    * The size limit for a key of the types `log` and `top`, in bytes. Some work handles such a key as a whole, and so
    * needs as much memory again.

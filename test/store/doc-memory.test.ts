@@ -1,5 +1,5 @@
 /** Tests that updates of clients cannot fill the heap with a document whose encoding is small. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
 import { MerganserError } from '../../src/base/error.js';
 import { finish, LATER, type Steps } from '../../src/base/steps.js';
@@ -225,6 +225,7 @@ it.each([1, 20])('frees a document of %i updates that exhausts the memory, and b
   expect([reader.isBusy, reader.usedBytes < 20_000]).toEqual([false, true]);
   // The JSON of a built document needs memory too.
   expect(() => finish(writer.toJsonInSteps())).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
+  expect(() => writer.toJSON()).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
   expect(store.doc('a').toJSON()).toEqual({ t: 'x'.repeat(10_000) });
   store.replica.checkRoomForCommand = () => undefined;
   expect(reader.toJSON()).toEqual({ a: arrays(4000) });
@@ -239,3 +240,55 @@ it('refuses the JSON of a text beyond the limit if the heap has no room for it',
   finish(store.doc('a').toJsonInSteps());
   expect(() => finish(store.doc('long').toJsonInSteps())).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
 });
+
+describe.each(['toJsonInSteps', 'stateVectorInSteps'] as const)(
+  '%s of a document that exhausts the memory',
+  (method) => {
+    /** Reads the document every five seconds for an hour. */
+    function afterRetries(isFull: boolean) {
+      const world = { now: 1_795_000_000_000, attempts: 0 };
+      const store = new Engine({ node: 'a', incarnation: 1, clock: () => world.now });
+      store.doc('rows').apply(updateOf((doc) => doc.getArray('a').push(arrays(1000))));
+      store.replica.isMemoryFull = () => isFull;
+      store.replica.checkRoomForCommand = () => {
+        world.attempts++;
+        throw new MerganserError('OUT_OF_MEMORY', 'full');
+      };
+      const read = (): unknown => finish<unknown>(store.doc('rows')[method]());
+      for (let i = 0; i < 720; i++, world.now += 5000) expect(read).toThrow('full');
+      store.replica.checkRoomForCommand = () => undefined;
+      return { world, store, read };
+    }
+
+    it('is attempted less and less often, and succeeds ten minutes after memory is free', () => {
+      const { world, read } = afterRetries(false);
+      expect(world.attempts).toBeLessThan(15);
+      world.now += 600_000;
+      expect(read).not.toThrow();
+    });
+
+    it('succeeds at once after the document was deleted', () => {
+      const { store, read } = afterRetries(false);
+      store.doc('rows').delete();
+      expect(read).not.toThrow();
+    });
+
+    it('succeeds at once if other data had filled the node', () => {
+      expect(afterRetries(true).read).not.toThrow();
+    });
+  },
+);
+
+it.each([5000, 300_000, 900_000])(
+  'accepts a text of %i letters as a whole that single deletions have filled',
+  (length) => {
+    const open = docsOfAMegabyte();
+    const [doc, updates] = [open('notes'), [] as Uint8Array[]];
+    const editor = editorOfText(doc, length);
+    editor.on('update', (update: Uint8Array) => updates.push(update));
+    for (let i = 0; i < 1300; i++) editor.getText('t').delete(i, 1);
+    expect(() => updates.forEach((update) => finish(doc.applyInSteps(update)))).toThrow(TOO_LARGE);
+    finish(open('whole').applyInSteps(doc.update()));
+    expect(JSON.stringify(open('whole'))).toBe(JSON.stringify(doc));
+  },
+);

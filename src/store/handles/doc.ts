@@ -17,7 +17,7 @@ import type { Access } from '../access.js';
 import { finish, joinInSteps, LATER, type Steps } from '../../base/steps.js';
 import { NO_CELL } from '../cells.js';
 import { type SortedUpdate, sortUpdate } from '../yjs/doc-integration.js';
-import { docToJson, docToJsonInSteps } from '../yjs/doc-json.js';
+import { docToJsonInSteps } from '../yjs/doc-json.js';
 import { LiveDoc, type LocalChange } from '../yjs/live-doc.js';
 import type { DocumentFunction, NewUpdate } from '../yjs/yjs-document.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
@@ -28,8 +28,11 @@ import { Handle } from './handle.js';
  * update also lists its deletions. Without this margin, the next node would refuse a document that small edits have filled.
  */
 const GROWTH_MARGIN = 1.125;
-/** The margin for growth by deletions. It is smaller, so that a document that insertions have filled accepts some. */
-const DELETION_MARGIN = 1.0625;
+/**
+ * The margin for growth by deletions, in bytes for each operation of the document. It is smaller, so that a document
+ * that insertions have filled accepts some.
+ */
+const DELETION_MARGIN_BYTES = 44;
 
 export class Doc extends Handle {
   readonly #live: LiveDoc;
@@ -102,8 +105,9 @@ export class Doc extends Handle {
     const decoded = yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
     reserve(Math.max(0, credit - (yield* this.#live.repeatedBytes(decoded))));
     const splits = yield* this.#live.countSplits(decoded);
-    // A single deletion may use the margin, because a refusal disconnects the editor that tries to shrink the document.
-    const limitBytes = this.access.replica.docMemory.limit / (splits > 2 ? DELETION_MARGIN : 1);
+    const marginBytes = (this.#live.operationCount + splits) * DELETION_MARGIN_BYTES;
+    const { limit } = this.access.replica.docMemory;
+    const limitBytes = Math.max(limit - marginBytes, limit / GROWTH_MARGIN);
     // A document beyond the limit may keep its size, so the estimate of that size must not include deleted content.
     if (splits > 0 && this.#live.usedBytes > limitBytes) yield* this.#live.measureAgain();
     while (this.#live.isBusy) yield LATER;
@@ -137,9 +141,10 @@ export class Doc extends Handle {
     return reader(this.#live.expose());
   }
 
-  /** The whole document as plain data, by the names of its roots. A text becomes a string. */
+  /** The whole document as plain data, by the names of its roots. A text becomes a string. Errors: OUT_OF_MEMORY. */
   toJSON(): Record<string, unknown> {
-    return docToJson(this.#current());
+    finish(this.#applyNewUpdates());
+    return finish(this.#convertToJson());
   }
 
   #current(): Y.Doc {
@@ -152,8 +157,21 @@ export class Doc extends Handle {
     yield* this.#catchUp();
   }
 
-  *toJsonInSteps(): Steps<Record<string, unknown>> {
+  toJsonInSteps(): Steps<Record<string, unknown>> {
+    return this.#withBackoff('json', this.#catchUpAndConvert());
+  }
+
+  *#withBackoff<T>(kind: 'build' | 'json', read: Steps<T>): Steps<T> {
+    const { slots, docBackoff } = this.access.replica;
+    return yield* docBackoff.run(`${kind} ${this.key}`, type.size(slots, this.head), read);
+  }
+
+  *#catchUpAndConvert(): Steps<Record<string, unknown>> {
     yield* this.#catchUp();
+    return yield* this.#convertToJson();
+  }
+
+  *#convertToJson(): Steps<Record<string, unknown>> {
     const { replica } = this.access;
     const contentBytes = Math.min(this.#live.usedBytes, type.size(replica.slots, this.head));
     // V8 joins a text in one allocation, with up to two bytes per letter. That of a larger node may not fit.
@@ -236,7 +254,7 @@ export class Doc extends Handle {
 
   *#applyWhenIdle(): Steps<void> {
     while (this.#live.isBusy) yield LATER;
-    yield* this.#applyNewUpdates();
+    yield* this.#withBackoff('build', this.#applyNewUpdates());
   }
 
   *#apply(bytes: Uint8Array, decoded: SortedUpdate, limitBytes?: number): Steps<void> {

@@ -12,7 +12,7 @@
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
 import { MAX_DOC_BYTES, MAX_DOC_DEPTH } from '../../base/limits.js';
-import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { namesOf, objectInSteps } from '../../base/wide-objects.js';
 
 /** A Yjs type of any class: fields or attributes, and a sequence. */
@@ -22,14 +22,6 @@ type Content = string | readonly unknown[] | Y.Item['content'];
 type Formats = Map<string, unknown>;
 
 /**
- * All roots by name. Empty roots of unknown type are omitted. Errors: VALUE_TOO_LARGE if the document is nested too
- * deeply, or if its formats take too much markup.
- */
-export function docToJson(doc: Y.Doc): Record<string, unknown> {
-  return finish(docToJsonInSteps(doc));
-}
-
-/**
  * The length of the tags for formats in the present step. Each run of characters repeats its formats, so a small
  * document can need any amount of markup. All conversions share this counter, so each resets it before a step.
  */
@@ -37,6 +29,9 @@ let formatLength = 0;
 const FORMAT_LENGTH_PER_STEP = 2048;
 
 /**
+ * All roots by name. Empty roots of unknown type are omitted. Errors: VALUE_TOO_LARGE if the document is nested too
+ * deeply, or if its formats take too much markup.
+ *
  * The document may change between two steps. The result has everything that exists all the time, once and in order. It
  * may or may not have what is inserted or deleted meanwhile.
  */

@@ -112,10 +112,15 @@ export class LiveDoc {
     return this.#structureBytes() + this.#measuredBytes + this.#addedBytes;
   }
 
-  #structureBytes(): number {
+  /** The number of operations, including those that wait for missing ones. */
+  get operationCount(): number {
     let count = this.#integration.remaining;
     for (const structs of this.#doc.store.clients.values()) count += structs.length;
-    return DOCUMENT_BYTES + count * OPERATION_BYTES;
+    return count;
+  }
+
+  #structureBytes(): number {
+    return DOCUMENT_BYTES + this.operationCount * OPERATION_BYTES;
   }
 
   /** Added values may have replaced others. Measuring all takes long, so it waits until they could make a difference. */

@@ -1,0 +1,68 @@
+/**
+ * Delays new attempts to read a document that has exhausted the memory. Subscribers and editors retry every few
+ * seconds, and each attempt fills the node, so that all regions refuse writes for a moment.
+ *
+ * One failure causes no delay, because other work may have taken the memory. The delay after the second failure doubles
+ * with each further one (exponential backoff). It ends early if the document has shrunk.
+ */
+import { MerganserError } from '../../base/error.js';
+import type { Steps } from '../../base/steps.js';
+
+const FIRST_DELAY_MS = 10_000;
+const MAX_DELAY_MS = 600_000;
+/** Beyond this number of failed reads, the oldest one is forgotten. */
+const MAX_FAILURES = 1000;
+
+interface Failure {
+  /** Only the message is kept, because the stack of an error would keep the document in memory. */
+  readonly message: string;
+  /** The stored size of the document. */
+  readonly bytes: number;
+  readonly at: number;
+  readonly delayMs: number;
+}
+
+export class DocBackoff {
+  readonly #now: () => number;
+  readonly #isMemoryFull: () => boolean;
+  /** The last failure of each read, oldest first. */
+  readonly #failures = new Map<string, Failure>();
+
+  /** @param now milliseconds, never backwards */
+  constructor(now: () => number, isMemoryFull: () => boolean) {
+    this.#now = now;
+    this.#isMemoryFull = isMemoryFull;
+  }
+
+  /**
+   * Runs a read, or repeats its last error during the delay. Errors: those of the read.
+   * @param id names the document and the kind of read
+   * @param bytes the stored size of the document
+   */
+  *run<T>(id: string, bytes: number, read: Steps<T>): Steps<T> {
+    if (bytes < (this.#failures.get(id)?.bytes ?? 0)) this.#failures.delete(id);
+    const last = this.#failures.get(id);
+    if (last !== undefined && this.#now() < last.at + last.delayMs)
+      throw new MerganserError('OUT_OF_MEMORY', last.message);
+    // Any document can fail on a node that is full already. It must be readable as soon as memory is free.
+    const wasFull = last !== undefined && this.#isMemoryFull();
+    try {
+      const result = yield* read;
+      this.#failures.delete(id);
+      return result;
+    } catch (error) {
+      if (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY' && !wasFull) {
+        const delayMs = last === undefined ? 0 : Math.min(Math.max(2 * last.delayMs, FIRST_DELAY_MS), MAX_DELAY_MS);
+        this.#remember(id, { message: error.message, bytes, at: this.#now(), delayMs });
+      }
+      throw error;
+    }
+  }
+
+  #remember(id: string, failure: Failure): void {
+    this.#failures.delete(id);
+    this.#failures.set(id, failure);
+    const [oldest = id] = this.#failures.keys();
+    if (this.#failures.size > MAX_FAILURES) this.#failures.delete(oldest);
+  }
+}
