@@ -25,9 +25,11 @@
  *      their secrets differ
  *   5. other joining nodes that may still find a serving member, if this one has found none
  *   6. its own preparations: the reuse of an earlier actor (sync/replication/actor-reuse.ts), and indexes
+ *   7. free memory, if the received data has filled this node and no other one. As a serving member, it would make all
+ *      regions refuse writes
  *
  * `update` evaluates this list from the top, after each step of the driver and after each timer. Steps 1 to 4 are the
- * *search* for data (`#searchBlocker`); steps 5 and 6 are in `#blockerAfterSearch`. Each node publishes whether it
+ * *search* for data (`#searchBlocker`); steps 5 to 7 are in `#blockerAfterSearch`. Each node publishes whether it
  * still searches, for step 5 of the others. A search does not depend on the searches of other nodes, so nodes never
  * wait for each other in a circle.
  *
@@ -118,6 +120,8 @@ export interface ReadinessOptions {
   readonly awaitsActorReuse: () => boolean;
   /** Whether the indexes of collections are not complete: queries would fail or wait. */
   readonly buildsIndexes: () => boolean;
+  /** The problem of this node if it is the only one without memory for writes; otherwise undefined. */
+  readonly soleMemoryShortage: () => string | undefined;
   /** The progress of the data transfer; undefined if there is none. */
   readonly transfer: () => string | undefined;
   /** Called with each new reason, at most every few seconds, until the node is ready. */
@@ -394,7 +398,15 @@ export class Readiness {
     if (joining.length > 0) return `waiting for ${joining.join(', ')}, which may still find a member that has data`;
     // Step 6: the preparations of this node.
     if (awaitsActorReuse()) return 'waiting for the other nodes to confirm the end of an earlier incarnation';
-    return buildsIndexes() ? 'building the indexes of collections' : undefined;
+    return buildsIndexes() ? 'building the indexes of collections' : this.#memoryBlocker();
+  }
+
+  /** Step 7. The node does not wait if it may be needed: no member that keeps running could serve in its place. */
+  #memoryBlocker(): string | undefined {
+    const { hasOwnData, members, peers, soleMemoryShortage } = this.#options;
+    const isUp = (member: string): boolean => peers().some(({ node, state }) => node === member && state !== 'down');
+    const hasSubstitute = members().some(({ node, state }) => state === 'alive' && isUp(node));
+    return hasSubstitute && !hasOwnData() ? soleMemoryShortage() : undefined;
   }
 
   #becomeReady(): void {

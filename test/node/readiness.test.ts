@@ -39,6 +39,7 @@ interface Surroundings {
   /** Other nodes that still search for data. */
   searching: readonly string[];
   buildsIndexes: boolean;
+  memoryShortage: string | undefined;
 }
 
 /** Returns a joining node in these surroundings. `pass` advances the time once, by `ms`. */
@@ -66,6 +67,7 @@ function joining(
     membersAhead: [],
     searching: [],
     buildsIndexes: false,
+    memoryShortage: undefined,
     ...given,
   };
   let due: { ms: number; run: () => void }[] = [];
@@ -93,6 +95,7 @@ function joining(
     announceSearch: search,
     awaitsActorReuse: () => false,
     buildsIndexes: () => around.buildsIndexes,
+    soleMemoryShortage: () => around.memoryShortage,
     transfer: () => undefined,
     log,
     ready,
@@ -540,4 +543,20 @@ describe('a joining node', () => {
     expect([node.status().ready, node.status().joining]).toEqual([true, undefined]);
     await node.close();
   });
+});
+
+it.each<[string, Partial<Surroundings>]>([
+  ['memory is free', { memoryShortage: undefined }],
+  ['the other member stops', { members: [{ node: 'us', state: 'stopping' }] }],
+  ['the other member is down', { peers: [{ node: 'us', state: 'down', arriving: undefined }] }],
+])('a node that the received data has filled becomes ready only when %s', (_, change) => {
+  const { around, readiness } = joining({
+    members: [{ node: 'us', state: 'alive' }],
+    peers: [{ node: 'us', state: 'live', arriving: undefined }],
+    memoryShortage: 'this node is full',
+  });
+  expect([readiness.isReady, readiness.reason]).toEqual([false, 'this node is full']);
+  Object.assign(around, change);
+  readiness.update();
+  expect(readiness.isReady).toBe(true);
 });

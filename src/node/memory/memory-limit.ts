@@ -305,12 +305,16 @@ export class MemoryLimit {
     ];
   }
 
+  /** The cause and the remedy if this node has no memory for writes; otherwise undefined. */
+  shortage(): string | undefined {
+    if (!this.#isFull) return undefined;
+    return `this node uses ${describeUse(this.use)}: delete data, or ${REMEDIES[this.use.kind]}`;
+  }
+
   /** The reason why writes are refused now; undefined if they are accepted. */
   #refusal(): MerganserError | undefined {
-    if (this.#isFull) {
-      const message = `this node uses ${describeUse(this.use)}: delete data, or ${REMEDIES[this.use.kind]}`;
-      return new MerganserError('OUT_OF_MEMORY', message);
-    }
+    const shortage = this.shortage();
+    if (shortage !== undefined) return new MerganserError('OUT_OF_MEMORY', shortage);
     const member = this.#options.fullMember();
     if (member === undefined) return undefined;
     const message = `${member.node} in ${member.region} uses ${formatPercent(member.share)} of its memory and has to hold every write: delete data, or give that node more memory`;
