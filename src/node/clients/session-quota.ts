@@ -6,7 +6,7 @@
  * the session. A lost session still counts.
  */
 import { MerganserError } from '../../base/error.js';
-import { MAX_EXACTLY_ONCE_SESSIONS } from '../../base/limits.js';
+import { exactlyOnceLimit } from '../memory/budgets.js';
 import type { ClientSession } from './session.js';
 
 /** The limit for new sessions while the node has no memory for writes. Clients must still connect to delete data. */
@@ -15,10 +15,11 @@ const SESSIONS_WHILE_FULL = 500;
 export class SessionQuota {
   /** The name of an access token (`ClientSession.owner`) → the ids of its sessions. */
   readonly #sessions = new Map<string, Set<string>>();
+  readonly #limit = exactlyOnceLimit();
 
   /** Counts a session for its token. Errors: TOO_MANY_SESSIONS if the session is new and the limit is reached. */
   add({ owner, id, isStored }: ClientSession, isMemoryFull: boolean): void {
-    const limit = isMemoryFull && !isStored ? SESSIONS_WHILE_FULL : MAX_EXACTLY_ONCE_SESSIONS;
+    const limit = isMemoryFull && !isStored ? SESSIONS_WHILE_FULL : this.#limit;
     const sessions = this.#sessions.get(owner) ?? new Set();
     if (sessions.size >= limit && !sessions.has(id))
       throw new MerganserError(

@@ -7,20 +7,25 @@
  *   snapshots                          an eighth of the process; 1/32 while writes are refused
  *   documents as JavaScript objects    1/64 of the lower limit, up to 32 MB
  *   one log, top or shared text (Yjs)  a sixteenth of the lower limit
+ *   a token's `exactlyOnce` sessions   a sixteenth of the heap
  *
  * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole. Transfers from peers have
  * no budget of their own, because a joining node must receive as much as its peers can hold.
  */
 import { getHeapStatistics } from 'node:v8';
+import { MAX_EXACTLY_ONCE_SESSIONS } from '../../base/limits.js';
 import { clientLimit } from '../open-files.js';
+import { oldGenerationLimit } from './process-memory.js';
 import { systemMemory } from './system-memory.js';
 
 /** Memory of a process without data, and of the buffers of its first connections. */
 const EMPTY_PROCESS_BYTES = 64 << 20;
-/** Measured memory of an idle connection in the heap. */
-const IDLE_CONNECTION_BYTES = 8000;
+/** Measured memory of an idle SDK connection in the heap, with its session. */
+const IDLE_CONNECTION_BYTES = 14_000;
 /** Measured memory of an idle TLS connection in the whole process. */
 const IDLE_TLS_BYTES = 45_000;
+/** Approximate memory of a session with `exactlyOnce` in the heap. */
+const EXACTLY_ONCE_SESSION_BYTES = 4000;
 
 /** The limit for the process unless the operator sets one. Node.js derives the heap limit from the machine's memory. */
 export function defaultMaxMemory(): number {
@@ -80,6 +85,14 @@ export function documentCacheBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 64;
 }
 
+/** The number of sessions with `exactlyOnce` that one access token may have (clients/session-quota.ts). */
+export function exactlyOnceLimit(): number {
+  return Math.min(
+    MAX_EXACTLY_ONCE_SESSIONS,
+    Math.floor(oldGenerationLimit(heapLimit()) / 16 / EXACTLY_ONCE_SESSION_BYTES),
+  );
+}
+
 /** The number of clients that a node accepts. */
 export interface ConnectionLimit {
   readonly count: number;
@@ -93,7 +106,7 @@ export interface ConnectionLimit {
  * the node itself.
  */
 export function connectionLimit(maxMemory: number, isEncrypted: boolean): ConnectionLimit {
-  const byHeap = Math.floor(heapLimit() / 4 / IDLE_CONNECTION_BYTES);
+  const byHeap = Math.floor(oldGenerationLimit(heapLimit()) / 4 / IDLE_CONNECTION_BYTES);
   const byProcess = Math.floor(processLimit(maxMemory) / 4 / (isEncrypted ? IDLE_TLS_BYTES : IDLE_CONNECTION_BYTES));
   const limits = [
     { count: byHeap, cause: 'memory', remedy: 'give this one a larger heap' },

@@ -124,6 +124,11 @@ export class ProcessMemory implements MemorySource {
   }
 }
 
+/** The part of the heap that long-lived objects can take. @param heapLimit of the whole heap, in bytes */
+export function oldGenerationLimit(heapLimit: number): number {
+  return Math.max(heapLimit - YOUNG_BYTES, heapLimit / 2);
+}
+
 function heapUse(): MemoryUse {
   const { heap_size_limit: limit, used_heap_size: used } = getHeapStatistics();
   // The young generation (`new_…`) counts neither here nor in the limit.
@@ -131,7 +136,7 @@ function heapUse(): MemoryUse {
   for (const { space_name: name, space_size: size } of getHeapSpaceStatistics()) {
     if (!name.startsWith('new_')) committed += size;
   }
-  const limitBytes = Math.max(limit - YOUNG_BYTES, limit / 2);
+  const limitBytes = oldGenerationLimit(limit);
   const holes = Math.max(0, committed - used);
   const freePages = limitBytes - used - holes;
   return { kind: 'heap', usedBytes: used + holes / 2, limitBytes, roomBytes: freePages + holes / 4 };

@@ -1,5 +1,8 @@
 /** Fills regions with little memory in separate processes until they refuse writes. */
+import { once } from 'node:events';
 import { expect, it, onTestFailed, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
 import type { Database, MerganserError } from '../../../src/client/index.js';
 import type { NodeStatus } from '../../../src/node/index.js';
 import { Cluster } from '../../../src/testing/real/cluster.js';
@@ -207,4 +210,23 @@ it('clients whose answers together exceed the memory for connections all receive
   const reading = Promise.all([...finds, ...queries]);
   for (let i = 0; i < 20; i++) await writer.register('small').set(i);
   expect(new Set(await reading)).toEqual(new Set([10]));
+});
+
+it.each([
+  ['OVER_BUDGET', false],
+  ['TOO_MANY_SESSIONS', true],
+])('a small node refuses idle clients with %s before they fill its heap', async (code, exactlyOnce) => {
+  const url = await aNodeWithHeap(88);
+  const writer = await aClient(url);
+  const refusalOf = async (session: string): Promise<string | undefined> => {
+    const socket = new WebSocket(`${url}/client`);
+    atTheEnd(() => socket.terminate());
+    await once(socket, 'open');
+    socket.send(encodeHello({ version: CLIENT_PROTOCOL, session, acked: 0, isResumed: false, exactlyOnce }));
+    return /OVER_BUDGET|TOO_MANY_SESSIONS/.exec(String(await once(socket, 'message')))?.[0];
+  };
+  let refusal: string | undefined;
+  for (let i = 0; refusal === undefined; i++) refusal = await refusalOf(`session-of-client-number-${i}`);
+  expect(refusal).toBe(code);
+  await writer.register('small').set('accepted');
 });
