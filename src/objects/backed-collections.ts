@@ -156,6 +156,8 @@ export class BackedCollections {
       const queue = this.#queueOf(bucket);
       this.#requested.add(key);
       queue.add(key, Date.now());
+      // After a change of members, the queue has all large documents of the bucket.
+      queue.prioritise(key);
       await queue.uploadAndWait(key);
       await backed.uploadAndWait(objectKeyOf(key));
     };

@@ -53,6 +53,9 @@ export class UploadQueue {
    * skip the places of all deleted keys.
    */
   readonly #dueKeys = this.#due.values();
+  /** Those due keys that are written first, and whether the last write was one of them. */
+  readonly #urgent = new Set<string>();
+  #wasUrgent = false;
   /** The timers of the keys that pause after a failure. */
   readonly #retries = new Map<string, NodeJS.Timeout>();
   /** The timer after which new keys are written. */
@@ -105,6 +108,11 @@ export class UploadQueue {
     this.#start ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
   }
 
+  /** Writes a waiting key before the others. These keep every second write, so that urgent keys cannot starve them. */
+  prioritise(key: string): void {
+    if (this.#due.has(key)) this.#urgent.add(key);
+  }
+
   has(key: string): boolean {
     return this.#entries.has(key);
   }
@@ -148,7 +156,9 @@ export class UploadQueue {
     clearTimeout(this.#start);
     this.#start = undefined;
     while (this.#running < MAX_RUNNING && this.#due.size > 0) {
-      const key = this.#dueKeys.next().value as string;
+      this.#wasUrgent = !this.#wasUrgent && this.#urgent.size > 0;
+      const key = (this.#wasUrgent ? this.#urgent.values() : this.#dueKeys).next().value as string;
+      this.#urgent.delete(key);
       this.#due.delete(key);
       this.#running++;
       void this.#attempt(key, this.#entries.get(key) as Entry).finally(() => {

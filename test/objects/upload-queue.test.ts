@@ -38,3 +38,15 @@ describe('a key that changes during each of its uploads', () => {
     expect(await resolvesSoon(queue.uploadAndWait('cold'))).toBe(true);
   });
 });
+
+it('writes prioritised keys first, in turn with the others', async () => {
+  const written: string[] = [];
+  const queue = new UploadQueue(
+    (key) => Promise.resolve(void written.push(key)),
+    () => undefined,
+  );
+  for (const key of 'abcdef') queue.add(key, 0);
+  for (const key of 'fex') queue.prioritise(key);
+  await queue.uploadAndWait('d');
+  expect(written.join('')).toBe('faebcd');
+});
