@@ -172,6 +172,7 @@ export class Endpoints implements Transport {
     return {
       client: (socket, refusal, tcp) => {
         const connection = gateway.accept(socket, refusal ?? connectionMemory.refusal, tcp.remoteAddress);
+        tcp.on('data', (chunk: Buffer) => connection.noteChunk(chunk.length));
         connection.onCredentials = () => noteCredentials(tcp);
         connection.onCredentialsEnd = () => noteCredentialsEnd(tcp);
         if (!access.isOpen) limitStranger(socket, tcp, () => connection.hasSession);

@@ -59,6 +59,8 @@ const SIGN_OF_LIFE_MS = 200;
 
 /** A client's first message of a turn does not wait for other clients if it has at most this size. */
 const SHORT_MESSAGE_BYTES = 1024;
+/** The longest ping or pong of the WebSocket protocol, with its header. */
+const CONTROL_FRAME_BYTES = 131;
 
 interface ReceivedMessage {
   readonly bytes: Uint8Array;
@@ -142,6 +144,15 @@ export class ClientConnection implements RequestConnection {
     else this.#runAndAnswer(() => this.#execute(message));
     // `noteReceived` may pause the connection. It comes last, so that the pause does not interrupt this message.
     this.#outlet.noteReceived(bytes.length);
+  }
+
+  /**
+   * Keeps the connection alive while a long message arrives over a slow link: the client's pings and pongs wait behind
+   * it. Called for each chunk from the socket, after the messages that the chunk has completed.
+   */
+  noteChunk(length: number): void {
+    if (length <= CONTROL_FRAME_BYTES || this.#isClosed || !this.hasSession) return;
+    if (this.#sendSignOfLife()) this.requestPush();
   }
 
   /** Lets other clients go first if this one has used up its time, or if its message is long and the node is busy. */
@@ -294,13 +305,15 @@ export class ClientConnection implements RequestConnection {
   /**
    * Keeps both sides from giving up the connection during long work. The node does not read the socket then, so it sees
    * neither the client's pings nor its pongs. It therefore sends a pong unprompted, and counts the client as active.
+   * Returns whether a pong was due.
    */
-  #sendSignOfLife(): void {
+  #sendSignOfLife(): boolean {
     const now = performance.now();
-    if (now - this.#aliveAt < SIGN_OF_LIFE_MS) return;
+    if (now - this.#aliveAt < SIGN_OF_LIFE_MS) return false;
     this.#aliveAt = now;
     this.isActive = true;
     this.answers.pong();
+    return true;
   }
 
   requestPush(): void {
