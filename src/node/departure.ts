@@ -67,8 +67,9 @@ export class Departure {
   /**
    * Waits until a member that stays has all data that this node has now, and resolves with true. Resolves with
    * false once no member can be expected to take the data. Errors: SHUTTING_DOWN.
+   * @param isLeaving whether the node leaves its cluster for good
    */
-  async handOver(timeouts: StopTimeouts): Promise<boolean> {
+  async handOver(timeouts: StopTimeouts, isLeaving = false): Promise<boolean> {
     const { store, replicator, waits, log } = this.#options;
     const vv = store.replica.vv.clone();
     this.#loggedAt = Number.NEGATIVE_INFINITY;
@@ -76,7 +77,7 @@ export class Departure {
     const minStayMs = Math.min(timeouts.absentMs, MIN_STAY_MS);
     let isSafe = false;
     await waits.waitUntil(() => {
-      const handover = replicator.handover(vv);
+      const handover = replicator.handover(vv, isLeaving);
       const hasStayed = this.#now() - timeouts.requestedAt >= minStayMs;
       isSafe = this.#hasNothingToLose || (handover.isDone && hasStayed);
       this.waitReason = isSafe ? undefined : this.#whyWaiting(handover, timeouts);
@@ -126,10 +127,10 @@ export class Departure {
   /** Whether no data can be lost: the store is empty, or the cluster takes no more data from this process. */
   get #hasNothingToLose(): boolean {
     const { store, replicator } = this.#options;
-    const { own, rejection, ownIncarnation } = replicator.membership;
-    const isRefusedByPeers = rejection !== undefined || ownIncarnation.duplicate !== undefined;
+    // A mere refusal by peers (rejection.ts) does not count, because it can be wrong.
+    const { own, ownIncarnation } = replicator.membership;
     const isEmpty = store.replica.vv.dots.every((writes) => writes === 0);
-    return hasLeftOrWasEvicted(own) || isRefusedByPeers || isEmpty;
+    return hasLeftOrWasEvicted(own) || ownIncarnation.duplicate !== undefined || isEmpty;
   }
 
   /** The members that may still receive the data, as a reason for the wait; undefined if there are none. */

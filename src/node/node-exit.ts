@@ -39,6 +39,8 @@ const DRAIN_NOTICE_MS = 500;
 /** How long a leaving node waits to take over the rights to bounded counters that its crashed incarnations had. */
 const TAKE_OVER_MS = 5_000;
 
+const DRAINED_AND_ALONE = 'drained, but no other node serves: start one before you restart this node';
+
 export class NodeExit {
   readonly #name: string;
   readonly #options: ResolvedOptions;
@@ -76,7 +78,7 @@ export class NodeExit {
   get waitReason(): string | undefined {
     const { waitReason } = this.#parts.departure;
     if (waitReason !== undefined) return waitReason;
-    if (this.#isDrained) return DRAINED;
+    if (this.#isDrained) return this.#isOtherServing ? DRAINED : DRAINED_AND_ALONE;
     return this.hasBegun ? 'closing connections' : undefined;
   }
 
@@ -186,10 +188,14 @@ export class NodeExit {
     this.#isDrained = true;
   }
 
+  get #isOtherServing(): boolean {
+    return this.#parts.admin.members().some(({ linked, state }) => linked && state === 'alive');
+  }
+
   /** Errors: BAD_ARGUMENT if the clients of this node would find no other one. */
   #checkOtherServes(): void {
+    if (this.#isOtherServing) return;
     const others = this.#parts.admin.members().filter(({ linked }) => linked);
-    if (others.some(({ state }) => state === 'alive')) return;
     const names = others.map(({ node, state }) => `${node} is ${state}`).join(', ');
     const cause = names === '' ? 'it is connected to none' : names;
     const message = `no other node serves clients (${cause}), so ${this.#name} continues to serve; start another node, or restart a drained one`;
@@ -208,7 +214,7 @@ export class NodeExit {
     admin.announceLeave();
     this.#leaves++;
     const requestedAt = driver.now();
-    const isHandedOver = await departure.handOver({ requestedAt, linkedMs: timeoutMs, absentMs: timeoutMs });
+    const isHandedOver = await departure.handOver({ requestedAt, linkedMs: timeoutMs, absentMs: timeoutMs }, true);
     if (!isHandedOver && !force) {
       const message = this.#describeFailedLeave(timeoutMs);
       this.#leaves--;

@@ -267,8 +267,8 @@ export class Replicator {
   }
 
   /** Whether another member has everything up to `vv`, so that this node can stop. */
-  handover(vv: VersionVector): Handover {
-    return planHandover(vv, this.membership, this.#links);
+  handover(vv: VersionVector, isLeaving: boolean): Handover {
+    return planHandover(vv, isLeaving || this.membership.own.announced === 'leaving', this.membership, this.#links);
   }
 
   /** The status of every other member in the member table. */

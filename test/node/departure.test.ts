@@ -5,6 +5,7 @@ import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '.
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
 import { Sender } from '../../src/sync/replication/sender.js';
+import { writeGoodbye } from '../../src/sync/wire/message.js';
 import { aFolder, aNode, atTheEnd, urlOf } from './nodes.js';
 import { aClientAt } from '../client/wire.js';
 import { nextTurn } from '../next-turn.js';
@@ -141,6 +142,33 @@ describe('a stopping node', () => {
   });
 });
 
+describe('the only two members', () => {
+  async function twoMembers(): Promise<Record<'us' | 'eu', MerganserNode>> {
+    const us = await aNode({ region: 'us', node: 'us' });
+    const eu = await aNode({ region: 'eu', node: 'eu', join: [urlOf(us)] });
+    us.store.increment('calls');
+    await us.durable(1);
+    await vi.waitUntil(() => us.members().every(({ state }) => state === 'alive'));
+    return { us, eu };
+  }
+
+  it.each(['drain', 'close'] as const)('keep their data if one leaves during the %s of the other', async (end) => {
+    const { us, eu } = await twoMembers();
+    const ending = us[end]();
+    if (end === 'drain') await ending;
+    await expect(eu.leave({ timeoutMs: 1000 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+    await ending;
+    expect(eu.store.counter('calls').value()).toBe(1);
+  });
+
+  it('report that the drained one has the only copy once the other has stopped', async () => {
+    const { us, eu } = await twoMembers();
+    await us.drain();
+    await eu.close();
+    await vi.waitFor(() => expect(us.stoppingReason).toContain('no other node serves'));
+  });
+});
+
 describe('a stopping node whose only other member has stopped before', () => {
   const STOP_MS = 120_000;
 
@@ -158,6 +186,18 @@ describe('a stopping node whose only other member has stopped before', () => {
     const skip = controlClock();
     const us = await lastNode((node) => node.drain());
     skip(STOP_MS);
+    const closing = us.close();
+    await vi.waitFor(() => expect(us.stoppingReason).toContain('waiting for eu to return'));
+    skip(STOP_MS);
+    await closing;
+  });
+
+  it('waits for that member although a stranger has refused it as evicted', async () => {
+    const skip = controlClock();
+    const us = await lastNode();
+    const stranger = new WebSocket(`${urlOf(us)}/peer`).on('error', () => undefined);
+    stranger.on('open', () => stranger.send(writeGoodbye({ code: 'EVICTED', message: '', newestIncarnation: 0 })));
+    await vi.waitFor(() => expect(() => us.store.increment('calls')).toThrow('refuse this process'));
     const closing = us.close();
     await vi.waitFor(() => expect(us.stoppingReason).toContain('waiting for eu to return'));
     skip(STOP_MS);

@@ -8,6 +8,9 @@
  * finds no member to rely on. (A node that has already left reads no announcements, so nodes that stop later do not
  * rely on it.)
  *
+ * A node that leaves never relies on one that stops or is drained, because the leaving node can stay instead. The
+ * stopping node waits until the other one has decided.
+ *
  * Example: all three nodes `a`, `b` and `c` are stopped at the same time. `a` relies on `b`, and `b` on `c`. `c` finds
  * no member to rely on.
  */
@@ -15,12 +18,12 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Links } from '../links.js';
 import type { Member } from './member.js';
 import type { Membership } from './membership.js';
-import { isEnding, type MemberRow } from './member-table.js';
+import type { MemberRow } from './member-table.js';
 
 export interface Handover {
   /** Whether a member that stays has everything. */
   readonly isDone: boolean;
-  /** Connected members that stay. */
+  /** Connected members that stay, or may stay. */
   readonly receivers: readonly Member[];
   /** The other members: without a link, or about to stop as well. */
   readonly absent: readonly Member[];
@@ -29,21 +32,24 @@ export interface Handover {
 /**
  * Determines which members could keep the data, and whether one of them has all of it.
  * @param vv the writes that another member must have
+ * @param isLeaving whether this node leaves for good. Its row does not show that if it was drained before
  */
-export function planHandover(vv: VersionVector, membership: Membership, links: Links): Handover {
+export function planHandover(vv: VersionVector, isLeaving: boolean, membership: Membership, links: Links): Handover {
   const { members, own, table, gossip } = membership;
   const receivers: Member[] = [];
   const absent: Member[] = [];
   let isDone = false;
   for (const member of members.others()) {
     const link = links.to(member);
-    const isStoppingToo = isEnding(table.get(member.node) as MemberRow);
-    const reliesOnThisNode = isStoppingToo && member.node < own.node;
+    const { announced } = table.get(member.node) as MemberRow;
+    const endsAlike = announced === own.announced && (announced === 'stopping' || announced === 'leaving');
+    const reliesOnThisNode = (endsAlike && member.node < own.node) || (isLeaving && announced === 'stopping');
     if (link === undefined || reliesOnThisNode) {
       absent.push(member);
       continue;
     }
     receivers.push(member);
+    if (announced === 'leaving' && !endsAlike) continue;
     // With the same table, the member has read that this node stops.
     if (member.acknowledged.covers(vv) && gossip.hasSameTable(link)) isDone = true;
   }
