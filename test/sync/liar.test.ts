@@ -462,3 +462,11 @@ describe('a comparison', () => {
     scene.checkReplication();
   });
 });
+
+it.each([3, 12, 60_000])('a newcomer cannot claim write %i of a linked member that has made two', (top) => {
+  const scene = new Scene();
+  scene.receive(hello(), frame([{ actor: HONEST, top }]));
+  scene.lab.run(100);
+  expect(scene.codes).toEqual([MALFORMED]);
+  scene.checkReplication();
+});

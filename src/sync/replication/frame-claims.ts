@@ -7,7 +7,9 @@
  *
  * 1. Writes. If a peer claims many more writes of a connected member than that member has reported, this node first
  *    requests the member's own version vector. Example: a faulty peer sends a frame that covers a million writes of
- *    `eu`, and contains none. `eu` answers that it has made ten writes, so the frame is refused.
+ *    `eu`, and contains none. `eu` answers that it has made ten writes, so the frame is refused. A newcomer (see
+ *    below) needs this confirmation even for a single write, but such a frame waits only briefly for it: the peer may
+ *    forward the write because the link to its writer is broken.
  *
  * 2. Removals. A *full* frame has all cells of its sender. It removes a cell that it omits, if the sender claims to
  *    have dropped the cell's tombstone. The claim is the sender's *ghost floor*, a version vector that covers all
@@ -35,6 +37,9 @@ import { isNewcomer } from '../membership/member.js';
 import type { Barriers } from './barrier.js';
 import type { ParkedFrame } from './parked-frames.js';
 
+/** A newcomer's claim within `maxAhead` waits this share of `lateAfterMs` for its confirmation. */
+const BRIEF_WAIT_SHARE = 1 / 4;
+
 export interface FrameClaimsOptions {
   /** Number of writes by which a frame may exceed the report of the member that made them. */
   readonly maxAhead: number;
@@ -51,6 +56,8 @@ export class FrameClaims {
   readonly #options: FrameClaimsOptions;
   readonly #links: Links;
   readonly #barriers: Barriers;
+  /** The last request that each writer did not answer in time, so that not every frame waits for a broken link. */
+  readonly #overdueRequests = new WeakMap<Link, number>();
 
   constructor(replica: Replica, options: FrameClaimsOptions, links: Links, barriers: Barriers) {
     this.#replica = replica;
@@ -65,10 +72,11 @@ export class FrameClaims {
    */
   verify(link: Link, frame: ParkedFrame, now: number): boolean {
     const { vv, actors } = this.#replica;
-    for (const { actor, top } of frame.entries) {
+    const isFromNewcomer = link.member !== undefined && isNewcomer(link.member, now, this.#options.newcomerMs);
+    for (const { actor, base, top } of frame.entries) {
       // Known writes need no confirmation, and neither do the sender's own writes.
       if (top <= vv.get(actor) || actors.get(actor).node === link.member?.node) continue;
-      if (!this.#verifyWrite(frame, actor, top, now)) return false;
+      if (!this.#verifyWrite(frame, actor, top, isFromNewcomer && top > base, now)) return false;
     }
     const claimsUnseenRemovals = frame.full && !vv.covers(frame.ghostFloor);
     return !claimsUnseenRemovals || !this.#waitsForRemovals(link, frame, now);
@@ -91,24 +99,35 @@ export class FrameClaims {
   /**
    * Checks the claim that an actor has made `top` writes. Returns false while the frame must wait for the writer's
    * answer. Errors: MALFORMED_MESSAGE if the writer denies the claim.
+   * @param isStrict whether a claim within `maxAhead` needs the answer too
    */
-  #verifyWrite(frame: ParkedFrame, actor: number, top: number, now: number): boolean {
+  #verifyWrite(frame: ParkedFrame, actor: number, top: number, isStrict: boolean, now: number): boolean {
+    const { maxAhead, lateAfterMs } = this.#options;
     const writerLink = this.#linkToWriter(actor, top);
     if (writerLink === undefined) return true;
     const { node, acknowledged } = writerLink.admittedMember;
     const reported = acknowledged.get(actor);
-    if (top - reported <= this.#options.maxAhead) return true;
+    if (top <= reported) return true;
+    const isPlausible = top - reported <= maxAhead;
+    if (isPlausible && (!isStrict || this.#isAnswerOverdue(writerLink))) return true;
     frame.requests ??= new Map();
     const request = frame.requests.get(actor) ?? { id: this.#barriers.request(writerLink), at: now };
     frame.requests.set(actor, request);
     if (!this.#barriers.hasAnswered(writerLink, request.id)) {
       // If no answer comes in time, the claim is believed.
-      return now - request.at > this.#options.lateAfterMs;
+      const isOverdue = now - request.at > (isPlausible ? BRIEF_WAIT_SHARE : 1) * lateAfterMs;
+      if (isOverdue) this.#overdueRequests.set(writerLink, request.id);
+      return isOverdue;
     }
     throw new MerganserError(
       'MALFORMED_MESSAGE',
       `the peer claims write ${top} of ${node}, which has made ${reported}`,
     );
+  }
+
+  #isAnswerOverdue(writerLink: Link): boolean {
+    const request = this.#overdueRequests.get(writerLink);
+    return request !== undefined && !this.#barriers.hasAnswered(writerLink, request);
   }
 
   /** The link to the process that has made this write; undefined if that process is not connected. */
