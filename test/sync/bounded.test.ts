@@ -503,3 +503,42 @@ describe('a new counter', () => {
     expect([sold, us.store.bounded('seats').value()]).toEqual([30, 30]);
   });
 });
+
+describe('the reserve of a crashed node in a counter that no other node knew', () => {
+  function afterCrash(): { lab: Lab; nodes: LabNode[]; seized: number } {
+    const { lab, nodes } = mesh(['us', 'eu']);
+    const [us, eu] = nodes as [LabNode, LabNode];
+    for (const node of nodes) node.store.increment('started');
+    lab.run(1000);
+    lab.cut(us, eu);
+    const seized = most(() => trunkAt(eu).increment());
+    expect(seized).toBeGreaterThan(0);
+    lab.kill(eu);
+    const next = lab.start('eu', { incarnation: 2 });
+    lab.link(next, us);
+    lab.run(8000);
+    return { lab, nodes: [us, next], seized };
+  }
+
+  function seizeAll(lab: Lab, nodes: readonly LabNode[]): number {
+    let seized = 0;
+    for (let round = 0; round < 30; round++, lab.run(100))
+      for (const node of nodes) seized += most(() => trunkAt(node).increment());
+    return seized;
+  }
+
+  it.each([3_600_000, -3_600_000])('stays lost if the clocks are wrong by %i ms for a moment', (ms) => {
+    const { lab, nodes, seized } = afterCrash();
+    for (const ahead of [ms, 0]) {
+      for (const node of nodes) node.ahead = ahead;
+      lab.run(300);
+    }
+    expect(seized + seizeAll(lab, nodes)).toBe(480);
+  });
+
+  it('is usable again after ten minutes', () => {
+    const { lab, nodes } = afterCrash();
+    lab.wait(601_000);
+    expect(seizeAll(lab, nodes)).toBe(480);
+  });
+});

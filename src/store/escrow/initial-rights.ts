@@ -45,7 +45,7 @@ import {
   writeOwnerships,
 } from './ownership-register.js';
 import { distributeParts } from './part-distribution.js';
-import { nextState, type PartCheck, stateAfterRestart } from './part-transitions.js';
+import { FORGOTTEN_MS, nextState, type PartCheck, stateAfterRestart } from './part-transitions.js';
 
 const CHECK_MS = 50;
 
@@ -63,6 +63,8 @@ export class InitialRights {
   /** The dot (sequence number) of this node's last write to the list of owners. */
   #lastWriteDot = 0;
   #isLastWriteBackedUp = false;
+  /** `crashedAt` of parts → when this process first saw it, by the monotonic clock, because the wall clock can jump. */
+  #crashesSeenAt = new Map<number, number>();
 
   constructor(replica: Replica, writer: CellWriter) {
     this.#replica = replica;
@@ -132,7 +134,7 @@ export class InitialRights {
     this.#ownerships = current;
     const isInCluster = !this.#neverHadCluster && cluster.knowsAllNodes() && cluster.isServing();
     if (!isInCluster) return false;
-    const next = this.#nextStates(current);
+    const next = this.#nextStates(current, now);
     this.#writeIfChanged(current, next);
     this.#ownedAtLastCheck = this.#ownPartsIn(next);
     this.#isLastWriteBackedUp = cluster.ensureBackedUp(this.#lastWriteDot);
@@ -148,13 +150,23 @@ export class InitialRights {
     this.#ownedAtLastCheck = NO_PARTS;
   }
 
-  #nextStates(current: readonly Ownership[]): readonly Ownership[] {
+  /** Notes new crashes. Returns those that this process has known for FORGOTTEN_MS. */
+  #findOldCrashes(current: readonly Ownership[], now: number): number[] {
+    const seenAt = new Map<number, number>();
+    for (const { crashedAt } of current)
+      if (crashedAt !== undefined) seenAt.set(crashedAt, this.#crashesSeenAt.get(crashedAt) ?? now);
+    this.#crashesSeenAt = seenAt;
+    return [...seenAt].flatMap(([crashedAt, at]) => (now - at >= FORGOTTEN_MS ? [crashedAt] : []));
+  }
+
+  #nextStates(current: readonly Ownership[], now: number): readonly Ownership[] {
     const replica = this.#replica;
     const otherMembers = replica.cluster.servers();
     const check: PartCheck = {
       replica,
       self: this.#self,
       time: replica.clock.next(),
+      oldCrashes: this.#findOldCrashes(current, now),
       needsOwners: this.#needsOwners,
       lastWriteDot: this.#lastWriteDot,
     };

@@ -21,12 +21,11 @@
  * (`crashedAt`), and for FORGOTTEN_MS its next owner counts the reserve as lost instead of using it.
  */
 import type { Actor } from '../../base/actor.js';
-import { toMilliseconds } from '../../base/hlc.js';
 import type { Replica } from '../replica.js';
 import { isAppliedFor, isFree, isHeldBy, NO_HOLDER, type Ownership, passOn } from './ownership-register.js';
 
 /** How long after the crash of an owner clients are expected to create its forgotten counters again. */
-const FORGOTTEN_MS = 600_000;
+export const FORGOTTEN_MS = 600_000;
 
 /** The situation of this node when it checks the parts. */
 export interface PartCheck {
@@ -34,6 +33,8 @@ export interface PartCheck {
   readonly self: Actor;
   /** The present time, as a hybrid timestamp. */
   readonly time: number;
+  /** The values of `crashedAt` that this process has known for FORGOTTEN_MS. */
+  readonly oldCrashes: readonly number[];
   /** Whether parts without an owner must be assigned. */
   readonly needsOwners: boolean;
   /** The dot (sequence number) of this node's last write of the states, which contains its open applications. */
@@ -44,8 +45,8 @@ export interface PartCheck {
 export function nextState(part: Ownership, check: PartCheck): Ownership {
   if (!isHeldBy(part, check.self)) return mayApplyFor(part, check) ? application(part, check) : part;
   if (isAppliedFor(part)) return decideApplication(part, check);
-  const mayBeginReserves = !part.usesReserve && !hasRecentCrash(part, check.time);
-  return mayBeginReserves ? ownership(part, check.time) : part;
+  const mayBeginReserves = !part.usesReserve && !hasRecentCrash(part, check);
+  return mayBeginReserves ? ownership(part, check) : part;
 }
 
 /** The state of a part when this process continues as the actor of an earlier process that has crashed. */
@@ -67,24 +68,23 @@ function application(part: Ownership, { self, time }: PartCheck): Ownership {
   return { ...passOn(part, self), appliedAt: time, crashedAt: crashTime(part, time) };
 }
 
-function decideApplication(part: Ownership, { replica, time, lastWriteDot }: PartCheck): Ownership {
+function decideApplication(part: Ownership, check: PartCheck): Ownership {
+  const { replica, lastWriteDot } = check;
   if (!replica.cluster.isLinkedToAll()) return passOn(part, NO_HOLDER);
   // An earlier application of another node would have replaced this one when it arrived (ownership-register.ts).
-  return replica.cluster.isKnownToAll(lastWriteDot) ? ownership(part, time) : part;
+  return replica.cluster.isKnownToAll(lastWriteDot) ? ownership(part, check) : part;
 }
 
 /** The state with the holder as the owner. */
-function ownership(part: Ownership, time: number): Ownership {
+function ownership(part: Ownership, check: PartCheck): Ownership {
   const owned = { ...part, version: part.version + 1, appliedAt: undefined };
-  if (hasRecentCrash(part, time)) return { ...owned, usesReserve: false };
+  if (hasRecentCrash(part, check)) return { ...owned, usesReserve: false };
   return { ...owned, usesReserve: true, crashedAt: undefined };
 }
 
 /** Whether clients may still create counters again that were forgotten when an earlier owner crashed. */
-function hasRecentCrash({ crashedAt }: Ownership, time: number): boolean {
-  if (crashedAt === undefined) return false;
-  // The absolute difference, because the clock that recorded the crash may have been ahead.
-  return Math.abs(toMilliseconds(time) - toMilliseconds(crashedAt)) < FORGOTTEN_MS;
+function hasRecentCrash({ crashedAt }: Ownership, { oldCrashes }: PartCheck): boolean {
+  return crashedAt !== undefined && !oldCrashes.includes(crashedAt);
 }
 
 /** The value of `crashedAt` when the holder has ended. Only the end of a holder that used reserves is recorded. */
