@@ -18,10 +18,12 @@ import { decryptSlice, encryptSlice, ENCRYPTION_BYTES } from './access/slice-enc
 import { httpUrlAt } from './config.js';
 import { sendToNode } from './http/node-request.js';
 
-/** How long a node may take for a slice of 4 MB. */
-const TIMEOUT_MS = 10_000;
+/** A request fails after this time without progress. */
+export const SILENCE_MS = 10_000;
+/** After this time, progress no longer extends a request, because a stranger could feign it for ever. */
+const LONGEST_MS = 600_000;
 /** Connections stay open for the next slice. */
-const KEEP_ALIVE = { keepAlive: true, timeout: 2 * TIMEOUT_MS };
+const KEEP_ALIVE = { keepAlive: true, timeout: 2 * SILENCE_MS };
 /** The path of slices at every node. */
 export const SLICES_PATH = '/v1/slices/';
 
@@ -99,12 +101,16 @@ export class SliceExchange implements Cluster {
     const authorise = (channel: string): string | undefined =>
       access.secret && administratorHeader(access.secret, { method, target: url.pathname, channel });
     const ended = new AbortController();
-    const timer = setTimeout(() => ended.abort(), TIMEOUT_MS).unref();
+    const timer = setTimeout(() => ended.abort(), SILENCE_MS).unref();
+    const deadline = performance.now() + LONGEST_MS;
+    const noteProgress = (): void => {
+      if (performance.now() < deadline) timer.refresh();
+    };
     const unfollow = signal && onAbort(signal, () => ended.abort());
     try {
-      const request = { method, agent, body, signal: ended.signal, authorise };
+      const request = { method, agent, body, signal: ended.signal, authorise, onInterim: noteProgress };
       const answer = await sendToNode(url, request, () => access.peerTls);
-      const content = await contentOf(answer);
+      const content = await contentOf(answer, noteProgress);
       return answer.statusCode === 200 ? content : undefined;
     } finally {
       clearTimeout(timer);
@@ -122,8 +128,11 @@ export function receiptLabel(slice: string, node: string, encrypted: Buffer): st
   return `${slice} kept by ${node} after ${encrypted.toString('base64url', 0, ENCRYPTION_BYTES)}`;
 }
 
-/** The body of a request or an answer; undefined if it is longer than a slice, or ends early. */
-export function contentOf(message: IncomingMessage): Promise<Buffer | undefined> {
+/**
+ * The body of a request or an answer; undefined if it is longer than a slice, or ends early.
+ * @param onProgress called for each chunk
+ */
+export function contentOf(message: IncomingMessage, onProgress: () => void): Promise<Buffer | undefined> {
   const announced = Number(message.headers['content-length'] ?? Number.POSITIVE_INFINITY);
   // One buffer, because chunks can be as short as a byte. Not from the pool, of which a small slice would keep 8 kB.
   const content = Buffer.allocUnsafeSlow(Math.min(announced, MAX_SEALED_BYTES + ENCRYPTION_BYTES));
@@ -131,6 +140,7 @@ export function contentOf(message: IncomingMessage): Promise<Buffer | undefined>
   return new Promise((resolve) => {
     message.on('data', (chunk: Buffer) => {
       length += chunk.length;
+      onProgress();
       if (length > content.length) message.destroy();
       else chunk.copy(content, length - chunk.length);
     });

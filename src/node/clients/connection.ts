@@ -37,7 +37,7 @@ import { MAX_CLIENT_MESSAGE_BYTES } from '../../base/limits.js';
 import { LATER } from '../../base/steps.js';
 import type { AnswerWriter } from '../../protocol/answer.js';
 import { readClientMessage, type UnreadItems } from '../../protocol/request.js';
-import { Outlet } from './outlet.js';
+import { PROGRESS_PING, Outlet } from './outlet.js';
 import type { RequestConnection, SteppedOperation } from './request-connection.js';
 import { ClientRequests, type RequestGateway } from './requests.js';
 import type { TurnQueue } from './turn-queue.js';
@@ -397,10 +397,11 @@ export class ClientConnection implements RequestConnection {
   }
 
   receivePong(content: string): void {
-    this.#isChallenged = false;
-    this.#outlet.notePong();
     // A pong counts as activity only with a session: port scanners and abandoned proxies also answer pings.
     if (this.hasSession) this.isActive = true;
+    if (content === PROGRESS_PING) return;
+    this.#isChallenged = false;
+    this.#outlet.notePong();
     if (content !== this.#expectedPong) return;
     this.#expectedPong = undefined;
     this.#continue();

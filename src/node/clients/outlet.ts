@@ -23,6 +23,12 @@ const TURN_BYTES = 64 * 1024;
 const TURN_FRAGMENT_BYTES = 2 << 20;
 /** Maximum length of the reason in a close frame. */
 const REASON_BYTES = 120;
+/**
+ * A ping with this content follows each PING_BYTES of answers. Its pong shows that a slow client is still reading,
+ * while the regular ping waits behind megabytes in the buffers of the system or of a proxy.
+ */
+export const PROGRESS_PING = 'progress';
+const PING_BYTES = 128 << 10;
 
 /** WebSocket close status by error code; policy violation for the rest. */
 const CLOSE_STATUS: Readonly<Record<string, number>> = {
@@ -178,8 +184,9 @@ export class Outlet {
   }
 
   #transmit(message: Uint8Array): void {
-    this.#unconfirmedBytes += message.length;
     this.#messages.send(message);
+    if ((this.#unconfirmedBytes % PING_BYTES) + message.length >= PING_BYTES) this.probe(PROGRESS_PING);
+    this.#unconfirmedBytes += message.length;
     if (this.#isFull || !this.#pace.isFull(this.#messages.usedBytes)) return;
     this.#isFull = true;
     this.#socket.pause();

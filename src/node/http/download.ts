@@ -6,14 +6,19 @@ import { MerganserError } from '../../base/error.js';
 import type { Timers } from '../timers.js';
 
 const MAX_PAUSE_MS = 60_000;
+/** Longer parts are divided, so that a slow reader shows its progress. */
+const MAX_PART_BYTES = 256 << 10;
 
 /** Returns the same content, which ends with the error TIMEOUT if the reader does not request the next part in time. */
 export function limitPauses(content: AsyncIterable<Uint8Array>, timers: Timers): AsyncIterableIterator<Uint8Array> {
   const parts = content[Symbol.asyncIterator]();
   let cancelTimeout: (() => void) | undefined;
   let hasTimedOut = false;
+  /** The unsent end of a long part. */
+  let rest: Uint8Array | undefined;
   const giveUp = (): void => {
     hasTimedOut = true;
+    rest = undefined;
     void parts.return?.();
   };
   return {
@@ -23,9 +28,11 @@ export function limitPauses(content: AsyncIterable<Uint8Array>, timers: Timers):
     async next() {
       cancelTimeout?.();
       if (hasTimedOut) throw new MerganserError('TIMEOUT', `the download was not read for ${MAX_PAUSE_MS / 1000} s`);
-      const part = await parts.next();
-      if (part.done !== true) cancelTimeout = timers.after(MAX_PAUSE_MS, giveUp);
-      return part;
+      const part = rest === undefined ? await parts.next() : { done: false as const, value: rest };
+      if (part.done === true) return part;
+      rest = part.value.length > MAX_PART_BYTES ? part.value.subarray(MAX_PART_BYTES) : undefined;
+      cancelTimeout = timers.after(MAX_PAUSE_MS, giveUp);
+      return { done: false, value: part.value.subarray(0, MAX_PART_BYTES) };
     },
     async return() {
       cancelTimeout?.();

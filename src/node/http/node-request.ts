@@ -33,6 +33,8 @@ export interface NodeRequest {
   readonly agent?: Agent;
   /** Receives the connection of the request, before it is open. */
   readonly onSocket?: (socket: Socket) => void;
+  /** Called for each interim answer, such as `102 Processing`. */
+  readonly onInterim?: () => void;
   /** Returns the `Authorization` header for a body and a connection, which `channel` identifies (access/channel.ts). */
   readonly authorise: (channel: string, body: RequestBody) => string | undefined;
 }
@@ -55,7 +57,7 @@ export async function requestNode(url: URL, request: NodeRequest, tls: TlsSource
 
 /** Like `requestNode`, with the answer as a stream of Node.js, which is faster. */
 export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSource): Promise<IncomingMessage> {
-  const { authorise, body, signal, onSocket, agent = false, ...rest } = nodeRequest;
+  const { authorise, body, signal, onSocket, onInterim, agent = false, ...rest } = nodeRequest;
   const isEncrypted = url.protocol === 'https:';
   const options = { ...rest, ...(isEncrypted && (await tls())), ...(signal && { signal }), agent };
   return new Promise((resolve, reject) => {
@@ -72,6 +74,7 @@ export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSou
       else if (request.reusedSocket && !isAnswered) resolve(sendToNode(url, nodeRequest, tls));
       else reject(error);
     });
+    if (onInterim !== undefined) request.on('information', onInterim);
     request.setSocketKeepAlive(true, PROBE_AFTER_MS);
     const send = (socket: Socket): void => {
       const content = typeof body === 'function' ? body(socket) : body;

@@ -11,7 +11,7 @@ import { MAX_SEALED_BYTES } from '../../objects/slices/slice.js';
 import type { AccessControl } from '../access/access-control.js';
 import { isAdministratorProof } from '../access/administrator-proof.js';
 import { decryptSlice, ENCRYPTION_BYTES, encryptSlice } from '../access/slice-encryption.js';
-import { contentOf, receiptLabel, SLICES_PATH } from '../slice-exchange.js';
+import { contentOf, receiptLabel, SILENCE_MS, SLICES_PATH } from '../slice-exchange.js';
 import { endWithPieces } from './node-request.js';
 import { isOwnPage } from './origins.js';
 import { sendProblem, statusOf } from './problem.js';
@@ -44,7 +44,11 @@ export async function answerSlice(
     if (request.method === 'DELETE') {
       release(source, name, request);
       response.end();
-    } else endWithPieces(response, await (request.method === 'GET' ? read(source, name) : keep(source, name, request)));
+    } else
+      endWithPieces(
+        response,
+        await (request.method === 'GET' ? read(source, name) : keep(source, name, request, response)),
+      );
   } catch (error) {
     const { code, message } = source.reportError(error);
     // A damaged slice counts as a failure of the transfer, which the other node may repeat.
@@ -74,6 +78,7 @@ async function keep(
   { node, objects, access }: SlicesSource,
   name: string,
   request: IncomingMessage,
+  response: ServerResponse,
 ): Promise<readonly Uint8Array[]> {
   // Also refuses a request without `Content-Length` (NaN), whose body could have any length.
   if (!(Number(request.headers['content-length']) <= MAX_SEALED_BYTES + ENCRYPTION_BYTES)) {
@@ -81,7 +86,20 @@ async function keep(
     throw new MerganserError('MESSAGE_TOO_LARGE', message);
   }
   // An incomplete or forged body becomes an empty one, which `keepSlice` refuses as damaged.
-  const encrypted = (await contentOf(request)) ?? NO_BYTES;
+  const encrypted = (await contentOf(request, progressReporter(response))) ?? NO_BYTES;
   await objects.keepSlice(name, decryptSlice(access.secret, name, encrypted) ?? NO_BYTES);
   return encryptSlice(access.secret, receiptLabel(name, node, encrypted), []);
+}
+
+/**
+ * Returns a function that sends `102 Processing` every few seconds. The sender of a slice cannot see the progress on a
+ * slow link by itself, because its system buffers megabytes.
+ */
+function progressReporter(response: ServerResponse): () => void {
+  let reportedAt = performance.now();
+  return () => {
+    if (performance.now() - reportedAt < SILENCE_MS / 2) return;
+    reportedAt = performance.now();
+    response.writeProcessing();
+  };
 }

@@ -1,0 +1,47 @@
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, it, vi } from 'vitest';
+import type { AccessControl } from '../../src/node/access/access-control.js';
+import { SliceExchange, SLICES_PATH } from '../../src/node/slice-exchange.js';
+import { seal } from '../../src/objects/slices/slice.js';
+import { aNode, atTheEnd, urlOf } from './nodes.js';
+
+const NAME = `${'0'.repeat(32)}.0`;
+
+it.each(['read', 'send'] as const)('each sign of progress restarts the timeout of a %s', async (method) => {
+  const server = createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  atTheEnd(() => server.close().closeAllConnections());
+  const addressesOf = (): string[] => [`ws://127.0.0.1:${(server.address() as AddressInfo).port}/peer`];
+  const exchange = new SliceExchange({ self: 'a', others: () => [], addressesOf, access: {} as AccessControl });
+  const timers = vi.spyOn(globalThis, 'setTimeout');
+  const result =
+    method === 'read'
+      ? exchange.read('b', NAME, new AbortController().signal)
+      : exchange.send('b', NAME, seal(NAME, Buffer.alloc(10)));
+  const restart = vi.spyOn(timers.mock.results[0]?.value as NodeJS.Timeout, 'refresh');
+  timers.mockRestore();
+  const [, response] = (await once(server, 'request')) as [IncomingMessage, ServerResponse];
+  for (let signs = 1; signs <= 3; signs++) {
+    if (method === 'read') response.write('x');
+    else response.writeProcessing();
+    await vi.waitFor(() => expect(restart).toHaveBeenCalledTimes(signs));
+  }
+  response.end();
+  expect(String(await result)).toBe(method === 'read' ? 'xxx' : 'true');
+});
+
+it('a node reports its progress while a slice arrives slowly', async () => {
+  const upload = request(urlOf(await aNode()) + SLICES_PATH + NAME, {
+    method: 'PUT',
+    headers: { 'content-length': 4e6 },
+  });
+  const interim = vi.fn();
+  upload.on('information', interim).on('error', () => undefined);
+  atTheEnd(() => void upload.destroy());
+  await vi.waitFor(() => {
+    upload.write(Buffer.alloc(1000));
+    expect(interim).toHaveBeenCalledWith(expect.objectContaining({ statusCode: 102 }));
+  });
+});
