@@ -141,7 +141,7 @@ export class NodeParts {
     this.connectionMemory = new ConnectionMemory(budget, log, clientLimit);
     this.transferMemory = new ConnectionMemory(() => transferBudget(maxMemory), log);
     this.stored = folder && this.#makeStoredData(folder);
-    const tokens = new Tokens(engine, Date.now, credentials.secret);
+    const tokens = new Tokens(engine, () => engine.replica.expiryIndex.clock.likelyTime(), credentials.secret);
     this.backups = new Backups({
       store: engine,
       cluster,

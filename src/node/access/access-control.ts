@@ -80,7 +80,7 @@ export class AccessControl {
   constructor({ credentials, tokens, timers, log }: AccessOptions) {
     this.credentials = credentials;
     this.tokens = tokens;
-    this.expiring = new ExpiringTokens(tokens, Date.now, log);
+    this.expiring = new ExpiringTokens(tokens, tokens.now, log);
     this.timers = timers;
     this.#log = log;
     this.failures = new FailedAttempts(log, () => performance.now());
@@ -302,7 +302,7 @@ export class AccessControl {
     };
     const checkAt = (time: number | undefined): void => {
       cancel?.();
-      cancel = time === undefined ? undefined : this.timers.after(Math.max(1, time - Date.now()), check);
+      cancel = time === undefined ? undefined : this.timers.after(Math.max(1, time - this.tokens.now()), check);
     };
     // Checks in a later turn, because the end of a connection writes to the store, and watchers must not write.
     const checkSoon = (): void => checkAt(0);

@@ -88,18 +88,16 @@ export interface ValidToken {
 
 export class Tokens {
   readonly #store: Engine;
-  readonly #wall: () => number;
+  /** The time by which tokens expire, in milliseconds since 1970. */
+  readonly now: () => number;
   readonly #secret: ClusterSecret | undefined;
   /** Signatures that were found to be valid, so that not every HTTP request computes them. */
   readonly #checked = new Set<string>();
 
-  /**
-   * @param wall returns the time in milliseconds since 1970
-   * @param secret undefined if the node requires no credentials
-   */
-  constructor(store: Engine, wall: () => number, secret: ClusterSecret | undefined) {
+  /** @param secret undefined if the node requires no credentials */
+  constructor(store: Engine, now: () => number, secret: ClusterSecret | undefined) {
     this.#store = store;
-    this.#wall = wall;
+    this.now = now;
     this.#secret = secret;
   }
 
@@ -110,7 +108,7 @@ export class Tokens {
     checkRules(allow);
     if (this.#records(name).length > 0)
       throw new MerganserError('BAD_ARGUMENT', `there is a token ${name} already; rotate or revoke it`);
-    const created = this.#wall();
+    const created = this.now();
     const until = ttl === undefined ? {} : { until: created + ttl };
     const [revoked] = this.#versionsOfLastGeneration(name);
     const generation = revoked === undefined ? 0 : generationOf(revoked) + 1;
@@ -127,7 +125,7 @@ export class Tokens {
   rotate(name: string, overlapMs: number, ttl?: number): string {
     const [newest] = this.#records(name);
     if (newest === undefined) throw new MerganserError('NOT_FOUND', `there is no token ${name}`);
-    const created = this.#wall();
+    const created = this.now();
     const end = created + overlapMs;
     // The texts that have not expired stay valid until the end of the overlap at the latest.
     const earlier = this.#signedTexts(name)
@@ -200,7 +198,7 @@ export class Tokens {
       const text = record.secrets.find((one) => isEqual(one.hash, hash));
       if (text === undefined || !this.#isSigned(name, record, text)) continue;
       const until = endOf(text, records);
-      if (until !== undefined && until <= this.#wall()) return undefined;
+      if (until !== undefined && until <= this.now()) return undefined;
       return { name, hash, until, permissions: new Permissions(`the token ${name}`, record.allow) };
     }
     return undefined;

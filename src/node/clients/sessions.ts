@@ -84,7 +84,7 @@ export class ClientSessions {
   #nextSwept = 0;
 
   constructor(options: SessionsOptions) {
-    const { store, identity, timers, times, log, internalErrors, wall } = options;
+    const { store, identity, timers, times, log, internalErrors } = options;
     this.#options = options;
     this.#removal = new ShareRemoval(timers, log, internalErrors);
     this.#closing = new SessionClosing(store, timers, internalErrors, (session) => this.#quota.delete(session));
@@ -94,7 +94,7 @@ export class ClientSessions {
       get process() {
         return `${identity.node}@${identity.incarnation}`;
       },
-      newExpiry: () => wall() + times.graceMs + times.retentionMs,
+      newExpiry: () => Math.max(...this.#clocks()) + times.graceMs + times.retentionMs,
       removal: this.#removal,
       timers,
     };
@@ -278,13 +278,21 @@ export class ClientSessions {
     this.#ended.set(session.id, forget);
   }
 
+  /**
+   * The wall clock, and the time without its recent jumps. Either can be the right one, and a window that is deleted
+   * early lets a write count twice. So an expiry is set by the later time, and checked by the earlier one.
+   */
+  #clocks(): [number, number] {
+    return [this.#options.wall(), this.#options.store.replica.expiryIndex.clock.now()];
+  }
+
   /** Extends the windows of active sessions, and deletes expired ones that no running process needs. */
   #sweep(): void {
-    const { store, timers, wall } = this.#options;
+    const { store, timers } = this.#options;
     this.#stopSweeping = timers.after(SWEEP_MS, () => this.#sweep());
     if (store.isFenced) return;
     for (const session of this.#sessions.values()) if (session.connection !== undefined) this.#extendWindow(session);
-    this.#nextSwept = forgetExpired(store, wall(), this.#nextSwept, {
+    this.#nextSwept = forgetExpired(store, Math.min(...this.#clocks()), this.#nextSwept, {
       isForgotten: (id) => !this.#sessions.has(id) && !this.#stateTimers.has(id),
       close: (id) => this.#closing.close(new ClientSession(this.#context, id)),
     });
@@ -293,7 +301,7 @@ export class ClientSessions {
   /** Saves a window again if it would expire within two sweeps, unless another process has taken over the session. */
   #extendWindow(session: ClientSession): void {
     const wasSavedHere = session.expiresAt !== 0;
-    if (!wasSavedHere || session.expiresAt >= this.#options.wall() + 2 * SWEEP_MS) return;
+    if (!wasSavedHere || session.expiresAt >= Math.max(...this.#clocks()) + 2 * SWEEP_MS) return;
     const wasWrittenElsewhere = session.refresh();
     if (!wasWrittenElsewhere && session.isOpen) session.save();
   }

@@ -1,5 +1,6 @@
 /** Reads the expiry in the arguments of a command: in seconds or milliseconds, as a duration or a Unix time. */
 import type { ExpiryOptions } from '../../base/expiry-time.js';
+import type { Engine } from '../../store/engine.js';
 import { NOT_INTEGER, RedisError } from './redis-error.js';
 import type { Request } from './request.js';
 
@@ -33,15 +34,15 @@ export const PAST = 'past';
 export type Expiry = ExpiryOptions | typeof PAST;
 
 /** Like `expiryIn`, for SET and its variants, which refuse zero and negative numbers. Errors: ERR. */
-export function positiveExpiryIn(request: Request, i: number, unit: TimeUnit): Expiry {
+export function positiveExpiryIn(request: Request, i: number, unit: TimeUnit, store: Engine): Expiry {
   const time = millisecondsIn(request, i, unit);
   if (time <= 0) throw invalidTime(request);
-  return expiryOf(time, unit);
+  return expiryOf(time, unit, store);
 }
 
 /** When a key expires according to argument `i`. Errors: ERR. */
-export function expiryIn(request: Request, i: number, unit: TimeUnit): Expiry {
-  return expiryOf(millisecondsIn(request, i, unit), unit);
+export function expiryIn(request: Request, i: number, unit: TimeUnit, store: Engine): Expiry {
+  return expiryOf(millisecondsIn(request, i, unit), unit, store);
 }
 
 function millisecondsIn(request: Request, i: number, unit: TimeUnit): number {
@@ -56,7 +57,7 @@ function invalidTime(request: Request): RedisError {
   return new RedisError(`ERR invalid expire time in '${request.word(0)}' command`);
 }
 
-function expiryOf(time: number, unit: TimeUnit): Expiry {
+function expiryOf(time: number, unit: TimeUnit, store: Engine): Expiry {
   if (!unit.isAbsolute) return time <= 0 ? PAST : { ttl: time };
-  return time <= Date.now() ? PAST : { expireAt: time };
+  return time <= store.replica.expiryIndex.nowForWrite() ? PAST : { expireAt: time };
 }

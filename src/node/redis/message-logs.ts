@@ -65,11 +65,14 @@ export class MessageLogs {
   clearWhenIdle(node: string): void {
     if (this.#scheduled.has(node)) return;
     this.#scheduled.add(node);
+    let previousAt: number | undefined;
     const check = (): void => {
       // A node that refuses writes leaves the log to the other nodes.
       const [newest] = this.store.isFenced ? [] : this.logOf(node).last(1);
-      const remainingMs = newest === undefined ? 0 : newest.at + IDLE_MS - Date.now();
-      if (remainingMs > 0) return void this.#timers.after(Math.min(remainingMs, IDLE_MS), check);
+      // The age of the message is not used, because the clock of either node may be wrong.
+      const isActive = newest !== undefined && newest.at !== previousAt;
+      previousAt = newest?.at;
+      if (isActive) return void this.#timers.after(IDLE_MS, check);
       this.#scheduled.delete(node);
       if (newest !== undefined) this.logOf(node).clear();
       return undefined;

@@ -50,6 +50,11 @@ export class SteadyClock {
     return this.#latest;
   }
 
+  /** The wall clock, unless it has jumped and another node still has the earlier time. */
+  likelyTime(): number {
+    return this.isContradicted ? this.now() : this.#wall();
+  }
+
   /** How far the wall clock is ahead, in milliseconds, while its new time is not adopted; otherwise 0. */
   get offset(): number {
     const wall = this.#wall();

@@ -545,3 +545,13 @@ it('a full node accepts few new sessions with exactlyOnce, and continues the sto
   expect(() => open(500)).toThrow(expect.objectContaining({ code: 'TOO_MANY_SESSIONS' }));
   open(501, true);
 });
+
+it('keeps the record of an ended process while the wall clock has jumped ahead', () => {
+  const { store, timers } = setUp();
+  const record = store.reservedRegister(`session/${SESSION}`);
+  record.set(windowOf('eu-1@7', 15));
+  // The monotonic clock stands still from here on.
+  store.runBackgroundWork(0);
+  for (let i = 0; i < 18; i++) timers.pass(600_000);
+  expect(record.get()).toBeDefined();
+});

@@ -36,7 +36,8 @@ export const DUMP: Commands = {
     *run(context, request) {
       const { store, strings, reply, server, client } = context;
       const key = request.key(1);
-      const { replaces, expireAt } = optionsIn(request);
+      const now = (): number => store.replica.expiryIndex.nowForWrite();
+      const { replaces, expireAt } = optionsIn(request, now);
       const checkFree = (): void => {
         if (!replaces && store.type(key) !== undefined) throw new RedisError(BUSY_KEY);
         refuseKeyInImport(store, key);
@@ -48,7 +49,7 @@ export const DUMP: Commands = {
       // Another client may have created the key while the payload was read.
       checkFree();
       const expiringParts = expireAt === undefined ? parts : parts.map((part) => ({ ...part, expireAt }));
-      const hasExpired = expireAt !== undefined && expireAt <= Date.now();
+      const hasExpired = expireAt !== undefined && expireAt <= now();
       const write = writeContent(store, key, expiringParts, replaces);
       if (hasExpired) {
         // Like DEL, this leaves an expired key, which another region may have extended.
@@ -60,7 +61,10 @@ export const DUMP: Commands = {
 };
 
 /** Reads KEY TTL PAYLOAD [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]. Errors: ERR. */
-function optionsIn(request: Request): { readonly replaces: boolean; readonly expireAt: number | undefined } {
+function optionsIn(
+  request: Request,
+  now: () => number,
+): { readonly replaces: boolean; readonly expireAt: number | undefined } {
   let [replaces, isAbsolute] = [false, false];
   for (let i = 4; i < request.count; i++) {
     const word = request.word(i);
@@ -74,5 +78,5 @@ function optionsIn(request: Request): { readonly replaces: boolean; readonly exp
   const ttl = request.integer(2);
   if (ttl < 0) throw new RedisError('ERR Invalid TTL value, must be >= 0');
   if (ttl === 0) return { replaces, expireAt: undefined };
-  return { replaces, expireAt: isAbsolute ? ttl : Date.now() + ttl };
+  return { replaces, expireAt: isAbsolute ? ttl : now() + ttl };
 }

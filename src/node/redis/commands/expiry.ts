@@ -57,12 +57,13 @@ export const EXPIRY: Commands = {
 function expire(unit: TimeUnit) {
   return ({ store, strings, reply }: Context, request: Request): Steps<void> | void => {
     const key = request.key(1);
-    const expiry = expiryIn(request, 2, unit);
+    const expiry = expiryIn(request, 2, unit, store);
     const conditions = conditionsIn(request);
     if (store.type(key) === undefined) return reply.oneOrZero(false);
     // Compares points in time, because the time left would change between two calls.
     const present = store.expiryTime(key) ?? NEVER;
-    const wanted = expiry === PAST ? 0 : (expiry.expireAt ?? Date.now() + (expiry.ttl as number));
+    const now = store.replica.expiryIndex.nowForWrite();
+    const wanted = expiry === PAST ? 0 : (expiry.expireAt ?? now + (expiry.ttl as number));
     const isRefused =
       (conditions.has('nx') && present !== NEVER) ||
       (conditions.has('xx') && present === NEVER) ||

@@ -241,7 +241,10 @@ function addQuickly(n: number) {
 const SET_FLAGS = ['nx', 'xx', 'get', 'keepttl'];
 
 /** Reads the options of SET. `flags` has those without an argument, in lower case. Errors: ERR. */
-function setOptions(request: Request): { readonly flags: ReadonlySet<string>; readonly expiry: Expiry | undefined } {
+function setOptions(
+  request: Request,
+  store: Context['store'],
+): { readonly flags: ReadonlySet<string>; readonly expiry: Expiry | undefined } {
   const flags = new Set<string>();
   let expiry: Expiry | undefined;
   for (let i = 3; i < request.count; i++) {
@@ -252,7 +255,7 @@ function setOptions(request: Request): { readonly flags: ReadonlySet<string>; re
       flags.add(word);
     } else {
       if (expiry !== undefined || i + 1 >= request.count) throw syntaxError();
-      expiry = positiveExpiryIn(request, ++i, unit);
+      expiry = positiveExpiryIn(request, ++i, unit, store);
     }
   }
   if (flags.has('nx') && flags.has('xx')) throw syntaxError();
@@ -263,7 +266,7 @@ function setOptions(request: Request): { readonly flags: ReadonlySet<string>; re
 /** SET KEY VALUE [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
 function set({ store, strings, reply, client: { permissions } }: Context, request: Request): Steps<void> | void {
   const key = request.key(1);
-  const { flags, expiry } = setOptions(request);
+  const { flags, expiry } = setOptions(request, store);
   const returnsOldValue = flags.has('get');
   if (returnsOldValue) permissions.check('read', key);
   // An expiry deletes the key later.
@@ -290,8 +293,8 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
 
 /** SETEX and PSETEX: KEY TIME VALUE. The time is a positive duration, so it is never `PAST`. */
 function setExpiring(unit: TimeUnit) {
-  return ({ strings, reply }: Context, request: Request): Steps<void> | undefined => {
-    const expiry = positiveExpiryIn(request, 2, unit) as { readonly ttl: number };
+  return ({ store, strings, reply }: Context, request: Request): Steps<void> | undefined => {
+    const expiry = positiveExpiryIn(request, 2, unit, store) as { readonly ttl: number };
     const [key, text] = [request.key(1), request.bytesAt(3)];
     return strings.replace([key], [text], () => {
       strings.set(key, text, expiry);
@@ -309,7 +312,7 @@ function getex({ store, strings, reply, client }: Context, request: Request): vo
   if (unit !== undefined) argumentCount = 4;
   else if (word === 'persist') argumentCount = 3;
   if (request.count !== argumentCount) throw syntaxError();
-  const expiry = unit === undefined ? undefined : positiveExpiryIn(request, 3, unit);
+  const expiry = unit === undefined ? undefined : positiveExpiryIn(request, 3, unit, store);
   if (expiry !== undefined) client.permissions.check('delete', key);
   const value = strings.get(key);
   // The reply precedes the write, because it fails if it is too long.
