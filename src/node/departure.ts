@@ -13,6 +13,7 @@
  * The bytes of objects are no part of the replicated data. node-exit.ts hands them over afterwards, and writes pending
  * uploads to their backing stores (`finishUploads`).
  */
+import type { VersionVector } from '../crdt/version-vector.js';
 import type { Objects } from '../objects/objects.js';
 import type { Engine } from '../store/engine.js';
 import type { Handover } from '../sync/membership/handover.js';
@@ -80,7 +81,7 @@ export class Departure {
       const handover = replicator.handover(vv, isLeaving);
       const hasStayed = this.#now() - timeouts.requestedAt >= minStayMs;
       isSafe = this.#hasNothingToLose || (handover.isDone && hasStayed);
-      this.waitReason = isSafe ? undefined : this.#whyWaiting(handover, timeouts);
+      this.waitReason = isSafe ? undefined : this.#whyWaiting(handover, vv, timeouts);
       if (this.waitReason === undefined) return true;
       if (!handover.isDone && this.#tryLog())
         log.info({ lacking: membersLacking(replicator.membership, vv) }, this.waitReason);
@@ -134,11 +135,12 @@ export class Departure {
   }
 
   /** The members that may still receive the data, as a reason for the wait; undefined if there are none. */
-  #whyWaiting({ receivers, absent }: Handover, timeouts: StopTimeouts): string | undefined {
+  #whyWaiting({ receivers, absent }: Handover, vv: VersionVector, timeouts: StopTimeouts): string | undefined {
     const { requestedAt, linkedMs, absentMs, transferMs = 0 } = timeouts;
     const waitedMs = this.#now() - requestedAt;
     if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
-    const able = waitedMs < transferMs ? receivers.filter((member) => this.#canTakeData(member)) : [];
+    const lacking = receivers.filter(({ acknowledged }) => !acknowledged.covers(vv));
+    const able = waitedMs < transferMs ? lacking.filter((member) => this.#canTakeData(member)) : [];
     if (able.length > 0)
       return `handing over data to ${names(able)} beyond the timeout, because no member has confirmed all of it`;
     if (waitedMs >= absentMs) return undefined;

@@ -409,7 +409,8 @@ export class NodeParts {
       untriedMembers: () => (this.isAlone || joinsNone ? [] : this.#untriedMembers()),
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
       buildsIndexes: () => this.engine.hasIndexWork,
-      soleMemoryShortage: () => (this.replicator.fullMember === undefined ? this.memory.limit.shortage() : undefined),
+      soleMemoryShortage: () =>
+        this.replicator.fullMember === undefined ? this.memory.limit.checkBeforeServing() : undefined,
       transfer: () => describeTransfer(this.peers(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),
       ready: (missing) => {

@@ -108,7 +108,7 @@ export class UploadQueue {
     this.#start ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
   }
 
-  /** Writes a waiting key before the others. These keep every second write, so that urgent keys cannot starve them. */
+  /** Writes a waiting key before the others. The other keys still get every second write. */
   prioritise(key: string): void {
     if (this.#due.has(key)) this.#urgent.add(key);
   }

@@ -19,7 +19,7 @@ export class SessionQuota {
 
   /** Counts a session for its token. Errors: TOO_MANY_SESSIONS if the session is new and the limit is reached. */
   add({ owner, id, isStored }: ClientSession, isMemoryFull: boolean): void {
-    const limit = isMemoryFull && !isStored ? SESSIONS_WHILE_FULL : this.#limit;
+    const limit = isMemoryFull && !isStored ? Math.min(SESSIONS_WHILE_FULL, this.#limit) : this.#limit;
     const sessions = this.#sessions.get(owner) ?? new Set();
     if (sessions.size >= limit && !sessions.has(id))
       throw new MerganserError(

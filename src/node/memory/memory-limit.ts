@@ -305,15 +305,23 @@ export class MemoryLimit {
     ];
   }
 
-  /** The cause and the remedy if this node has no memory for writes; otherwise undefined. */
-  shortage(): string | undefined {
+  /**
+   * For a node that is about to serve: the cause and the remedy if its data fills it. Ends a refusal that only a peak
+   * during its start has caused, although more than ACCEPTS_AGAIN may be in use.
+   */
+  checkBeforeServing(): string | undefined {
+    this.#isFull &&= this.share >= FULL;
+    return this.#describeShortage();
+  }
+
+  #describeShortage(): string | undefined {
     if (!this.#isFull) return undefined;
     return `this node uses ${describeUse(this.use)}: delete data, or ${REMEDIES[this.use.kind]}`;
   }
 
   /** The reason why writes are refused now; undefined if they are accepted. */
   #refusal(): MerganserError | undefined {
-    const shortage = this.shortage();
+    const shortage = this.#describeShortage();
     if (shortage !== undefined) return new MerganserError('OUT_OF_MEMORY', shortage);
     const member = this.#options.fullMember();
     if (member === undefined) return undefined;

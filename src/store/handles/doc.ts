@@ -163,7 +163,7 @@ export class Doc extends Handle {
 
   *#withBackoff<T>(kind: 'build' | 'json', read: Steps<T>): Steps<T> {
     const { slots, docBackoff } = this.access.replica;
-    return yield* docBackoff.run(`${kind} ${this.key}`, type.size(slots, this.head), read);
+    return yield* docBackoff.run(`${kind} ${this.key}`, () => type.size(slots, this.head), read);
   }
 
   *#catchUpAndConvert(): Steps<Record<string, unknown>> {

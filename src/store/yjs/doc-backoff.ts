@@ -22,6 +22,9 @@ interface Failure {
   readonly delayMs: number;
 }
 
+/** The error of an earlier attempt. It does not count as a failure of a read that contains the delayed one. */
+class RepeatedError extends MerganserError {}
+
 export class DocBackoff {
   readonly #now: () => number;
   readonly #isMemoryFull: () => boolean;
@@ -37,13 +40,13 @@ export class DocBackoff {
   /**
    * Runs a read, or repeats its last error during the delay. Errors: those of the read.
    * @param id names the document and the kind of read
-   * @param bytes the stored size of the document
+   * @param sizeOf returns the stored size of the document
    */
-  *run<T>(id: string, bytes: number, read: Steps<T>): Steps<T> {
-    if (bytes < (this.#failures.get(id)?.bytes ?? 0)) this.#failures.delete(id);
-    const last = this.#failures.get(id);
+  *run<T>(id: string, sizeOf: () => number, read: Steps<T>): Steps<T> {
+    const known = this.#failures.get(id);
+    const last = known !== undefined && sizeOf() >= known.bytes ? known : undefined;
     if (last !== undefined && this.#now() < last.at + last.delayMs)
-      throw new MerganserError('OUT_OF_MEMORY', last.message);
+      throw new RepeatedError('OUT_OF_MEMORY', last.message);
     // Any document can fail on a node that is full already. It must be readable as soon as memory is free.
     const wasFull = last !== undefined && this.#isMemoryFull();
     try {
@@ -51,9 +54,10 @@ export class DocBackoff {
       this.#failures.delete(id);
       return result;
     } catch (error) {
+      if (error instanceof RepeatedError) throw error;
       if (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY' && !wasFull) {
         const delayMs = last === undefined ? 0 : Math.min(Math.max(2 * last.delayMs, FIRST_DELAY_MS), MAX_DELAY_MS);
-        this.#remember(id, { message: error.message, bytes, at: this.#now(), delayMs });
+        this.#remember(id, { message: error.message, bytes: sizeOf(), at: this.#now(), delayMs });
       }
       throw error;
     }

@@ -9,7 +9,8 @@
  * rely on it.)
  *
  * A node that leaves never relies on one that stops or is drained, because the leaving node can stay instead. The
- * stopping node waits until the other one has decided.
+ * stopping node does not rely on the leaving one either, unless that one announces that it stays. Both still send
+ * their data to each other.
  *
  * Example: all three nodes `a`, `b` and `c` are stopped at the same time. `a` relies on `b`, and `b` on `c`. `c` finds
  * no member to rely on.
@@ -43,7 +44,9 @@ export function planHandover(vv: VersionVector, isLeaving: boolean, membership: 
     const link = links.to(member);
     const { announced } = table.get(member.node) as MemberRow;
     const endsAlike = announced === own.announced && (announced === 'stopping' || announced === 'leaving');
-    const reliesOnThisNode = (endsAlike && member.node < own.node) || (isLeaving && announced === 'stopping');
+    const stopsDuringLeave = isLeaving && announced === 'stopping';
+    const hasAll = member.acknowledged.covers(vv);
+    const reliesOnThisNode = (endsAlike && member.node < own.node) || (stopsDuringLeave && hasAll);
     if (link === undefined || reliesOnThisNode) {
       absent.push(member);
       continue;
@@ -51,7 +54,7 @@ export function planHandover(vv: VersionVector, isLeaving: boolean, membership: 
     receivers.push(member);
     if (announced === 'leaving' && !endsAlike) continue;
     // With the same table, the member has read that this node stops.
-    if (member.acknowledged.covers(vv) && gossip.hasSameTable(link)) isDone = true;
+    if (hasAll && gossip.hasSameTable(link)) isDone = true;
   }
   return { isDone, receivers, absent };
 }

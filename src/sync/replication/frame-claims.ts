@@ -73,11 +73,13 @@ export class FrameClaims {
   verify(link: Link, frame: ParkedFrame, now: number): boolean {
     const { vv, actors } = this.#replica;
     const isFromNewcomer = link.member !== undefined && isNewcomer(link.member, now, this.#options.newcomerMs);
+    let isConfirmed = true;
     for (const { actor, base, top } of frame.entries) {
       // Known writes need no confirmation, and neither do the sender's own writes.
       if (top <= vv.get(actor) || actors.get(actor).node === link.member?.node) continue;
-      if (!this.#verifyWrite(frame, actor, top, isFromNewcomer && top > base, now)) return false;
+      if (!this.#verifyWrite(frame, actor, top, isFromNewcomer && top > base, now)) isConfirmed = false;
     }
+    if (!isConfirmed) return false;
     const claimsUnseenRemovals = frame.full && !vv.covers(frame.ghostFloor);
     return !claimsUnseenRemovals || !this.#waitsForRemovals(link, frame, now);
   }

@@ -1,5 +1,5 @@
 /** Fills regions with little memory in separate processes until they refuse writes. */
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import { expect, it, onTestFailed, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { CLIENT_PROTOCOL, encodeHello } from '../../../src/protocol/request.js';
@@ -221,9 +221,13 @@ it.each([
   const refusalOf = async (session: string): Promise<string | undefined> => {
     const socket = new WebSocket(`${url}/client`);
     atTheEnd(() => socket.terminate());
+    const messages = on(socket, 'message');
     await once(socket, 'open');
     socket.send(encodeHello({ version: CLIENT_PROTOCOL, session, acked: 0, isResumed: false, exactlyOnce }));
-    return /OVER_BUDGET|TOO_MANY_SESSIONS/.exec(String(await once(socket, 'message')))?.[0];
+    const nextRefusal = async (): Promise<string | undefined> =>
+      /OVER_BUDGET|TOO_MANY_SESSIONS/.exec(String((await messages.next()).value))?.[0];
+    // The greeting, and then the answer to the hello.
+    return (await nextRefusal()) ?? nextRefusal();
   };
   let refusal: string | undefined;
   for (let i = 0; refusal === undefined; i++) refusal = await refusalOf(`session-of-client-number-${i}`);

@@ -292,3 +292,12 @@ describe('the memory limit', () => {
     expect(heap.limit.hasRoomFor(150 * MB)).toBe(false);
   });
 });
+
+it('a peak during the start does not keep a node from serving at 72 %', () => {
+  const heap = Object.assign(new Heap(), { live: 760 * MB });
+  heap.pass(1000);
+  expect(heap.limit.checkBeforeServing()).toContain('76 %');
+  heap.live = 720 * MB;
+  heap.pass(1000);
+  expect([heap.limit.isFull, heap.limit.checkBeforeServing(), heap.limit.isFull]).toEqual([true, undefined, false]);
+});
