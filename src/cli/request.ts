@@ -279,7 +279,10 @@ export async function trustedAuthorities(
 
 /** The access token in the environment. White space around it is removed, because files end with a line break. */
 export function tokenInEnvironment(): string | undefined {
-  return process.env.MERGANSER_TOKEN?.trim();
+  const token = process.env.MERGANSER_TOKEN?.trim();
+  if (token === undefined || /^[ -~]*$/.test(token)) return token;
+  const cause = 'MERGANSER_TOKEN contains a line break or another character that no access token has';
+  throw new MerganserError('BAD_CONFIG', `${cause}; copy the token again`);
 }
 
 /** The secret of the cluster in the environment. Errors: BAD_CONFIG. */

@@ -31,15 +31,22 @@ export async function verify({
 }: VerifyFlags): Promise<void> {
   if (repair && !(await confirm({ yes, consequence: REPAIR_CONSEQUENCE, question: 'Repair?' }))) return;
   const results: { node: string; peers: readonly Verification[] }[] = [];
+  const errors: unknown[] = [];
   for (const url of at) {
-    const { node } = await readStatus(url);
-    results.push({ node, peers: await post<Verification[]>(url, '/v1/admin/verify', { repair }, VERIFY_MS) });
+    try {
+      const { node } = await readStatus(url);
+      results.push({ node, peers: await post<Verification[]>(url, '/v1/admin/verify', { repair }, VERIFY_MS) });
+    } catch (error) {
+      errors.push(error);
+    }
   }
+  if (results.length === 0) throw errors[0];
+  for (const error of errors) process.stderr.write(`${(error as Error).message}\n`);
   if (json) process.stdout.write(`${JSON.stringify(results, null, 2)}\n`);
   else for (const { node, peers } of results) process.stdout.write(describeResults(node, peers));
   const states = new Set(results.flatMap(({ peers }) => peers.map(({ state }) => state)));
   if (states.has('DIFFERENT')) process.exitCode = 1;
-  else if (states.has('not comparable yet')) process.exitCode = 2;
+  else if (errors.length > 0 || states.has('not comparable yet')) process.exitCode = 2;
 }
 
 function describeResults(node: string, peers: readonly Verification[]): string {

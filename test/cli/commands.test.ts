@@ -336,6 +336,11 @@ describe('the membership commands', () => {
 });
 
 describe('merganser verify', () => {
+  it('prints the results of the other nodes if one cannot be reached', async () => {
+    const result = await run(['verify', '--at', '127.0.0.1:9', '--at', urlOf(await aNode({ node: 'us-1' }))]);
+    expect(result).toEqual({ code: 2, out: 'us-1 has no peers\n', err: expect.stringContaining('127.0.0.1:9') });
+  });
+
   it('compares a node with its peers, and exits with 1 if the data differs', async () => {
     const eu = await aNode({ region: 'eu', node: 'eu-1' });
     const us = await aNode({ region: 'us', node: 'us-1', join: [urlOf(eu)] });

@@ -26,6 +26,11 @@ it.each([
   expect([code, err]).toEqual([2, expect.stringMatching(/^CONNECT_FAILED .* within 100 ms; .* --timeout/)]);
 });
 
+it('a command names an access token that no request can carry', async () => {
+  const { err } = await run(['members', '--at', '127.0.0.1:9'], { MERGANSER_TOKEN: 'abc\ndef' });
+  expect(err).toMatch(/^BAD_CONFIG.*MERGANSER_TOKEN/);
+});
+
 describe('a request', () => {
   /** Starts a server, and lets only the test advance the checks of requests. */
   async function aServer(listener: RequestListener): Promise<string> {

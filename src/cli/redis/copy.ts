@@ -22,6 +22,8 @@ export interface RedisFlags {
 
 /** The pause between two attempts to connect again. */
 const RETRY_MS = 500;
+/** With `--once`, a server may be away for this multiple of `--timeout`. Without it, an operator ends the command. */
+const OUTAGE_FACTOR = 12;
 /** Interval at which the progress line is updated. */
 const REFRESH_MS = 250;
 /** The most refused keys that the report lists. */
@@ -97,6 +99,9 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   const line = new ProgressLine(process.stderr);
   const refresh = setInterval(() => line.show(textOf(copier)), REFRESH_MS);
   const removeHandlers = stopOnSignals(copier);
+  const giveUp = once ? () => copier.abandon() : undefined;
+  reportOutages(source, from, line, giveUp);
+  reportOutages(target, to, line, giveUp);
   const transfer = async (): Promise<boolean> => {
     const isFollowing = !once && (await tryWatch(copier, withoutSecrets(from[0])));
     if (functions) await copyFunctions(copier);
@@ -131,6 +136,19 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
     source.disconnect();
     target.disconnect();
   }
+}
+
+/** Reports each loss of a connection. Calls `giveUp` if it lasts. */
+function reportOutages(redis: Redis, [address]: Server, line: ProgressLine, giveUp: (() => void) | undefined): void {
+  let lostAt: number | undefined;
+  redis.on('ready', () => (lostAt = undefined));
+  redis.on('reconnecting', () => {
+    if (lostAt === undefined) {
+      lostAt = performance.now();
+      line.clear();
+      process.stderr.write(`the connection to ${withoutSecrets(address)} is lost; connecting again\n`);
+    } else if (performance.now() - lostAt > OUTAGE_FACTOR * timeoutMs()) giveUp?.();
+  });
 }
 
 /** The first signal ends the copy in order, and a later one abandons it. Returns a function that undoes this. */
