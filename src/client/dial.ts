@@ -11,12 +11,14 @@
  * accepts connections.
  */
 import { MerganserError } from '../base/error.js';
-import { MAX_TIMER_MS } from '../base/limits.js';
 import { readGreeting } from '../protocol/answer.js';
 import { backoffMs } from './backoff.js';
 import type { Settings } from './connect-options.js';
 import { loadPlatform, type Platform } from './platform.js';
 import { Socket } from './socket.js';
+
+/** Attempts end after this time even with a longer `connectTimeout`, because a proxy may never answer a handshake. */
+const MAX_ATTEMPT_MS = 30_000;
 
 export interface DialEvents {
   /** Passes on the connected socket after its greeting. */
@@ -65,7 +67,8 @@ export class Dial {
   }
 
   async #start({ connectTimeout, ca }: Settings, headStart: HeadStart | undefined): Promise<void> {
-    this.#after(Math.min(connectTimeout, MAX_TIMER_MS), () => this.#failAll(`no answer within ${connectTimeout} ms`));
+    const limitMs = Math.min(connectTimeout, MAX_ATTEMPT_MS);
+    this.#after(limitMs, () => this.#failAll(`no answer within ${limitMs} ms`));
     try {
       this.#platform = await loadPlatform(ca);
     } catch (error) {

@@ -33,6 +33,8 @@ export interface Platform {
 
 /** A message contains at most one answer of maximum size and a little more. */
 const MAX_PAYLOAD_BYTES = 2 * MAX_ANSWER_BYTES;
+/** How long a closed socket keeps the program alive if the node does not confirm the close. */
+const CLOSE_MS = 2000;
 /** The environment variable that keeps `ws` from loading its optional package `bufferutil`. */
 const NO_BUFFER_UTIL = 'WS_NO_BUFFER_UTIL';
 
@@ -62,6 +64,7 @@ export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform>
     ...(authorities !== undefined && { ca: authorities }),
     perMessageDeflate: false,
     maxPayload: MAX_PAYLOAD_BYTES,
+    closeTimeout: CLOSE_MS,
   };
   return {
     WebSocket: NodeSocket,
