@@ -282,6 +282,8 @@ export class NodeParts {
       others: () => this.#runningMembers().map((other) => ({ name: other.node, isNear: other.region === region })),
       addressesOf: (name) => this.#addressesOf(name),
       access: this.access,
+      onSilence: (address) =>
+        log.warn({ address }, 'a node does not answer requests for objects; check its --advertise'),
     });
     const freshWait = new SharedFreshWait({ fresh: (options) => this.waits.fresh(options) });
     return new Objects({

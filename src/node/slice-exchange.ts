@@ -3,6 +3,9 @@
  * connections of their own, because on a link they would delay the replication. The nodes prove that they have the
  * secret of the cluster, as for administrative requests.
  *
+ * An address that has let a request time out is *silent*, and is tried last until it answers a probe. Otherwise, an
+ * address behind a firewall would delay each slice.
+ *
  * A slice is passed in its sealed form: its bytes with a checksum. Encryption is a separate step
  * (access/slice-encryption.ts).
  */
@@ -10,8 +13,8 @@ import { Agent, type IncomingMessage } from 'node:http';
 import { Agent as EncryptingAgent } from 'node:https';
 import { finished } from 'node:stream';
 import { onAbort } from '../base/abort.js';
-import type { Cluster, OtherNode } from '../objects/copies.js';
-import { MAX_SEALED_BYTES, type Sealed } from '../objects/slices/slice.js';
+import { type Cluster, type OtherNode, silentLast } from '../objects/copies.js';
+import { MAX_SEALED_BYTES, type Sealed, sliceName } from '../objects/slices/slice.js';
 import type { AccessControl } from './access/access-control.js';
 import { administratorHeader } from './access/administrator-proof.js';
 import { decryptSlice, encryptSlice, ENCRYPTION_BYTES } from './access/slice-encryption.js';
@@ -22,6 +25,9 @@ import { sendToNode } from './http/node-request.js';
 export const SILENCE_MS = 10_000;
 /** After this time, progress no longer extends a request, because a stranger could feign it for ever. */
 const LONGEST_MS = 600_000;
+/** A silent address is probed at most this often, by a request for a slice that does not exist. */
+const PROBE_MS = 15_000;
+const NO_SLICE = sliceName('0'.repeat(32), 0);
 /** Connections stay open for the next slice. */
 const KEEP_ALIVE = { keepAlive: true, timeout: 2 * SILENCE_MS };
 /** The path of slices at every node. */
@@ -34,6 +40,8 @@ export interface SliceExchangeOptions {
   /** The URLs at which peers dial a node, such as `ws://10.0.0.2:7400/peer`. */
   readonly addressesOf: (node: string) => readonly string[];
   readonly access: AccessControl;
+  /** Called when an address becomes silent. */
+  readonly onSilence?: (address: string) => void;
 }
 
 interface SliceRequest {
@@ -49,6 +57,8 @@ export class SliceExchange implements Cluster {
   readonly others: () => readonly OtherNode[];
   readonly #options: SliceExchangeOptions;
   readonly #agents = { plain: new Agent(KEEP_ALIVE), encrypting: new EncryptingAgent(KEEP_ALIVE) };
+  /** Silent address → its last timeout or probe. */
+  readonly #silent = new Map<string, number>();
 
   constructor(options: SliceExchangeOptions) {
     this.self = options.self;
@@ -58,6 +68,21 @@ export class SliceExchange implements Cluster {
 
   hasAddress(node: string): boolean {
     return this.#options.addressesOf(node).length > 0;
+  }
+
+  isSilent(node: string): boolean {
+    return this.#silent.size > 0 && this.#options.addressesOf(node).every((address) => this.#checkSilent(address));
+  }
+
+  /** Returns whether an address is silent, and probes it if that is due. */
+  #checkSilent(address: string): boolean {
+    const since = this.#silent.get(address);
+    if (since === undefined) return false;
+    if (performance.now() - since >= PROBE_MS) {
+      this.#silent.set(address, performance.now());
+      this.#requestAt(address, { name: NO_SLICE, method: 'GET' }).catch(() => undefined);
+    }
+    return true;
   }
 
   /** Fetches a slice from a node. Undefined if the node lacks it or gives no valid answer. */
@@ -84,9 +109,9 @@ export class SliceExchange implements Cluster {
    * Tries the addresses of a node in turn. Returns the body of the answer; undefined if none answers, or it refuses.
    */
   async #request(node: string, request: SliceRequest): Promise<Buffer | undefined> {
-    for (const address of this.#options.addressesOf(node)) {
+    for (const address of silentLast(this.#options.addressesOf(node), (one) => this.#checkSilent(one))) {
       try {
-        return await this.#requestAt(httpUrlAt(address, SLICES_PATH + request.name), request);
+        return await this.#requestAt(address, request);
       } catch {
         // Another address may be reachable.
       }
@@ -95,13 +120,18 @@ export class SliceExchange implements Cluster {
   }
 
   /** Returns the body of the answer; undefined if the node refuses. Throws if the node does not answer in time. */
-  async #requestAt(url: URL, { method, body, signal }: SliceRequest): Promise<Buffer | undefined> {
+  async #requestAt(address: string, { name, method, body, signal }: SliceRequest): Promise<Buffer | undefined> {
     const { access } = this.#options;
+    const url = httpUrlAt(address, SLICES_PATH + name);
     const agent = url.protocol === 'https:' ? this.#agents.encrypting : this.#agents.plain;
     const authorise = (channel: string): string | undefined =>
       access.secret && administratorHeader(access.secret, { method, target: url.pathname, channel });
     const ended = new AbortController();
-    const timer = setTimeout(() => ended.abort(), SILENCE_MS).unref();
+    const timer = setTimeout(() => {
+      if (!this.#silent.has(address)) this.#options.onSilence?.(address);
+      this.#silent.set(address, performance.now());
+      ended.abort();
+    }, SILENCE_MS).unref();
     const deadline = performance.now() + LONGEST_MS;
     const noteProgress = (): void => {
       if (performance.now() < deadline) timer.refresh();
@@ -110,6 +140,7 @@ export class SliceExchange implements Cluster {
     try {
       const request = { method, agent, body, signal: ended.signal, authorise, onInterim: noteProgress };
       const answer = await sendToNode(url, request, () => access.peerTls);
+      this.#silent.delete(address);
       const content = await contentOf(answer, noteProgress);
       return answer.statusCode === 200 ? content : undefined;
     } finally {

@@ -3,6 +3,7 @@
  * whatever the length of the body.
  */
 import { createHash } from 'node:crypto';
+import { onAbort } from '../base/abort.js';
 import type { MerganserError } from '../base/error.js';
 import type { SliceCheck } from './blob-checks.js';
 import { hashInTurns } from './expected-checksum.js';
@@ -138,12 +139,13 @@ export async function storeBody(
   const stopCounting = countMemory(signal, () => slice.usedBytes + stored.storingBytes);
   const storeSlice = async (): Promise<void> => {
     await stored.storing;
+    signal.throwIfAborted();
     const bytes = slice.finish();
     stored.store(bytes);
     slice = nextBuffer();
     await hashInTurns(hash, bytes);
   };
-  try {
+  const receive = async (): Promise<void> => {
     for await (const chunk of body) {
       signal.throwIfAborted();
       stored.throwIfEnded();
@@ -154,6 +156,11 @@ export async function storeBody(
         if (slice.length === SLICE_BYTES) await storeSlice();
       }
     }
+  };
+  let unfollow: (() => void) | undefined;
+  try {
+    // The signal also ends the wait for a body that has stalled.
+    await Promise.race([receive(), new Promise<void>((resolve) => (unfollow = onAbort(signal, resolve)))]);
     signal.throwIfAborted();
     if (slice.length > 0) await storeSlice();
     await stored.storing;
@@ -165,6 +172,7 @@ export async function storeBody(
     await stored.discard();
     throw error;
   } finally {
+    unfollow?.();
     sink.uploads.delete(stored);
     stopCounting();
   }

@@ -30,6 +30,8 @@ export interface Cluster {
   others(): readonly OtherNode[];
   /** Whether slices can be sent to a node. An embedded node may have no listener. */
   hasAddress(node: string): boolean;
+  /** Whether requests to a node time out, although it is up. Such a node is tried last. */
+  isSilent(node: string): boolean;
   /** Reads a sealed slice: its bytes and their checksum. Undefined if the node lacks it or cannot be reached. */
   read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined>;
   /** Sends a sealed slice to a node. Returns whether the node has stored it. */
@@ -43,6 +45,7 @@ export const ALONE: Cluster = {
   self: '',
   others: () => [],
   hasAddress: () => false,
+  isSilent: () => false,
   read: () => Promise.resolve(undefined),
   send: () => Promise.resolve(false),
   release: () => Promise.resolve(false),
@@ -113,7 +116,8 @@ export class Copies {
     await Promise.all(this.#cluster.others().map(releaseAt));
   }
 
-  async #sendTo(candidates: string[], name: string, bytes: Buffer, wanted: number): Promise<number> {
+  async #sendTo(nodes: readonly string[], name: string, bytes: Buffer, wanted: number): Promise<number> {
+    const candidates = silentLast(nodes, (node) => this.#cluster.isSilent(node));
     if (candidates.length === 0 || wanted === 0) return 0;
     const sealed = seal(name, bytes);
     let sent = 0;
@@ -140,7 +144,7 @@ export class Copies {
   }
 
   async #ask(blob: Blob, name: string, search: Search): Promise<Buffer | undefined> {
-    for (const node of this.#nodesToAsk(blob, search)) {
+    for (const node of silentLast(this.#nodesToAsk(blob, search), (one) => this.#cluster.isSilent(one))) {
       const sealed = await this.#cluster.read(node, name, this.#closed.signal);
       const bytes = sealed && unseal(name, sealed);
       if (bytes === undefined) continue;
@@ -157,6 +161,11 @@ export class Copies {
     if (search === 'owners in this region') return inRegion.slice(0, this.#ownerCount);
     return [...inRegion, ...ranked(blob, namesElsewhere(others))];
   }
+}
+
+/** Moves the silent nodes or addresses to the end, and keeps the order otherwise. */
+export function silentLast(names: readonly string[], isSilent: (name: string) => boolean): string[] {
+  return names.toSorted((a, b) => Number(isSilent(a)) - Number(isSilent(b)));
 }
 
 function namesInRegion(nodes: readonly OtherNode[]): string[] {

@@ -381,3 +381,14 @@ it.each([30, 300_000])('an object of %i bytes stays intact if its reader overwri
   for await (const chunk of reader.read(0, size, never)) chunk.fill(0);
   expect((await read(node, 'a')).equals(bytes)).toBe(true);
 });
+
+it('a signal ends a write whose body has stalled', async () => {
+  const { objects } = await aNode();
+  await objects.buckets.create('box');
+  const ended = new AbortController();
+  const stalling = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+    yield bytesOf(10);
+    await new Promise(() => ended.abort(new Error('given up')));
+  };
+  await expect(objects.put('box', 'a', stalling(), { ...plain, signal: ended.signal })).rejects.toThrow('given up');
+});

@@ -1,19 +1,25 @@
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import type { AccessControl } from '../../src/node/access/access-control.js';
-import { SliceExchange, SLICES_PATH } from '../../src/node/slice-exchange.js';
+import { SILENCE_MS, SliceExchange, SLICES_PATH } from '../../src/node/slice-exchange.js';
+import { Copies } from '../../src/objects/copies.js';
 import { seal } from '../../src/objects/slices/slice.js';
 import { aNode, atTheEnd, urlOf } from './nodes.js';
 
 const NAME = `${'0'.repeat(32)}.0`;
 
-it.each(['read', 'send'] as const)('each sign of progress restarts the timeout of a %s', async (method) => {
-  const server = createServer();
+async function listen(server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   atTheEnd(() => server.close().closeAllConnections());
-  const addressesOf = (): string[] => [`ws://127.0.0.1:${(server.address() as AddressInfo).port}/peer`];
+  return `ws://127.0.0.1:${(server.address() as AddressInfo).port}/peer`;
+}
+
+it.each(['read', 'send'] as const)('each sign of progress restarts the timeout of a %s', async (method) => {
+  const server = createServer();
+  const address = await listen(server);
+  const addressesOf = (): string[] => [address];
   const exchange = new SliceExchange({ self: 'a', others: () => [], addressesOf, access: {} as AccessControl });
   const timers = vi.spyOn(globalThis, 'setTimeout');
   const result =
@@ -44,4 +50,28 @@ it('a node reports its progress while a slice arrives slowly', async () => {
     upload.write(Buffer.alloc(1000));
     expect(interim).toHaveBeenCalledWith(expect.objectContaining({ statusCode: 102 }));
   });
+});
+
+it.each([
+  ['address', (silent: string, good: string) => ({ b: [silent, good] })],
+  ['node', (silent: string, good: string) => ({ b: [silent], c: [good] })],
+])('a silent %s delays only the first slice', async (_, addressesWith) => {
+  const timers = vi.spyOn(globalThis, 'setTimeout');
+  atTheEnd(() => timers.mockRestore());
+  let delays = 0;
+  const silent = createServer(({ method }) => {
+    if (method === 'PUT') delays++;
+    timers.mock.calls.findLast(([, ms]) => ms === SILENCE_MS)?.[0]();
+  });
+  const good = createServer((_request, response) => response.end());
+  const addresses: Record<string, string[]> = addressesWith(await listen(silent), await listen(good));
+  const exchange = new SliceExchange({
+    self: 'a',
+    others: () => Object.keys(addresses).map((name) => ({ name, isNear: true })),
+    addressesOf: (node) => addresses[node] ?? [],
+    access: {} as AccessControl,
+  });
+  const copies = new Copies(exchange, 2, () => Promise.resolve());
+  for (let i = 0; i < 3; i++) expect(await copies.send({ id: '0', size: 1, node: 'b' }, NAME, Buffer.alloc(1))).toBe(1);
+  expect(delays).toBe(1);
 });

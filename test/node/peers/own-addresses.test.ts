@@ -1,22 +1,18 @@
-import type { LookupAddress } from 'node:dns';
 import { expect, it, vi } from 'vitest';
-import { aNode, urlOf } from '../nodes.js';
+import { OwnAddresses } from '../../../src/node/peers/own-addresses.js';
 
-type Done = (error: null, addresses: LookupAddress[]) => void;
-
-// A name for all nodes of a cluster, as a service of Kubernetes has one.
 vi.mock('node:dns', () => ({
-  lookup: (_name: string, _options: object, done: Done) =>
+  lookup: (_name: string, _options: object, done: (error: null, found: object[]) => void) =>
     done(
       null,
-      ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 })),
+      [1, 2, 3].map((n) => ({ address: `10.0.0.${n}`, family: 4 })),
     ),
 }));
 
-it('a node finds the others behind a name that leads to the node itself first', async () => {
-  const other = await aNode({ node: 'other', listen: '127.0.0.2:0' });
-  other.store.increment('calls', 3);
-  const { port } = new URL(urlOf(other));
-  const node = await aNode({ node: 'restarted', listen: `127.0.0.1:${port}`, join: [`ws://service.test:${port}`] });
-  expect(node.store.counter('calls').value()).toBe(3);
+it('successive attempts begin with different nodes behind one name, and never with this one', () => {
+  const addresses = new OwnAddresses();
+  addresses.add('10.0.0.2');
+  const tried: unknown[] = [];
+  for (let i = 0; i < 3; i++) addresses.lookup('service', {}, (_, address) => tried.push(address));
+  expect(tried).toEqual(['10.0.0.1', '10.0.0.3', '10.0.0.1']);
 });
