@@ -219,7 +219,7 @@ class World {
       isKnownToAll: (dot) =>
         injected.bug === 'claims the initial rights without asking the other nodes' ||
         others().every((row) => row.get(replica.self) >= dot && replica.vv.covers(row)),
-      actorPerRegion: () =>
+      receiversOfRights: () =>
         NAMES.map((name) =>
           replica.actors.actorOfIncarnation(name, replica.actors.newestIncarnation(name) ?? 0),
         ).filter((actor): actor is number => actor !== undefined && actor !== replica.self),

@@ -30,8 +30,11 @@ export interface ClusterView {
   isLinkedToAll(): boolean;
   /** The members that are connected to no node. While there are any, `isKnownToAll` cannot become true anywhere. */
   unreachable(): readonly string[];
-  /** For each other region, the actor of one running member. */
-  actorPerRegion(): readonly number[];
+  /**
+   * The actors that may receive the rights of this node when it leaves: those of the members that are most likely to
+   * stay. A member that has never written is left out.
+   */
+  receiversOfRights(): readonly number[];
   /** The name of a member, or of this node, that does not know the registered data type; undefined if all know it. */
   memberWithoutType(tag: number): string | undefined;
   /** Whether this node has joined its cluster. Before that, a write would prevent the reuse of an earlier actor. */
@@ -96,7 +99,7 @@ export const NO_CLUSTER: ClusterView = {
   acknowledged: (vv) => vv,
   isLinkedToAll: () => true,
   unreachable: () => [],
-  actorPerRegion: () => [],
+  receiversOfRights: () => [],
   memberWithoutType: () => undefined,
   isServing: () => true,
   servers: () => [],

@@ -34,14 +34,16 @@ export class Handover {
     });
   }
 
-  /** Gives the unused rights of each counter to the running node that has the most, or else to another region. */
+  /** Gives the unused rights of each counter to a node that stays, preferably the one that has the most. */
   giveAllRights(): void {
     const replica = this.#replica;
-    const [actorOfOtherRegion] = replica.cluster.actorPerRegion();
+    const receivers = replica.cluster.receiversOfRights();
     this.#changeAllCounters((change) => {
       for (const side of change.sides) {
-        const [richest] = possibleGivers(replica, change.head, side, replica.self).sort((a, b) => b.unused - a.unused);
-        const receiver = richest?.actor ?? actorOfOtherRegion;
+        const [richest] = possibleGivers(replica, change.head, side, replica.self)
+          .filter(({ actor }) => receivers.includes(actor))
+          .sort((a, b) => b.unused - a.unused);
+        const receiver = richest?.actor ?? receivers[0];
         const unused = change.unused(side);
         if (unused > 0 && receiver !== undefined) change.give(side, receiver, unused);
       }

@@ -17,7 +17,7 @@ import type { Replica } from '../../store/replica.js';
 import { isLinked, isRemote, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';
-import { hasLeftOrWasEvicted, type MemberRow } from '../membership/member-table.js';
+import { hasLeftOrWasEvicted, isEnding, type MemberRow } from '../membership/member-table.js';
 import type { Barriers } from './barrier.js';
 import { isFinal, knowsAllWriters } from './finality.js';
 import { horizonOf } from './horizon.js';
@@ -172,16 +172,18 @@ export class MemberClusterView implements ClusterView {
     return undefined;
   }
 
-  /** For each other region, the actor of the running member with the most writes. */
-  actorPerRegion(): number[] {
+  receiversOfRights(): number[] {
     const { actors, vv } = this.#replica;
-    const actorOf = new Map<string, number>();
-    for (const { node, incarnation, region, down } of this.#membership.members.others()) {
+    const { members, table } = this.#membership;
+    const [permanent, temporary, away, leaving]: [number[], number[], number[], number[]] = [[], [], [], []];
+    for (const { node, incarnation, down } of members.others()) {
       const actor = actors.actorOfIncarnation(node, incarnation);
-      if (actor === undefined || down || region === this.#membership.own.region || vv.get(actor) === 0) continue;
-      const best = actorOf.get(region);
-      if (best === undefined || vv.get(actor) > vv.get(best)) actorOf.set(region, actor);
+      const row = table.get(node) as MemberRow;
+      if (actor === undefined || vv.get(actor) === 0) continue;
+      if (!down && !isEnding(row)) (row.temporary ? temporary : permanent).push(actor);
+      else (row.temporary || row.announced === 'leaving' ? leaving : away).push(actor);
     }
-    return [...actorOf.values()];
+    // The last of several leaving nodes stays.
+    return [permanent, temporary, away].find((group) => group.length > 0) ?? leaving;
   }
 }
