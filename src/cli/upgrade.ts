@@ -14,7 +14,7 @@ export interface UpgradeFlags {
 }
 
 /** How long the command waits: longer than a node waits for others to take its data. */
-const DRAIN_MS = 60_000;
+const DRAIN_MS = 300_000;
 
 export async function upgradeCheck({ at = DEFAULT_ADDRESS, json = false }: UpgradeFlags): Promise<void> {
   const status = await readStatus(at);

@@ -19,10 +19,10 @@
  * `leave` ends with `close`. A *temporary* node, one with a new name at each start, also leaves when it is closed.
  *
  * Three things are handed over, each by a `handOver` of its own: the data (departure.ts), the rights to bounded
- * counters (store/escrow/rights.ts), and the bytes of objects (objects/objects.ts).
+ * counters (store/escrow/rights.ts), and the bytes of objects (objects/slice-handover.ts).
  */
 import { MerganserError } from '../base/error.js';
-import { membersLacking } from './cluster.js';
+import { membersLacking, type MemberStatus } from './cluster.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
 import { DRAINED } from './status.js';
@@ -53,6 +53,8 @@ export class NodeExit {
   #refusesClients = false;
   /** The number of calls of `leave` that have not failed. */
   #leaves = 0;
+  /** Why a `leave` has failed after the node had sent its clients away. */
+  #lateFailure: string | undefined;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
   stopObjects: () => void = () => undefined;
 
@@ -78,6 +80,7 @@ export class NodeExit {
   get waitReason(): string | undefined {
     const { waitReason } = this.#parts.departure;
     if (waitReason !== undefined) return waitReason;
+    if (this.#lateFailure !== undefined) return this.#lateFailure;
     if (this.#isDrained) return this.#isOtherServing ? DRAINED : DRAINED_AND_ALONE;
     return this.hasBegun ? 'closing connections' : undefined;
   }
@@ -113,6 +116,7 @@ export class NodeExit {
   /** Announces the stop, waits until the data is safe, and then sends the clients to other nodes. */
   async #secureDataWhileServing(requestedAt: number): Promise<void> {
     const { driver, engine, history, readiness } = this.#parts;
+    const { stopMs } = this.#options;
     readiness.stop();
     history.stop();
     driver.changeMembership((membership, now) => membership.announceStopping(now));
@@ -125,7 +129,7 @@ export class NodeExit {
     if (!engine.isFenced) {
       // A node whose disk has the pending uploads continues them after its next start.
       const isOnDisk = await this.#saveToDisk();
-      if (!isOnDisk) await this.#finishUploads(requestedAt, this.#options.stopMs);
+      if (!isOnDisk) await this.#finishUploads(requestedAt, stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
     }
     this.stopObjects();
   }
@@ -177,6 +181,9 @@ export class NodeExit {
         const message = `no other node received all data of ${this.#name} within ${timeoutMs} ms, so it continues to serve`;
         throw new MerganserError('TIMEOUT', message);
       }
+      const missing = (await this.#saveToDisk()) ? 0 : await this.#parts.objects.copyToOthers({ timeoutMs });
+      if (missing > 0)
+        throw new MerganserError('TIMEOUT', `${this.#name} continues to serve, because ${describeMissing(missing)}`);
       // Another node may have been drained at the same time.
       this.#checkOtherServes();
     } catch (error) {
@@ -189,14 +196,20 @@ export class NodeExit {
   }
 
   get #isOtherServing(): boolean {
-    return this.#parts.admin.members().some(({ linked, state }) => linked && state === 'alive');
+    const { admin, replicator } = this.#parts;
+    // A temporary node without an address is embedded in an application, and takes no clients.
+    const takesClients = ({ node, addresses }: MemberStatus): boolean =>
+      addresses.length > 0 || replicator.membership.table.get(node)?.temporary !== true;
+    return admin.members().some((member) => member.linked && member.state === 'alive' && takesClients(member));
   }
 
   /** Errors: BAD_ARGUMENT if the clients of this node would find no other one. */
   #checkOtherServes(): void {
     if (this.#isOtherServing) return;
     const others = this.#parts.admin.members().filter(({ linked }) => linked);
-    const names = others.map(({ node, state }) => `${node} is ${state}`).join(', ');
+    const names = others
+      .map(({ node, state }) => `${node} ${state === 'alive' ? 'has no address' : `is ${state}`}`)
+      .join(', ');
     const cause = names === '' ? 'it is connected to none' : names;
     const message = `no other node serves clients (${cause}), so ${this.#name} continues to serve; start another node, or restart a drained one`;
     throw new MerganserError('BAD_ARGUMENT', message);
@@ -204,33 +217,31 @@ export class NodeExit {
 
   /**
    * Leaves the cluster, and closes the node. Errors: BAD_ARGUMENT, SHUTTING_DOWN; TIMEOUT if no other member received
-   * all data in time. The node then stays.
+   * all data in time. The node then stays a member, and serves unless it has sent its clients away already.
    * @param force whether to leave even if no other member has all data
    * @param onLeft called once the node has handed over everything, while its listener is still open
    */
   async leave(timeoutMs: number, force: boolean, onLeft?: () => void): Promise<void> {
-    const { admin, departure, driver, engine, replicator, waits } = this.#parts;
+    const { admin, driver, engine, objects, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
     this.#leaves++;
+    this.#lateFailure = undefined;
     const requestedAt = driver.now();
-    const isHandedOver = await departure.handOver({ requestedAt, linkedMs: timeoutMs, absentMs: timeoutMs }, true);
-    if (!isHandedOver && !force) {
-      const message = this.#describeFailedLeave(timeoutMs);
-      this.#leaves--;
-      this.#stay();
-      admin.leaveFailed(message);
-      throw new MerganserError('TIMEOUT', message);
-    }
+    if (!(await this.#handOverForGood(timeoutMs)) && !force) this.#failLeave(this.#describeFailedHandover(timeoutMs));
+    const missingWhileServing = force ? 0 : await objects.copyToOthers({ timeoutMs });
+    if (missingWhileServing > 0) this.#failLeave(describeMissing(missingWhileServing));
     // The node has accepted further writes meanwhile, and will never send them after it has left.
     this.#parts.endpoints.liftBandwidthLimit();
     // Collects the rights of earlier incarnations first, so that `handOver` below passes them on as well.
     await waits.waitUntil(() => !engine.rights.isTakingOver, TAKE_OVER_MS);
     await this.#redirectClients();
-    await this.#finishUploads(requestedAt, timeoutMs);
+    const missing = await this.#finishUploads(requestedAt, timeoutMs);
+    if (missing > 0 && !force) this.#failLeave(describeMissing(missing));
     engine.rights.handOver();
     engine.fence(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
     this.#step();
+    if (!force && !(await this.#handOverForGood(timeoutMs))) this.#failLeave(this.#describeFailedHandover(timeoutMs));
     await waits.waitForPeers(timeoutMs);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
     onLeft?.();
@@ -238,14 +249,34 @@ export class NodeExit {
     this.#options.ended?.({ reason: 'left', unsynced: replicator.membership.unsynced });
   }
 
-  #describeFailedLeave(timeoutMs: number): string {
+  /** Waits until a member that stays has all present data. Returns whether one has. */
+  #handOverForGood(timeoutMs: number): Promise<boolean> {
+    const { departure, driver } = this.#parts;
+    return departure.handOver({ requestedAt: driver.now(), linkedMs: timeoutMs, absentMs: timeoutMs }, true);
+  }
+
+  /** Errors: TIMEOUT. */
+  #failLeave(cause: string): never {
+    let message = `${this.#name} stays in the cluster, because ${cause}`;
+    if (this.#refusesClients) {
+      message += '. It serves no clients; keep its process and its folder, and repeat the leave';
+      this.#lateFailure = message;
+    }
+    this.#leaves--;
+    this.#stay();
+    this.#parts.admin.leaveFailed(message);
+    throw new MerganserError('TIMEOUT', message);
+  }
+
+  #describeFailedHandover(timeoutMs: number): string {
     const { engine, replicator } = this.#parts;
     const lacking = membersLacking(replicator.membership, engine.replica.vv);
-    const cause =
-      lacking.length === 0
-        ? 'all other members are leaving or stopping as well'
-        : `no other member received all data within ${timeoutMs} ms; missing transactions: ${lacking.join(', ')}`;
-    return `${this.#name} stays in the cluster, because ${cause}`;
+    if (lacking.length > 0)
+      return `no other member received all data within ${timeoutMs} ms; missing transactions: ${lacking.join(', ')}`;
+    const hasTemporary = [...replicator.membership.table.all()].some((row) => row.temporary && row.state === 'alive');
+    return hasTemporary
+      ? 'the members that keep running are embedded nodes without a name of their own'
+      : 'all other members are leaving or stopping as well';
   }
 
   /** After a failed drain or leave: announces that the node continues to serve, unless another request ends that. */
@@ -291,16 +322,21 @@ export class NodeExit {
     return isSaved === true;
   }
 
-  /** Passes on the bytes of objects, to their backing stores or else to other nodes. */
-  async #finishUploads(requestedAt: number, timeoutMs: number): Promise<void> {
+  /**
+   * Passes on the bytes of objects, to their backing stores or else to other nodes. Returns the number of slices that
+   * are left.
+   * @param longestMs how long a transfer to other nodes may take while it makes progress
+   */
+  async #finishUploads(requestedAt: number, timeoutMs: number, longestMs = 0): Promise<number> {
     const { departure, objects } = this.#parts;
     await departure.finishUploads(objects, requestedAt + timeoutMs, LAST_WRITES_MS);
-    const undeliveredSlices = await objects.handOver(Math.max(timeoutMs, LAST_WRITES_MS));
+    const undeliveredSlices = await objects.handOver({ timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs });
     if (undeliveredSlices > 0)
       this.#options.log.warn(
         { slices: undeliveredSlices },
         'stopping without having passed on all objects; those that no other node has are lost',
       );
+    return undeliveredSlices;
   }
 
   /**
@@ -320,4 +356,9 @@ export class NodeExit {
     await waits.waitUntil(linkedMembersHaveAll, LAST_WRITES_MS);
     endpoints.disconnectClients();
   }
+}
+
+function describeMissing(slices: number): string {
+  const remedy = 'repeat the command to continue; if the number stays, check the room and --advertise of the others';
+  return `no other node has taken ${slices} slices of its objects: ${remedy}`;
 }

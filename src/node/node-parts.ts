@@ -315,7 +315,7 @@ export class NodeParts {
   #addressesOf(name: string): readonly string[] {
     const { membership } = this.replicator;
     const { addresses = [] } = membership.table.get(name) ?? {};
-    const link = [...membership.members.others()].find(({ node }) => node === name)?.linkId;
+    const link = membership.members.get(name)?.linkId;
     const dialled = link === undefined ? undefined : this.endpoints.dialledUrl(link);
     return dialled === undefined ? addresses : [dialled, ...addresses];
   }

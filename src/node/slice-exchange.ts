@@ -32,6 +32,8 @@ const NO_SLICE = sliceName('0'.repeat(32), 0);
 const KEEP_ALIVE = { keepAlive: true, timeout: 2 * SILENCE_MS };
 /** The path of slices at every node. */
 export const SLICES_PATH = '/v1/slices/';
+/** Under this name, a node receives a list of slices in place of a slice. Its receipt lists those that it keeps. */
+export const KEPT_NAMES = 'kept';
 
 export interface SliceExchangeOptions {
   readonly self: string;
@@ -93,12 +95,20 @@ export class SliceExchange implements Cluster {
 
   /** Sends a slice to a node. Returns whether the node has confirmed that it keeps the slice. */
   async send(node: string, name: string, sealed: Sealed): Promise<boolean> {
+    return (await this.#put(node, name, sealed)) !== undefined;
+  }
+
+  async keep(node: string, names: readonly string[]): Promise<readonly string[]> {
+    const kept = await this.#put(node, KEPT_NAMES, [Buffer.from(names.join())]);
+    return kept === undefined || kept.length === 0 ? [] : kept.toString().split(',');
+  }
+
+  /** Returns the content of the node's receipt; undefined if there is no valid one. */
+  async #put(node: string, name: string, pieces: readonly Buffer[]): Promise<Buffer | undefined> {
     const { secret } = this.#options.access;
-    const body = encryptSlice(secret, name, sealed);
+    const body = encryptSlice(secret, name, pieces);
     const receipt = await this.#request(node, { name, method: 'PUT', body });
-    return (
-      receipt !== undefined && decryptSlice(secret, receiptLabel(name, node, body[0] as Buffer), receipt) !== undefined
-    );
+    return receipt && decryptSlice(secret, receiptLabel(name, node, body[0] as Buffer), receipt);
   }
 
   async release(node: string, name: string): Promise<boolean> {
@@ -151,7 +161,7 @@ export class SliceExchange implements Cluster {
 }
 
 /**
- * A receipt is an empty slice that is encrypted with this label, so only a node with the secret can make it. It names
+ * A receipt is encrypted like a slice, with this label, so only a node with the secret can make it. It names
  * its node, because a stranger at the address of a stopped node could pass the request on to another one. It also names
  * the random beginning of the encrypted slice, so that a recorded receipt confirms no later request.
  */

@@ -36,6 +36,8 @@ export interface Cluster {
   read(node: string, name: string, signal: AbortSignal): Promise<Buffer | undefined>;
   /** Sends a sealed slice to a node. Returns whether the node has stored it. */
   send(node: string, name: string, sealed: Sealed): Promise<boolean>;
+  /** Requests that a node keep those of the slices that it has. Returns the names that it has confirmed. */
+  keep(node: string, names: readonly string[]): Promise<readonly string[]>;
   /** Tells a node that no record will refer to a slice. Returns whether the node has confirmed that. */
   release(node: string, name: string): Promise<boolean>;
 }
@@ -48,6 +50,7 @@ export const ALONE: Cluster = {
   isSilent: () => false,
   read: () => Promise.resolve(undefined),
   send: () => Promise.resolve(false),
+  keep: () => Promise.resolve([]),
   release: () => Promise.resolve(false),
 };
 
@@ -75,18 +78,30 @@ export class Copies {
     this.#closed.abort();
   }
 
-  /** Whether this node must keep a blob. */
+  /** The other nodes that are up, and with which this one can exchange slices. */
+  #reachable(): OtherNode[] {
+    return this.#cluster.others().filter(({ name }) => this.#cluster.hasAddress(name));
+  }
+
+  /** The nodes that can take a blob when this one ends, the best one first. */
+  receiversOf(blob: Blob): string[] {
+    const others = this.#reachable();
+    const nodes = [...ranked(blob, namesInRegion(others)), ...ranked(blob, namesElsewhere(others))];
+    return silentLast(nodes, (node) => this.#cluster.isSilent(node));
+  }
+
+  /** Whether this node must keep a blob. The copy of a node without an address does not count: no node can read it. */
   isOwner(blob: Blob): boolean {
-    const names = [this.#cluster.self, ...namesInRegion(this.#cluster.others())];
+    const names = [this.#cluster.self, ...namesInRegion(this.#reachable())];
     return ranked(blob, names).slice(0, this.#ownerCount).includes(this.#cluster.self);
   }
 
   /**
    * Sends a slice to the other owners. If this node is alone in its region, it sends the slice to other regions
    * instead. Returns how many other nodes have stored the slice.
-   * @param wanted the number of nodes that should store it
    */
-  async send(blob: Blob, name: string, bytes: Buffer, wanted: number = this.#ownerCount - 1): Promise<number> {
+  async send(blob: Blob, name: string, bytes: Buffer): Promise<number> {
+    const wanted = this.#ownerCount - 1;
     const others = this.#cluster.others();
     const inRegion = namesInRegion(others);
     return this.#sendTo(ranked(blob, inRegion.length > 0 ? inRegion : namesElsewhere(others)), name, bytes, wanted);

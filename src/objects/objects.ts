@@ -66,15 +66,12 @@ import {
   unseal,
 } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
+import { type HandoverTimes, type OwnSlice, SliceHandover } from './slice-handover.js';
 import { endSlowUploads, type Upload } from './slow-uploads.js';
 import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
 import type { QueueState } from './upload-queue.js';
 import { WorkQueue } from './work-queue.js';
 
-/** The number of slices that `handOver` sends at the same time. */
-const HANDED_AT_ONCE = 8;
-/** The number of nodes to which `handOver` sends each slice. */
-const HANDED_COPIES = 1;
 /** The most failed uploads that are listed, because all uploads fail while a store is down. */
 const MAX_LISTED_FAILURES = 1000;
 /** The most listings that read records at a time. A page and the answer that follows can take several megabytes. */
@@ -304,29 +301,23 @@ export class Objects implements ObjectStore {
   }
 
   /**
-   * Before this node ends, sends each of its slices that no backing store has to another node. The other owners may not
-   * have copied the slice yet, or there are none. Returns the number of slices that were not delivered in time.
+   * Makes sure that another node has each slice of this one that no backing store has. The other owners may not have
+   * copied the slice yet, or there are none. Returns the number of slices that were not delivered in time.
    */
-  async handOver(timeoutMs: number): Promise<number> {
-    this.#isHandingOver = true;
+  async copyToOthers(times: HandoverTimes): Promise<number> {
     if (this.#cluster.others().length === 0) return 0;
     await Promise.allSettled(this.#keeping);
-    const slices: [Blob, string][] = [];
+    const own: OwnSlice[] = [];
     await this.#records.eachBlob((blob, isBacked) => {
-      if (!isBacked) for (const name of sliceNamesOf(blob)) if (this.#slices.has(name)) slices.push([blob, name]);
+      if (!isBacked) for (const name of sliceNamesOf(blob)) if (this.#slices.has(name)) own.push([blob, name]);
     });
-    let undelivered = slices.length;
-    const until = performance.now() + timeoutMs;
-    const sendRest = async (): Promise<void> => {
-      for (let next = slices.pop(); next !== undefined && performance.now() < until; next = slices.pop()) {
-        const [blob, name] = next;
-        const bytes = await this.#slices.read(name).catch(() => undefined);
-        const receivers = bytes === undefined ? 0 : await this.#copies.send(blob, name, bytes, HANDED_COPIES);
-        if (receivers > 0) undelivered--;
-      }
-    };
-    await Promise.all(Array.from({ length: HANDED_AT_ONCE }, sendRest));
-    return undelivered;
+    return new SliceHandover({ cluster: this.#cluster, copies: this.#copies, slices: this.#slices }, times).run(own);
+  }
+
+  /** Like `copyToOthers`, for a node that ends. It takes no slices from other nodes any more. */
+  handOver(times: HandoverTimes): Promise<number> {
+    this.#isHandingOver = true;
+    return this.copyToOthers(times);
   }
 
   /** Ends requests to the backing stores. */
@@ -411,6 +402,11 @@ export class Objects implements ObjectStore {
     const written = this.#slices.write(name, bytes, 'kept');
     this.#keeping.add(written);
     await written.finally(() => this.#keeping.delete(written));
+  }
+
+  /** Keeps those of the slices that this node has, for another node that ends. Returns their names. */
+  keepOwnSlices(names: readonly string[]): string[] {
+    return this.#isHandingOver ? [] : names.filter((name) => isSliceName(name) && this.#slices.keep(name));
   }
 
   /** Allows the eviction of a slice whose upload has failed at another node. Ignores one that has had a record. */

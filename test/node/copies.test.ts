@@ -392,3 +392,30 @@ it('a signal ends a write whose body has stalled', async () => {
   };
   await expect(objects.put('box', 'a', stalling(), { ...plain, signal: ended.signal })).rejects.toThrow('given up');
 });
+
+describe.each(['leave', 'drain'] as const)('a %s', (command) => {
+  const allServe = (node: MerganserNode): Promise<boolean> =>
+    vi.waitUntil(() => node.members().every(({ state }) => state === 'alive'));
+
+  it('fails while the other node has no room for the only copy of an object, and then uses another region', async () => {
+    const [first] = await withFullPeer({ copies: 1, secret: SECRET });
+    const bytes = bytesOf(1000);
+    await put(first, 'a', bytes);
+    await allServe(first);
+    await expect(first[command]()).rejects.toThrow('no other node has taken 1 slices');
+    const far = await aNode({ node: 'c', region: 'eu', secret: SECRET, join: [urlOf(first)] });
+    await first[command]();
+    expect(far.status().objects.bytesInMemory).toBe(bytes.length);
+  });
+
+  it('sends no object that the other node has', async () => {
+    const first = await aNode({ node: 'a', secret: SECRET });
+    await aNode({ node: 'b', secret: SECRET, join: [urlOf(first)] });
+    await allServe(first);
+    for (const key of 'abc') await put(first, key, bytesOf(1000));
+    const send = vi.spyOn(SliceExchange.prototype, 'send');
+    atTheEnd(() => send.mockRestore());
+    await first[command]();
+    expect(send).not.toHaveBeenCalled();
+  });
+});

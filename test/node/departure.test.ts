@@ -4,6 +4,7 @@ import { WebSocket } from 'ws';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
+import { engineOf } from '../../src/store/engine.js';
 import { Sender } from '../../src/sync/replication/sender.js';
 import { writeGoodbye } from '../../src/sync/wire/message.js';
 import { aFolder, aNode, atTheEnd, urlOf } from './nodes.js';
@@ -65,9 +66,10 @@ describe('a stopping node', () => {
     expect(eu.store.counter('calls').value()).toBe(2);
   });
 
-  it('continues the transfer of the only copy beyond its timeout', async () => {
+  it.each(['serving', 'drained'])('continues to send a %s member the only copy beyond its timeout', async (state) => {
     const us = await aNode({ node: 'us', stopMs: 1 });
     const eu = await aNode({ node: 'eu', join: [urlOf(us)] });
+    if (state === 'drained') await eu.drain();
     // A transfer that takes as long as the test wants.
     const advance = vi.spyOn(Sender.prototype, 'advance').mockReturnValue();
     atTheEnd(() => advance.mockRestore());
@@ -290,4 +292,45 @@ it.each<[string, (node: MerganserNode) => Promise<unknown>]>([
   await Promise.allSettled([...calls, node.close()]);
   const { store } = await aNode({ data });
   expect([store.counter('calls').value(), store.counter('later calls').value()]).toEqual([1, 1]);
+});
+
+describe('a leaving node', () => {
+  const TIMEOUT = { code: 'TIMEOUT' };
+
+  it('stays if its last writes do not arrive, and leaves at the next attempt', async () => {
+    const us = await aNode({ node: 'us' });
+    const eu = await aNode({ node: 'eu', join: [urlOf(us)] });
+    const advance = vi.spyOn(Sender.prototype, 'advance');
+    atTheEnd(() => advance.mockRestore());
+    const lastStep = vi.spyOn(engineOf(us.store).rights, 'handOver').mockImplementationOnce(() => {
+      advance.mockReturnValue();
+      for (let i = 0; i < 10_000; i++) us.store.increment(`key ${i}`);
+    });
+    while (lastStep.mock.calls.length === 0) await expect(us.leave({ timeoutMs: 500 })).rejects.toMatchObject(TIMEOUT);
+    expect(us.stoppingReason).toContain('repeat the leave');
+    advance.mockRestore();
+    await us.leave();
+    expect(eu.store.counter('key 9999').value()).toBe(1);
+  });
+
+  it('does not rely on an embedded node without a name, and neither does a drain', async () => {
+    const us = await aNode({ node: 'us' });
+    const embedded = await createNode({ join: [urlOf(us)] });
+    atTheEnd(() => embedded.close());
+    us.store.increment('calls');
+    await vi.waitUntil(() => us.members().every(({ state }) => state === 'alive'));
+    await expect(us.drain()).rejects.toThrow('has no address');
+    await expect(us.leave()).rejects.toMatchObject(TIMEOUT);
+  });
+
+  it.each([[['us']], [['eu', 'ap']]])('in %j gives its rights to the node that stays', async (regions) => {
+    const staying = await aNode({ region: 'us', node: 'staying' });
+    staying.store.increment('started');
+    const leaving: MerganserNode[] = [];
+    for (const region of regions) leaving.push(await aNode({ region, node: region, join: [urlOf(staying)] }));
+    for (const node of leaving) await node.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));
+    await Promise.all(leaving.map((node) => node.leave()));
+    await staying.acquire((store) => store.bounded('stock', { min: 0 }).decrement(100 * regions.length));
+    expect(staying.store.bounded('stock').value()).toBe(0);
+  });
 });

@@ -213,7 +213,7 @@ describe('a node that searches for unused bytes', () => {
   it('takes no bytes from another node once it passes on its own', async () => {
     const objects = await objectStore();
     const name = `${'0'.repeat(32)}.0`;
-    await objects.handOver(0);
+    await objects.handOver({ timeoutMs: 0 });
     const kept = objects.keepSlice(name, Buffer.concat([bytesOf(1), checksumOf(name, bytesOf(1))]));
     await expect(kept).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
   });

@@ -7,11 +7,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../base/error.js';
 import type { Objects } from '../../objects/objects.js';
+import { NAMES_AT_ONCE } from '../../objects/slice-handover.js';
 import { MAX_SEALED_BYTES } from '../../objects/slices/slice.js';
 import type { AccessControl } from '../access/access-control.js';
 import { isAdministratorProof } from '../access/administrator-proof.js';
 import { decryptSlice, ENCRYPTION_BYTES, encryptSlice } from '../access/slice-encryption.js';
-import { contentOf, receiptLabel, SILENCE_MS, SLICES_PATH } from '../slice-exchange.js';
+import { contentOf, KEPT_NAMES, receiptLabel, SILENCE_MS, SLICES_PATH } from '../slice-exchange.js';
 import { endWithPieces } from './node-request.js';
 import { isOwnPage } from './origins.js';
 import { sendProblem, statusOf } from './problem.js';
@@ -21,7 +22,7 @@ const NO_BYTES = Buffer.alloc(0);
 interface SlicesSource {
   /** The name of this node. */
   readonly node: string;
-  readonly objects: Pick<Objects, 'readOwnSlice' | 'keepSlice' | 'releaseSlice'>;
+  readonly objects: Pick<Objects, 'readOwnSlice' | 'keepSlice' | 'keepOwnSlices' | 'releaseSlice'>;
   readonly access: AccessControl;
   reportError(error: unknown): MerganserError;
 }
@@ -87,8 +88,12 @@ async function keep(
   }
   // An incomplete or forged body becomes an empty one, which `keepSlice` refuses as damaged.
   const encrypted = (await contentOf(request, progressReporter(response))) ?? NO_BYTES;
-  await objects.keepSlice(name, decryptSlice(access.secret, name, encrypted) ?? NO_BYTES);
-  return encryptSlice(access.secret, receiptLabel(name, node, encrypted), []);
+  const content = decryptSlice(access.secret, name, encrypted) ?? NO_BYTES;
+  const receipt: Buffer[] = [];
+  if (name === KEPT_NAMES)
+    receipt.push(Buffer.from(objects.keepOwnSlices(content.toString().split(',', NAMES_AT_ONCE)).join()));
+  else await objects.keepSlice(name, content);
+  return encryptSlice(access.secret, receiptLabel(name, node, encrypted), receipt);
 }
 
 /**

@@ -12,6 +12,9 @@
  * stopping node does not rely on the leaving one either, unless that one announces that it stays. Both still send
  * their data to each other.
  *
+ * A temporary member ends with the application that embeds it. A permanent node relies on it only for a stop, and only
+ * if there is no other permanent member.
+ *
  * Example: all three nodes `a`, `b` and `c` are stopped at the same time. `a` relies on `b`, and `b` on `c`. `c` finds
  * no member to rely on.
  */
@@ -40,17 +43,20 @@ export function planHandover(vv: VersionVector, isLeaving: boolean, membership: 
   const receivers: Member[] = [];
   const absent: Member[] = [];
   let isDone = false;
+  const hasPermanentMember = [...members.others()].some(({ node }) => table.get(node)?.temporary === false);
+  const needsPermanent = !own.temporary && (isLeaving || hasPermanentMember);
   for (const member of members.others()) {
     const link = links.to(member);
-    const { announced } = table.get(member.node) as MemberRow;
+    const { announced, temporary } = table.get(member.node) as MemberRow;
     const endsAlike = announced === own.announced && (announced === 'stopping' || announced === 'leaving');
     const stopsDuringLeave = isLeaving && announced === 'stopping';
     const hasAll = member.acknowledged.covers(vv);
-    const reliesOnThisNode = (endsAlike && member.node < own.node) || (stopsDuringLeave && hasAll);
+    const reliesOnThisNode = hasAll && ((endsAlike && member.node < own.node) || stopsDuringLeave);
     if (link === undefined || reliesOnThisNode) {
       absent.push(member);
       continue;
     }
+    if (hasAll && temporary && needsPermanent) continue;
     receivers.push(member);
     if (announced === 'leaving' && !endsAlike) continue;
     // With the same table, the member has read that this node stops.
