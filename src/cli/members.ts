@@ -71,7 +71,7 @@ export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = f
 export async function leave({ at = DEFAULT_ADDRESS, yes, force = false }: MembersFlags): Promise<void> {
   const before = await readStatus(at);
   const { node, region, clients } = before;
-  const lost = force ? ' Writes that no other member has will be lost.' : '';
+  const lost = force ? ' Writes and objects that no other member has will be lost.' : '';
   const consequence = `${node} in ${region} will hand over its data, disconnect ${clients.connections} clients and end its process for good.${lost}`;
   if (!(await confirm({ yes, consequence, question: 'Let it leave?' }))) return;
   const done = new AbortController();

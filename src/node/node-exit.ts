@@ -125,11 +125,12 @@ export class NodeExit {
     this.#step();
     await this.#saveData(requestedAt);
     await this.#redirectClients();
-    // The store is fenced, and accepts no writes, if the node has left or was evicted.
-    if (!engine.isFenced) {
-      // A node whose disk has the pending uploads continues them after its next start.
-      const isOnDisk = await this.#saveToDisk();
-      if (!isOnDisk) await this.#finishUploads(requestedAt, stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
+    // The store is fenced, and accepts no writes, if the node has left, was evicted, or has failed to complete a leave.
+    const hasObjectsToSave = !engine.isFenced || this.#lateFailure !== undefined;
+    // A node whose disk has the pending uploads continues them after its next start.
+    if (hasObjectsToSave && !(await this.#saveToDisk())) {
+      await this.#finishUploads(requestedAt + stopMs);
+      await this.#handOverObjects(stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
     }
     this.stopObjects();
   }
@@ -222,26 +223,27 @@ export class NodeExit {
    * @param onLeft called once the node has handed over everything, while its listener is still open
    */
   async leave(timeoutMs: number, force: boolean, onLeft?: () => void): Promise<void> {
-    const { admin, driver, engine, objects, replicator, waits } = this.#parts;
+    const { admin, driver, engine, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
     this.#leaves++;
     this.#lateFailure = undefined;
     const requestedAt = driver.now();
-    if (!(await this.#handOverForGood(timeoutMs)) && !force) this.#failLeave(this.#describeFailedHandover(timeoutMs));
-    const missingWhileServing = force ? 0 : await objects.copyToOthers({ timeoutMs });
-    if (missingWhileServing > 0) this.#failLeave(describeMissing(missingWhileServing));
+    await this.#handOverForGood(timeoutMs, force, 'copyToOthers');
     // The node has accepted further writes meanwhile, and will never send them after it has left.
     this.#parts.endpoints.liftBandwidthLimit();
     // Collects the rights of earlier incarnations first, so that `handOver` below passes them on as well.
     await waits.waitUntil(() => !engine.rights.isTakingOver, TAKE_OVER_MS);
+    // A new member can receive rights only after its first write, which it makes when it learns of the leave.
+    const { cluster } = engine.replica;
+    const lacksReceiver = (): boolean => cluster.servers().length > 0 && cluster.receiversOfRights().length === 0;
+    if (!this.#isTemporary && cluster.knowsAllNodes()) await waits.waitUntil(() => !lacksReceiver(), TAKE_OVER_MS);
     await this.#redirectClients();
-    const missing = await this.#finishUploads(requestedAt, timeoutMs);
-    if (missing > 0 && !force) this.#failLeave(describeMissing(missing));
+    await this.#finishUploads(requestedAt + timeoutMs);
     engine.rights.handOver();
     engine.fence(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
     this.#step();
-    if (!force && !(await this.#handOverForGood(timeoutMs))) this.#failLeave(this.#describeFailedHandover(timeoutMs));
+    await (force ? this.#handOverObjects(timeoutMs) : this.#handOverForGood(timeoutMs, false, 'handOver'));
     await waits.waitForPeers(timeoutMs);
     driver.changeMembership((membership, now) => membership.announceClosed(now));
     onLeft?.();
@@ -249,10 +251,18 @@ export class NodeExit {
     this.#options.ended?.({ reason: 'left', unsynced: replicator.membership.unsynced });
   }
 
-  /** Waits until a member that stays has all present data. Returns whether one has. */
-  #handOverForGood(timeoutMs: number): Promise<boolean> {
-    const { departure, driver } = this.#parts;
-    return departure.handOver({ requestedAt: driver.now(), linkedMs: timeoutMs, absentMs: timeoutMs }, true);
+  /**
+   * Waits until members that stay have all present data, and then the objects. Errors: TIMEOUT, unless with `force`.
+   * @param method passes on the objects; after `handOver`, the node takes no further ones
+   */
+  async #handOverForGood(timeoutMs: number, force: boolean, method: 'copyToOthers' | 'handOver'): Promise<void> {
+    const { departure, driver, objects } = this.#parts;
+    const timeouts = { requestedAt: driver.now(), linkedMs: timeoutMs, absentMs: timeoutMs };
+    const isHandedOver = await departure.handOver(timeouts, true);
+    if (force) return;
+    if (!isHandedOver) this.#failLeave(this.#describeFailedHandover(timeoutMs));
+    const missing = await objects[method]({ timeoutMs, isForGood: true });
+    if (missing > 0) this.#failLeave(`${describeMissing(missing)}, or give the objects up with --force`);
   }
 
   /** Errors: TIMEOUT. */
@@ -322,21 +332,24 @@ export class NodeExit {
     return isSaved === true;
   }
 
+  /** Writes pending changes of objects to their backing stores. @param deadline by the clock of the driver */
+  async #finishUploads(deadline: number): Promise<void> {
+    const { departure, engine, objects } = this.#parts;
+    if (!engine.isFenced) await departure.finishUploads(objects, deadline, LAST_WRITES_MS);
+  }
+
   /**
-   * Passes on the bytes of objects, to their backing stores or else to other nodes. Returns the number of slices that
-   * are left.
-   * @param longestMs how long a transfer to other nodes may take while it makes progress
+   * Passes the bytes of objects on to other nodes, and logs those that are left.
+   * @param longestMs how long the transfer may take while it makes progress
    */
-  async #finishUploads(requestedAt: number, timeoutMs: number, longestMs = 0): Promise<number> {
-    const { departure, objects } = this.#parts;
-    await departure.finishUploads(objects, requestedAt + timeoutMs, LAST_WRITES_MS);
+  async #handOverObjects(timeoutMs: number, longestMs = 0): Promise<void> {
+    const { objects } = this.#parts;
     const undeliveredSlices = await objects.handOver({ timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs });
     if (undeliveredSlices > 0)
       this.#options.log.warn(
         { slices: undeliveredSlices },
         'stopping without having passed on all objects; those that no other node has are lost',
       );
-    return undeliveredSlices;
   }
 
   /**

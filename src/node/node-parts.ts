@@ -16,6 +16,7 @@
 import { MerganserError } from '../base/error.js';
 import { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
+import { isEnding } from '../sync/membership/member-table.js';
 import { isDownFor, type Member } from '../sync/membership/member.js';
 import type { PeerStatus } from '../sync/peer-status.js';
 import { Replicator } from '../sync/replicator.js';
@@ -279,7 +280,12 @@ export class NodeParts {
     const { copies, region, log } = this.#options;
     const cluster = new SliceExchange({
       self: node,
-      others: () => this.#runningMembers().map((other) => ({ name: other.node, isNear: other.region === region })),
+      others: () =>
+        this.#runningMembers().map((other) => ({
+          name: other.node,
+          isNear: other.region === region,
+          mayEnd: this.#mayEnd(other),
+        })),
       addressesOf: (name) => this.#addressesOf(name),
       access: this.access,
       onSilence: (address) =>
@@ -318,6 +324,12 @@ export class NodeParts {
     const link = membership.members.get(name)?.linkId;
     const dialled = link === undefined ? undefined : this.endpoints.dialledUrl(link);
     return dialled === undefined ? addresses : [dialled, ...addresses];
+  }
+
+  #mayEnd({ node }: Member): boolean {
+    const { own, table } = this.replicator.membership;
+    const row = table.get(node);
+    return row === undefined || isEnding(row) || (row.temporary && !own.temporary);
   }
 
   /** The other nodes that are up, as far as this one knows. */

@@ -269,7 +269,8 @@ export class MerganserNode {
 
   /**
    * Leaves the cluster for good and closes the node, once another member has all data. The node serves until then. If
-   * no member can take the data in time, the node stays in the cluster. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
+   * no member can take the data in time, the node stays in the cluster. If only its last writes are missing, it then
+   * refuses further ones; call `leave` again. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
    */
   async leave(options: LeaveOptions = NO_OPTIONS): Promise<void> {
     const { force = false, timeoutMs = HAND_OVER_MS } = checkKnown(options, { force: true, timeoutMs: true });

@@ -20,6 +20,8 @@ export interface OtherNode {
   readonly name: string;
   /** Whether it is in the region of this node. */
   readonly isNear: boolean;
+  /** Whether it is drained, stopping or leaving, or is temporary while this node is not. */
+  readonly mayEnd?: boolean;
 }
 
 /** The other nodes of the cluster, as far as the bytes of objects are concerned. */
@@ -84,9 +86,12 @@ export class Copies {
   }
 
   /** The nodes that can take a blob when this one ends, the best one first. */
-  receiversOf(blob: Blob): string[] {
+  receiversOf(blob: Blob, mustStay: boolean): string[] {
     const others = this.#reachable();
-    const nodes = [...ranked(blob, namesInRegion(others)), ...ranked(blob, namesElsewhere(others))];
+    const nodes = (mustStay ? [false] : [false, true]).flatMap((ends) => {
+      const group = others.filter(({ mayEnd = false }) => mayEnd === ends);
+      return [...ranked(blob, namesInRegion(group)), ...ranked(blob, namesElsewhere(group))];
+    });
     return silentLast(nodes, (node) => this.#cluster.isSilent(node));
   }
 

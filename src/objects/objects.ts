@@ -66,7 +66,7 @@ import {
   unseal,
 } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
-import { type HandoverTimes, type OwnSlice, SliceHandover } from './slice-handover.js';
+import { type HandoverOptions, type OwnSlice, SliceHandover } from './slice-handover.js';
 import { endSlowUploads, type Upload } from './slow-uploads.js';
 import { type FailedUpload, joinQueues, type ObjectsStatus } from './status.js';
 import type { QueueState } from './upload-queue.js';
@@ -304,20 +304,20 @@ export class Objects implements ObjectStore {
    * Makes sure that another node has each slice of this one that no backing store has. The other owners may not have
    * copied the slice yet, or there are none. Returns the number of slices that were not delivered in time.
    */
-  async copyToOthers(times: HandoverTimes): Promise<number> {
-    if (this.#cluster.others().length === 0) return 0;
+  async copyToOthers(options: HandoverOptions): Promise<number> {
+    if (this.#cluster.others().length === 0 && options.isForGood !== true) return 0;
     await Promise.allSettled(this.#keeping);
     const own: OwnSlice[] = [];
     await this.#records.eachBlob((blob, isBacked) => {
       if (!isBacked) for (const name of sliceNamesOf(blob)) if (this.#slices.has(name)) own.push([blob, name]);
     });
-    return new SliceHandover({ cluster: this.#cluster, copies: this.#copies, slices: this.#slices }, times).run(own);
+    return new SliceHandover({ cluster: this.#cluster, copies: this.#copies, slices: this.#slices }, options).run(own);
   }
 
   /** Like `copyToOthers`, for a node that ends. It takes no slices from other nodes any more. */
-  handOver(times: HandoverTimes): Promise<number> {
+  handOver(options: HandoverOptions): Promise<number> {
     this.#isHandingOver = true;
-    return this.copyToOthers(times);
+    return this.copyToOthers(options);
   }
 
   /** Ends requests to the backing stores. */

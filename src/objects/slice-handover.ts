@@ -15,11 +15,13 @@ export const NAMES_AT_ONCE = 2000;
 
 export type OwnSlice = readonly [blob: Blob, name: string];
 
-export interface HandoverTimes {
+export interface HandoverOptions {
   /** The handover ends after this many milliseconds without progress. */
   readonly timeoutMs: number;
   /** It ends after this many in any case, except for the requests that have begun. By default `timeoutMs`. */
   readonly longestMs?: number;
+  /** Whether this node will not return, so that only nodes that stay count as receivers. */
+  readonly isForGood?: boolean;
 }
 
 interface Parts {
@@ -30,13 +32,13 @@ interface Parts {
 
 export class SliceHandover {
   readonly #parts: Parts;
-  readonly #times: HandoverTimes;
+  readonly #options: HandoverOptions;
   readonly #beganAt = performance.now();
   #progressAt = this.#beganAt;
 
-  constructor(parts: Parts, times: HandoverTimes) {
+  constructor(parts: Parts, options: HandoverOptions) {
     this.#parts = parts;
-    this.#times = times;
+    this.#options = options;
   }
 
   /** Returns the number of slices that no other node has confirmed. */
@@ -56,40 +58,54 @@ export class SliceHandover {
   }
 
   get #hasTime(): boolean {
-    const { timeoutMs, longestMs = 0 } = this.#times;
+    const { timeoutMs, longestMs = 0 } = this.#options;
     return performance.now() < Math.min(this.#progressAt + timeoutMs, this.#beganAt + Math.max(timeoutMs, longestMs));
   }
 
-  /** Requests that the first receiver of each slice keep it. Returns the slices that their receiver lacks. */
+  #receiversOf(blob: Blob): string[] {
+    return this.#parts.copies.receiversOf(blob, this.#options.isForGood === true);
+  }
+
+  /** Requests that the receivers of each slice keep it, the best one first. Returns the slices that all of them lack. */
   async #findMissing(batch: readonly OwnSlice[]): Promise<OwnSlice[]> {
-    const { cluster, copies } = this.#parts;
+    const { cluster } = this.#parts;
+    let missing = [...batch];
+    for (let rank = 0; rank < cluster.others().length && this.#hasTime; rank++) {
+      const namesByNode = await this.#groupByReceiver(missing, rank);
+      const answers = await Promise.all([...namesByNode].map(([node, names]) => cluster.keep(node, names)));
+      const kept = new Set(answers.flat());
+      // A node that has timed out is tried last from now on, so the others get their time.
+      const hasFoundSilent = [...namesByNode.keys()].some((node) => cluster.isSilent(node));
+      if (kept.size > 0 || hasFoundSilent) this.#progressAt = performance.now();
+      missing = missing.filter(([, name]) => !kept.has(name));
+      // The order of the receivers has changed.
+      if (hasFoundSilent) rank--;
+    }
+    return missing;
+  }
+
+  /** The names of the slices, by their receiver of this rank. Leaves out silent nodes. */
+  async #groupByReceiver(own: readonly OwnSlice[], rank: number): Promise<Map<string, string[]>> {
     const namesByNode = new Map<string, string[]>();
     const turn = new Turn();
-    for (const [blob, name] of batch) {
+    for (const [blob, name] of own) {
       if (turn.isOver) await turn.next();
-      const [node] = copies.receiversOf(blob);
-      if (node === undefined) continue;
+      const node = this.#receiversOf(blob)[rank];
+      if (node === undefined || this.#parts.cluster.isSilent(node)) continue;
       const names = namesByNode.get(node) ?? [];
       names.push(name);
       namesByNode.set(node, names);
     }
-    const kept = new Set(
-      (await Promise.all([...namesByNode].map(([node, names]) => cluster.keep(node, names)))).flat(),
-    );
-    // The first request counts even if it has timed out, because the silent node is tried last from then on.
-    if (kept.size > 0 || this.#progressAt === this.#beganAt) this.#progressAt = performance.now();
-    return batch.filter(([, name]) => !kept.has(name));
+    return namesByNode;
   }
 
   /** Returns whether another node has the slice now, or this one has lost it meanwhile. Errors: DISK_FAILED. */
   async #send([blob, name]: OwnSlice): Promise<boolean> {
-    const { cluster, copies, slices } = this.#parts;
-    const bytes = await slices.read(name);
-    if (bytes === undefined) return true;
-    for (const [rank, node] of copies.receiversOf(blob).entries()) {
-      // A full node can still have the slice.
-      const hasIt = rank > 0 && (await cluster.keep(node, [name])).includes(name);
-      if (!hasIt && !(await cluster.send(node, name, seal(name, bytes)))) continue;
+    const { cluster, slices } = this.#parts;
+    for (const node of this.#receiversOf(blob)) {
+      const bytes = await slices.read(name);
+      if (bytes === undefined) return true;
+      if (!this.#hasTime || !(await cluster.send(node, name, seal(name, bytes)))) continue;
       this.#progressAt = performance.now();
       return true;
     }

@@ -35,6 +35,8 @@ export interface ClusterView {
    * stay. A member that has never written is left out.
    */
   receiversOfRights(): readonly number[];
+  /** Whether another member is about to leave, and this node is a permanent one that could receive its rights. */
+  mayInheritRights(): boolean;
   /** The name of a member, or of this node, that does not know the registered data type; undefined if all know it. */
   memberWithoutType(tag: number): string | undefined;
   /** Whether this node has joined its cluster. Before that, a write would prevent the reuse of an earlier actor. */
@@ -100,6 +102,7 @@ export const NO_CLUSTER: ClusterView = {
   isLinkedToAll: () => true,
   unreachable: () => [],
   receiversOfRights: () => [],
+  mayInheritRights: () => false,
   memberWithoutType: () => undefined,
   isServing: () => true,
   servers: () => [],

@@ -408,6 +408,18 @@ describe.each(['leave', 'drain'] as const)('a %s', (command) => {
     expect(far.status().objects.bytesInMemory).toBe(bytes.length);
   });
 
+  it('prefers a permanent node of another region to a temporary one', async () => {
+    const first = await aNode({ node: 'a', region: 'us', copies: 1 });
+    await aNode({ region: 'us', copies: 1, join: [urlOf(first)] });
+    await put(first, 'a', bytesOf(1000));
+    await aNode({ node: 'c', region: 'eu', join: [urlOf(first)] });
+    await allServe(first);
+    const keep = vi.spyOn(SliceExchange.prototype, 'keep');
+    atTheEnd(() => keep.mockRestore());
+    await first[command]();
+    expect(keep.mock.calls[0]?.[0]).toBe('c');
+  });
+
   it('sends no object that the other node has', async () => {
     const first = await aNode({ node: 'a', secret: SECRET });
     await aNode({ node: 'b', secret: SECRET, join: [urlOf(first)] });

@@ -306,7 +306,9 @@ describe('a leaving node', () => {
       advance.mockReturnValue();
       for (let i = 0; i < 10_000; i++) us.store.increment(`key ${i}`);
     });
-    while (lastStep.mock.calls.length === 0) await expect(us.leave({ timeoutMs: 500 })).rejects.toMatchObject(TIMEOUT);
+    // On a busy machine, an attempt can time out before its last step.
+    for (let i = 0; i < 20 && lastStep.mock.calls.length === 0; i++)
+      await expect(us.leave({ timeoutMs: 500 })).rejects.toMatchObject(TIMEOUT);
     expect(us.stoppingReason).toContain('repeat the leave');
     advance.mockRestore();
     await us.leave();
@@ -323,9 +325,17 @@ describe('a leaving node', () => {
     await expect(us.leave()).rejects.toMatchObject(TIMEOUT);
   });
 
+  it('gives its rights to a replacement that has just started', async () => {
+    const old = await aNode({ node: 'old' });
+    await old.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));
+    const replacement = await aNode({ node: 'new', join: [urlOf(old)] });
+    await old.leave();
+    await replacement.acquire((store) => store.bounded('stock', { min: 0 }).decrement(100));
+    expect(replacement.store.bounded('stock').value()).toBe(0);
+  });
+
   it.each([[['us']], [['eu', 'ap']]])('in %j gives its rights to the node that stays', async (regions) => {
     const staying = await aNode({ region: 'us', node: 'staying' });
-    staying.store.increment('started');
     const leaving: MerganserNode[] = [];
     for (const region of regions) leaving.push(await aNode({ region, node: region, join: [urlOf(staying)] }));
     for (const node of leaving) await node.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));

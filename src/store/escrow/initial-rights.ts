@@ -136,6 +136,9 @@ export class InitialRights {
     if (!isInCluster) return false;
     const next = this.#nextStates(current, now);
     this.#writeIfChanged(current, next);
+    // Other nodes know the actor of this one, and can give rights to it, only after its first write.
+    const hasWritten = this.#replica.vv.get(this.#replica.self) > 0;
+    if (!hasWritten && current !== UNASSIGNED && cluster.mayInheritRights()) this.#write(next);
     this.#ownedAtLastCheck = this.#ownPartsIn(next);
     this.#isLastWriteBackedUp = cluster.ensureBackedUp(this.#lastWriteDot);
     return withoutParts(this.#ownedAtLastCheck, previouslyOwned) !== NO_PARTS;
@@ -177,7 +180,10 @@ export class InitialRights {
   }
 
   #writeIfChanged(current: readonly Ownership[], next: readonly Ownership[]): void {
-    if (next.every((part, i) => part === current[i])) return;
+    if (next.some((part, i) => part !== current[i])) this.#write(next);
+  }
+
+  #write(next: readonly Ownership[]): void {
     this.#ownerships = next;
     writeOwnerships(this.#replica, this.#writer, next);
     this.#lastWriteDot = this.#replica.vv.get(this.#replica.self);

@@ -172,6 +172,11 @@ export class MemberClusterView implements ClusterView {
     return undefined;
   }
 
+  mayInheritRights(): boolean {
+    const { own, table } = this.#membership;
+    return !own.temporary && [...table.all()].some(({ state }) => state === 'leaving');
+  }
+
   receiversOfRights(): number[] {
     const { actors, vv } = this.#replica;
     const { members, table } = this.#membership;
