@@ -5,6 +5,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isErrorCode, MerganserError } from '../../base/error.js';
+import { statusOf } from '../../node/http/problem.js';
 import { request, UNREACHABLE } from '../request.js';
 
 /** Pause before the next attempt to connect. */
@@ -45,7 +46,8 @@ export async function* readEvents(
       }
     } catch (error) {
       if (isAborted()) return;
-      const isTemporary = !(error instanceof MerganserError) || UNREACHABLE.has(error.code);
+      const isTemporary =
+        !(error instanceof MerganserError) || UNREACHABLE.has(error.code) || statusOf(error.code) === 503;
       if (isFirst || !isTemporary) throw error;
     } finally {
       clearTimeout(timer);

@@ -60,3 +60,19 @@ it('a live value is refused by a node that is not ready', async () => {
   atTheEnd(() => listener.close());
   await expect(readEvents(listener.url, '/v1/registers/r').next()).rejects.toThrow('starting or stopping');
 });
+
+it('a live value continues after its node has refused it for a while', async () => {
+  const answers = [
+    ['200 OK', 'data: 1\n\n'],
+    ['503 Unavailable', '{"code":"SHUTTING_DOWN"}'],
+    ['200 OK', 'data: 2\n\n'],
+  ];
+  const server = createServer((socket) =>
+    socket.once('data', () => socket.end(`HTTP/1.1 ${answers.shift()?.join('\r\nconnection: close\r\n\r\n')}`)),
+  ).listen(0, '127.0.0.1');
+  atTheEnd(() => void server.close());
+  await new Promise((resolve) => void server.once('listening', resolve));
+  const values = readEvents(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, '/v1/registers/r');
+  expect([(await values.next()).value, (await values.next()).value]).toEqual([1, 2]);
+  await values.return(undefined);
+});
