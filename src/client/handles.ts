@@ -109,17 +109,18 @@ export class LogHandle<T> extends Handle {
     checkFunction('the listener', listener);
     // A subscription has a fixed cursor. So after each page, a new subscription begins at the cursor of that page.
     let end: Unsubscribe;
-    const subscribeFrom = (start: string | undefined): void => {
+    const subscribeFrom = (start: string | undefined, limits: CallOptions | undefined): void => {
       const received = (page: LogPage<T>): void => {
         // A page without entries is still delivered if it reports that entries were missed.
         if (page.entries.length === 0 && !page.missed) return;
         end();
-        subscribeFrom(page.cursor);
+        // The timeout applies only to the first page.
+        subscribeFrom(page.cursor, { ...limits, timeout: undefined });
         listener(page);
       };
-      end = this.calls.subscribe(Op.log.since, received, options, start);
+      end = this.calls.subscribe(Op.log.since, received, limits, start);
     };
-    subscribeFrom(cursor);
+    subscribeFrom(cursor, options);
     return () => end();
   }
 }

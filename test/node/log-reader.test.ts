@@ -1,6 +1,7 @@
 /** Tests that a reader of a log receives each entry once, even if it reconnects to another node. */
 import { describe, expect, it, vi } from 'vitest';
 import type { Database, LogPage } from '../../src/client/index.js';
+import { SubscriptionTable } from '../../src/client/subscriptions.js';
 import { Cluster } from '../../src/testing/real/cluster.js';
 import { waitUntilLinked, waitUntilEqual } from '../../src/testing/real/status.js';
 import { aClientAt, Wire } from '../client/wire.js';
@@ -53,6 +54,17 @@ describe('a reader of a log', () => {
     wire.refusing = false;
     await vi.waitFor(() => expect(reader.values).toEqual(['a', 'c', 'd', 'e']));
     expect(reader.pages.map(({ missed }) => missed)).toEqual([false, true]);
+  });
+
+  it('has a timeout only for its first page, and keeps its signal', async () => {
+    const [us] = await aCluster('us');
+    us!.store.log('calls').append('a');
+    const db = await aClient(urlOf(us!));
+    const limit = vi.spyOn(SubscriptionTable.prototype, 'limit');
+    atTheEnd(() => limit.mockRestore());
+    const options = { timeout: 60_000, signal: new AbortController().signal };
+    await new Promise((resolve) => void db.log('calls').subscribeSince(resolve, undefined, options));
+    expect(limit.mock.calls.map(([, limits]) => limits)).toEqual([options, { signal: options.signal }]);
   });
 
   it('is refused with an invalid cursor', async () => {
