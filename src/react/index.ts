@@ -18,7 +18,7 @@ import type {
 } from '../client/index.js';
 import { deepCopy, isSame } from '../client/same.js';
 import { type Current, type SharedValue, sharedValue, type Subscribe } from './live-value.js';
-import { countComponent } from './present-members.js';
+import { countComponent, writeMember } from './present-members.js';
 import { useStableName } from './stable-name.js';
 
 /** A handle of the SDK with live values. */
@@ -96,11 +96,12 @@ export function usePresence(
     if (member === undefined) return undefined;
     const isLast = countComponent(presence, member);
     return () => {
-      if (isLast()) presence.leave(member, UNLIMITED).catch(reportUnlessClosed);
+      if (isLast()) writeMember(presence, member, () => presence.leave(member, UNLIMITED)).catch(reportUnlessClosed);
     };
   }, [presence, member]);
   useEffect(() => {
-    if (member !== undefined) presence.join(member, JSON.parse(text), UNLIMITED).catch(reportUnlessClosed);
+    if (member !== undefined)
+      writeMember(presence, member, () => presence.join(member, JSON.parse(text), UNLIMITED)).catch(reportUnlessClosed);
   }, [presence, member, text]);
   return useValue(presence, ...options);
 }
