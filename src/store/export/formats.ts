@@ -305,15 +305,17 @@ export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
   presence.page(undefined, Number.POSITIVE_INFINITY).map(({ member }) => member),
 );
 
-/** One update in base64url. If Yjs fails on the document, a list of its stored updates, so that the export continues. */
+/** One update in base64url. A list of the stored updates if operations wait for a missing one, or if Yjs fails. */
 export const docFormat: KeyFormat<Doc> = {
   *read(doc, access) {
     try {
-      return { value: toBase64url(yield* doc.updateInSteps()) };
+      const update = yield* doc.updateInSteps();
+      if (!doc.isWaiting) return { value: toBase64url(update) };
     } catch {
-      const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, doc.key));
-      return { value: [...stored.values()].flat().map(({ bytes }) => toBase64url(bytes)) };
+      // One document must not end the export.
     }
+    const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, doc.key));
+    return { value: [...stored.values()].flat().map(({ bytes }) => toBase64url(bytes)) };
   },
   write(doc, { value }) {
     for (const update of Array.isArray(value) ? value : [value]) doc.apply(bytesIn(update));
