@@ -64,6 +64,8 @@ const LONG_READ_MS = 1;
 const NO_KEY = '';
 /** The id under which a probe waits. The reads of clients are numbered from 1. */
 const PROBE_ID = 0;
+/** Interval for checking whether there is memory again for shares that were refused. */
+const ROOM_CHECK_MS = 1000;
 
 export class ClientRequests implements ClientMessageHandler, SessionConnection {
   readonly #gateway: RequestGateway;
@@ -80,6 +82,8 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #sentParts: PartSet | undefined;
   /** Whether a failure of `repeatShare` was logged. */
   #hasLoggedLostShare = false;
+  /** Defined once `repeatShare` has lacked memory. */
+  #cancelRoomCheck: (() => void) | undefined;
   /** Cancels the callback that closes the connection when its access token expires or is revoked. */
   #unfollowToken: (() => void) | undefined;
 
@@ -208,6 +212,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   /** Cleans up after the connection has closed. */
   closed(): void {
     this.#waits.close();
+    this.#cancelRoomCheck?.();
     this.#unfollowToken?.();
     this.#subscriptions.closeAll();
     if (this.#writes !== undefined) this.#gateway.loseSession(this.#writes.session, this);
@@ -342,9 +347,11 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       checkOperation(this.#permissions, target.key, operation);
       const { session } = this.#writesOfSession();
       if (operation.code === Op.store.declareCollection) restorePolicy(this.#gateway.store, operation);
-      else session.writeShare(target, operation);
+      // These writes were acknowledged, so they get the same room as those of other nodes.
+      else this.#gateway.store.withLastMemory(() => session.writeShare(target, operation));
     } catch (error) {
       const { code } = this.#gateway.internalErrors.report(error);
+      if (code === 'OUT_OF_MEMORY' && this.#cancelRoomCheck === undefined) this.#disconnectWhenRoomIsBack();
       // Logged once, because a message can contain hundreds of thousands of shares.
       if (!this.#hasLoggedLostShare)
         this.#gateway.log.warn(
@@ -353,6 +360,19 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
         );
       this.#hasLoggedLostShare = true;
     }
+  }
+
+  /** A client repeats its shares only when it connects. Until there is room for them, it can still read and remove. */
+  #disconnectWhenRoomIsBack(): void {
+    this.#cancelRoomCheck = this.#gateway.access.timers.after(ROOM_CHECK_MS, () => {
+      try {
+        this.#gateway.store.replica.checkMemory();
+      } catch {
+        return this.#disconnectWhenRoomIsBack();
+      }
+      const message = 'the node had no room for the shares of this session; the next connection restores them';
+      this.#connection.fail(new MerganserError('OUT_OF_MEMORY', message));
+    });
   }
 
   ping(): void {

@@ -3,6 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { MerganserError } from '../../../src/base/error.js';
+import { AccessControl } from '../../../src/node/access/access-control.js';
 import { Gateway } from '../../../src/node/clients/gateway.js';
 import { Outlet } from '../../../src/node/clients/outlet.js';
 import { InternalErrors } from '../../../src/node/internal-errors.js';
@@ -14,6 +15,7 @@ import { Op } from '../../../src/protocol/methods.js';
 import { Engine } from '../../../src/store/engine.js';
 import { Members } from '../../../src/sync/membership/members.js';
 import { Rejection } from '../../../src/sync/membership/rejection.js';
+import { Wire } from '../../client/wire.js';
 import { openAccess } from '../open-access.js';
 import { ManualTimers } from '../manual-timers.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../nodes.js';
@@ -39,7 +41,12 @@ async function aGateway(): Promise<{ gateway: Gateway; timers: ManualTimers; url
     isReady: () => true,
     isSettling: () => false,
     connectionMemory: new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog),
-    access: openAccess,
+    access: new AccessControl({
+      credentials: openAccess.credentials,
+      tokens: openAccess.tokens,
+      timers,
+      log: silentLog,
+    }),
     slowMs: 10,
   });
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
@@ -176,3 +183,33 @@ it('pauses within a long answer that the client reads at once, and executes no r
   expect(sentInTurn.map((bytes) => Math.round(bytes / 1e6))).toEqual([2, 2, 2, 1]);
   expect([readyInTurn, outlet.isBusy]).toEqual([[4], false]);
 });
+
+it.each(['clients', 'replication'])(
+  'restores the shares of a client that returns without room for %s',
+  async (level) => {
+    const { gateway, timers, url } = await aGateway();
+    const { store } = gateway;
+    const wire = await Wire.to(url);
+    const db = await aClient(wire.url);
+    await Promise.all([db.gauge('calls').set(3), db.presence('agents').join('ann')]);
+    const shown = (): number[] => [store.gauge('calls').value(), store.presence('agents').members().length];
+    wire.refusing = true;
+    wire.cut();
+    await vi.waitFor(() => {
+      timers.pass(10);
+      expect(shown()).toEqual([0, 0]);
+    });
+    const refuse = (): never => {
+      throw new MerganserError('OUT_OF_MEMORY', 'full');
+    };
+    store.admitWrites = refuse;
+    if (level === 'replication') store.replica.checkMemory = refuse;
+    wire.refusing = false;
+    expect(await db.gauge('calls').value()).toBe(level === 'clients' ? 3 : 0);
+    timers.pass(1000);
+    store.replica.checkMemory = () => undefined;
+    timers.pass(1000);
+    expect(await db.gauge('calls').value()).toBe(3);
+    expect(shown()).toEqual([3, 1]);
+  },
+);
