@@ -132,6 +132,7 @@ export class Endpoints implements Transport {
       slowCommands: () => gateway.slowLog.status,
       metrics: metricsLoader(gateway, source),
       data: (request, response, refusal) => data.answer(request, response, refusal),
+      unavailable: () => gateway.refusal,
       connected: (socket) => this.#countHttpMemory(socket),
       handshake: (socket) => connectionMemory.countHandshake(socket),
       s3: this.#s3Handler(objects, gateway),

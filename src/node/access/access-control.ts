@@ -323,7 +323,7 @@ function tokenEnded(name: string): MerganserError {
 }
 
 /** The access token in an `Authorization` header, if there is one. */
-function bearerOf(authorization = ''): string | undefined {
+export function bearerOf(authorization = ''): string | undefined {
   const [scheme = '', ...parts] = authorization.split(' ');
   return scheme.toLowerCase() === 'bearer' ? parts.join(' ') : undefined;
 }

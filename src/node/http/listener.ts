@@ -58,6 +58,8 @@ export interface ListenerRules extends HostRules {
 export interface ListenerHandlers extends HttpSource, WebSocketHandlers {
   /** Answers a request for data. @param refusal the error if the web page that sends it may not connect */
   data(request: IncomingMessage, response: ServerResponse, refusal: MerganserError | undefined): void;
+  /** The reason why no client can be served now. */
+  unavailable(): MerganserError | undefined;
   /** Counts the memory of an HTTP connection. Returns a function that stops the counting early. */
   connected(socket: Socket): () => void;
   /** Counts the memory of a TLS handshake in the same way. */
@@ -243,7 +245,7 @@ export class Listener {
         response.once('close', cancel);
         closeWhenIdle(response);
         answerStranger(request, response);
-      } else refuseCredentials(request, response, refusal, handlers);
+      } else refuseCredentials(request, response, refusal, handlers, handlers.unavailable());
     };
   }
 

@@ -1,25 +1,31 @@
 /** Answers HTTP requests whose credentials are missing, wrong or not sufficient. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { MerganserError } from '../../base/error.js';
-import type { AccessControl } from '../access/access-control.js';
+import { type AccessControl, bearerOf } from '../access/access-control.js';
 import type { NodeLog } from '../log.js';
 import { administrativeAction, auditRefusal } from './audit.js';
-import { sendProblem } from './problem.js';
+import { sendError, sendProblem } from './problem.js';
 import { closeWhenIdle } from './server.js';
 
 /**
  * Answers with 403 if the credentials lack a permission, and with 401 if they are wrong or missing. The answer to wrong
  * credentials is delayed, longer after each attempt, because the client may be guessing them.
+ * @param unavailable why the node serves no clients. It may then lack a valid token, and answers with this error
  */
 export function refuseCredentials(
   request: IncomingMessage,
   response: ServerResponse,
   { code, message }: MerganserError,
   { access, log }: { readonly access: AccessControl; readonly log: NodeLog },
+  unavailable?: MerganserError,
 ): void {
   const action = administrativeAction(request.method, request.url);
   closeWhenIdle(response);
-  if (code === 'NOT_AUTHENTICATED') {
+  const hasToken = bearerOf(request.headers.authorization) !== undefined;
+  if (code === 'NOT_AUTHENTICATED' && hasToken && unavailable !== undefined) {
+    const delayMs = access.failures.noteFailure(request.socket.remoteAddress ?? '', unavailable.code, action);
+    access.timers.after(delayMs, () => sendError(response, unavailable));
+  } else if (code === 'NOT_AUTHENTICATED') {
     const delayMs = access.failures.noteFailure(request.socket.remoteAddress ?? '', code, action);
     response.setHeader('www-authenticate', 'Bearer');
     const hasCredentials = request.headers.authorization !== undefined;

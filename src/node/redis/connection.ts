@@ -218,9 +218,10 @@ export class RedisConnection implements ClientConnection {
         noteCredentialsEnd(this.#socket);
       });
     } catch (error) {
-      const { code } = error as MerganserError;
-      this.#delayMs = access.failures.noteFailure(this.#socket.remoteAddress ?? '', code);
-      throw error;
+      // A node that does not serve may lack the token. That answer is delayed too, because known tokens are accepted.
+      const refusal = this.#host.server.gateway.refusal ?? (error as MerganserError);
+      this.#delayMs = access.failures.noteFailure(this.#socket.remoteAddress ?? '', refusal.code);
+      throw refusal;
     }
   }
 

@@ -149,8 +149,12 @@ export class S3Requests {
     const [bucket, key] = hostBucket === undefined ? splitAt(path.slice(1), '/') : [hostBucket, path.slice(1)];
     const target = { bucket: decodeUri(bucket), key: decodeUri(key) };
     const { access, refusal } = this.#gateway;
+    // Before the signature is checked, because a node that is joining may lack the tokens.
+    if (refusal !== undefined) {
+      if (!access.isOpen) closeWhenIdle(response);
+      throw refusal;
+    }
     const { permissions, secretKey, signature } = this.#identify(request, query);
-    if (refusal !== undefined) throw refusal;
     Object.assign(request.headers, headersIn(query));
     checkOwner(request);
     const operation = operationFor(request, query, target);

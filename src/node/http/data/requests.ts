@@ -22,6 +22,7 @@ import { type Fresh, RIGHTS_MS, RIGHTS_RETRY_MS } from '../../waits.js';
 import { allowPage } from '../origins.js';
 import { EVENTS_TYPE, sendError, sendProblem } from '../problem.js';
 import { refuseCredentials } from '../refuse-credentials.js';
+import { closeWhenIdle } from '../server.js';
 import { EventStreams } from './event-streams.js';
 import { encodeJson } from './json-answer.js';
 import { LongBodies, SHORT_BODY_BYTES } from './long-bodies.js';
@@ -94,14 +95,18 @@ export class DataRequests {
     if (refusal !== undefined) return sendError(response, refusal);
     if (headers.origin !== undefined) allowPage(response, headers.origin);
     if (method === 'OPTIONS') return void response.writeHead(204).end();
+    // Before the credentials are checked, because a node that is joining may lack the tokens.
+    const unavailable = gateway.refusal;
+    if (unavailable !== undefined) {
+      if (!gateway.access.isOpen) closeWhenIdle(response);
+      return sendError(response, unavailable);
+    }
     let permissions: Permissions;
     try {
       permissions = gateway.access.identifyRequest(request);
     } catch (error) {
       return refuseCredentials(request, response, error as MerganserError, gateway);
     }
-    const unavailable = gateway.refusal;
-    if (unavailable !== undefined) return sendError(response, unavailable);
     const exchange = { request, response, permissions };
     if (isBlobUrl(request.url)) this.#answerBlob(exchange);
     else if (isBackingUrl(request.url)) this.#answerBacking(exchange);
@@ -270,7 +275,9 @@ export class DataRequests {
       const body = joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
       send(exchange.response, body, JSON_TYPE, headers, status);
     } catch (error) {
-      this.#fail(exchange, error);
+      // Any other code would say that nothing was done, and many clients repeat a request by themselves after a 503.
+      const { message } = this.#host.gateway.internalErrors.report(error);
+      this.#fail(exchange, new MerganserError('TIMEOUT', `the write is done at this node, but ${message}`));
     }
   }
 }

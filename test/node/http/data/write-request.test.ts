@@ -25,7 +25,7 @@ describe('a request that is repeated with its Idempotency-Key', () => {
     const repeated = httpTo(urlOf(second))(...request);
     await vi.waitFor(() => expect(waits).toHaveBeenCalled());
     await second.close();
-    expect((await repeated).status).toBe(503);
+    expect((await repeated).status).toBe(504);
   });
 
   it('counts once, also with another durability or order of its parameters', async () => {
@@ -163,4 +163,15 @@ it('a document is handed out to one caller, and changed or deleted', async () =>
   expect((await toEu(take)).status).toBe(204);
   await us.waitFor(eu.store.token());
   expect(us.store.collection('jobs').keys()).toEqual([first]);
+});
+
+it('a write that waits for its copies when the node stops is reported as done', async () => {
+  const [us, eu, toUs] = await twoRegions();
+  await eu.close();
+  const answer = toUs('POST /v1/counters/orders?durable=1', '{"increment": 1}');
+  await vi.waitFor(() => expect(us.store.counter('orders').value()).toBe(1));
+  await us.close();
+  const { json, headers } = await answer;
+  expect(json).toMatchObject({ status: 504, detail: 'the write is done at this node, but the node is stopping' });
+  expect(headers['retry-after']).toBeUndefined();
 });
