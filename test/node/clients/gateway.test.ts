@@ -128,7 +128,7 @@ it('stops reading from a client that leaves some thousand answers unread, howeve
   const callbacks: (() => void)[] = [];
   const ignore = (): void => undefined;
   const send = (_bytes: unknown, _options: unknown, onSent: () => void): number => callbacks.push(onSent);
-  const socket = { readyState: 1, OPEN: 1, bufferedAmount: 0, send, pause: ignore, resume: ignore };
+  const socket = { readyState: 1, OPEN: 1, bufferedAmount: 0, send, ping: ignore, pause: ignore, resume: ignore };
   const pace = new ReadPace(() => Number.POSITIVE_INFINITY);
   const outlet = new Outlet(socket as never, { add: ignore }, pace, {
     progressed: ignore,
@@ -167,7 +167,7 @@ it('pauses within a long answer that the client reads at once, and executes no r
   const turns: (() => void)[] = [];
   const sentInTurn = [0];
   const send = ({ length }: Uint8Array): number => sentInTurn.push((sentInTurn.pop() as number) + length);
-  const socket = { readyState: 1, OPEN: 1, bufferedAmount: 0, send, pause: ignore, resume: ignore };
+  const socket = { readyState: 1, OPEN: 1, bufferedAmount: 0, send, ping: ignore, pause: ignore, resume: ignore };
   const readyInTurn: number[] = [];
   const outlet = new Outlet(socket as never, { add: (work) => turns.push(work) }, new ReadPace(() => Infinity), {
     progressed: ignore,
