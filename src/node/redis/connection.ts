@@ -47,11 +47,14 @@ import { mayWriteHeldKey } from './request-keys.js';
 import { RequestReader } from './request-reader.js';
 import type { Server } from './server.js';
 import type { Strings } from './strings.js';
+import { waitBytes } from './waiting-clients.js';
 
 /** The memory budget is checked whenever the unsent messages of a connection have grown by this many bytes. */
 const CHECKED_BYTES = 1 << 20;
 /** With more buffered input than this, the memory budget is checked, and a connection that must wait stops reading. */
 const LARGE_INPUT_BYTES = 1 << 20;
+/** A blocked command with more memory is counted at once. Many could begin before the next check of the budget. */
+const LARGE_WAIT_BYTES = 16 << 10;
 /** The largest incomplete request of a client without credentials. */
 const MAX_UNAUTHENTICATED_BYTES = 64 << 10;
 /**
@@ -109,6 +112,8 @@ export class RedisConnection implements ClientConnection {
   #isChanging = false;
   /** Removes the timer and the watchers of a blocked command; undefined if no command is blocked. */
   #unblock: (() => void) | undefined;
+  /** Memory for the keys of the blocked command. */
+  #waitBytes = 0;
   /** Ends a blocked command early: with this error, or else with the reply for a timeout. */
   #interrupt: ((error?: string) => void) | undefined;
   /** Whether the connection waits for a later turn, for the end of a hold (held-keys.ts), or for `#pauseFor`. */
@@ -191,7 +196,7 @@ export class RedisConnection implements ClientConnection {
     // Large commands have a limit of their own.
     const mayBeLarge = this.#isLargeReader || isAwaitedByLargeReader(this.#host.server, this.client);
     const commandBytes = mayBeLarge ? 0 : this.client.commandBytes;
-    return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + this.#unsentBytes;
+    return this.#reader.heldBytes + this.client.usedBytes() + commandBytes + this.#waitBytes + this.#unsentBytes;
   }
 
   get #unsentBytes(): number {
@@ -543,8 +548,8 @@ export class RedisConnection implements ClientConnection {
     const { access, turns } = server.gateway;
     /** Returns whether the wait has ended. @param giveUp writes the reply, instead of another attempt */
     const tryReply = (giveUp?: () => void): boolean => {
-      // An earlier event has already ended this wait.
-      if (this.#unblock !== unblock) return false;
+      // An earlier event has already ended this wait, or the client could no longer receive an element.
+      if (this.#unblock !== unblock || this.#socket.destroyed) return false;
       if (giveUp === undefined && mayWriteHeldKey(this.#context, this.#reader.request)) {
         this.#afterHold(() => tryReplyAndResume());
         return false;
@@ -579,6 +584,7 @@ export class RedisConnection implements ClientConnection {
     const unblock = (): void => {
       this.#unblock = undefined;
       this.#interrupt = undefined;
+      this.#waitBytes = 0;
       stopWaiting();
       cancelTimer?.();
       unwatch?.();
@@ -589,6 +595,8 @@ export class RedisConnection implements ClientConnection {
       const giveUp = error === undefined ? replyTimeout : (): void => replies.error(error);
       turns.add(() => tryReplyAndResume(giveUp));
     };
+    this.#waitBytes = waitBytes(command.wait);
+    if (this.#waitBytes > LARGE_WAIT_BYTES) this.#host.noteGrowth();
   }
 
   #pauseIfShareUsed(): void {

@@ -50,7 +50,7 @@ export class Server {
     this.gateway = gateway;
     this.connectionMemory = connectionMemory;
     this.channels = new Channels(gateway.store, gateway.access.timers, gateway.turns);
-    this.waiting = new WaitingClients(gateway.store, gateway.turns);
+    this.waiting = new WaitingClients(gateway.store, gateway.turns, gateway.internalErrors);
     this.keyEvents = new KeyEvents(gateway.store, this.channels);
     this.settings = new Settings(this.keyEvents, gateway.slowLog);
     this.scripts = new Scripts(gateway.log);

@@ -10,10 +10,14 @@
 import { MerganserError } from '../../base/error.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import type { Engine } from '../../store/engine.js';
+import { type Cleanup, CleanupQueue } from '../clients/cleanup-queue.js';
 import { runInTurns, type TurnQueue } from '../clients/turn-queue.js';
+import type { InternalErrors } from '../internal-errors.js';
 
 /** No further client is served at once if those before it wait for so many keys together. */
 const KEYS_AT_ONCE = 5000;
+/** Measured memory of the queue and the watcher of a key, besides its name. */
+const KEY_BYTES = 1000;
 
 /** A command waits until one of the keys has elements of the type. */
 export interface Wait {
@@ -23,10 +27,19 @@ export interface Wait {
   readonly endsWithKey?: boolean;
 }
 
+/** Approximate memory of a wait, if no other client waits for its keys. */
+export function waitBytes(wait: Wait | undefined): number {
+  return wait?.keys.reduce((sum, key) => sum + keyBytes(key), 0) ?? 0;
+}
+
+function keyBytes(key: string): number {
+  return KEY_BYTES + 2 * key.length;
+}
+
 interface Waiter {
   readonly wait: Wait;
-  /** Tries to complete the waiting command. */
-  readonly attempt: () => void;
+  /** Tries to complete the waiting command. Undefined after the end of the wait, while it leaves its queues. */
+  attempt: (() => void) | undefined;
 }
 
 /** The clients that wait for one key. */
@@ -39,6 +52,7 @@ interface Queue {
 export class WaitingClients {
   readonly #store: Engine;
   readonly #turns: TurnQueue;
+  readonly #cleanups: CleanupQueue;
   /** By key. */
   readonly #queues = new Map<string, Queue>();
   /** By key, the number of waits that end if it is removed. */
@@ -51,9 +65,10 @@ export class WaitingClients {
   /** Number of waiting clients. */
   count = 0;
 
-  constructor(store: Engine, turns: TurnQueue) {
+  constructor(store: Engine, turns: TurnQueue, internalErrors: InternalErrors) {
     this.#store = store;
     this.#turns = turns;
+    this.#cleanups = new CleanupQueue(turns, internalErrors);
   }
 
   /** Whether a changed key may complete a command. */
@@ -76,11 +91,14 @@ export class WaitingClients {
    * @param wait undefined if the client waits for no key, and only counts
    */
   add(wait: Wait | undefined, attempt: () => void): () => void {
-    const waiter = wait && { wait, attempt };
+    const waiter: Waiter | undefined = wait && { wait, attempt };
     const remove = (): void => {
       this.count--;
-      if (waiter !== undefined) this.#dequeue(waiter);
+      if (waiter === undefined) return;
+      waiter.attempt = undefined;
+      this.#cleanups.add(this.#dequeue(waiter));
     };
+    this.#cleanups.free(waitBytes(wait));
     this.count++;
     try {
       if (waiter !== undefined) this.#enqueue(waiter);
@@ -93,7 +111,7 @@ export class WaitingClients {
 
   #enqueue(waiter: Waiter): void {
     const { type, keys, endsWithKey } = waiter.wait;
-    if (endsWithKey === true) this.#countNeeded(keys, 1);
+    if (endsWithKey === true) for (const key of keys) this.#countNeeded(key, 1);
     for (const key of keys) {
       const queue: Queue = this.#queues.get(key) ?? { waiters: new Set(), unwatchers: new Map() };
       const unwatch = queue.unwatchers.get(type) ?? this.#store.watch(type, key, () => this.#report(key));
@@ -103,24 +121,24 @@ export class WaitingClients {
     }
   }
 
-  #dequeue(waiter: Waiter): void {
+  *#dequeue(waiter: Waiter): Cleanup {
     const { keys, endsWithKey } = waiter.wait;
-    if (endsWithKey === true) this.#countNeeded(keys, -1);
     for (const key of keys) {
+      if (endsWithKey === true) this.#countNeeded(key, -1);
       const queue = this.#queues.get(key);
       queue?.waiters.delete(waiter);
-      if (queue?.waiters.size !== 0) continue;
-      this.#queues.delete(key);
-      for (const unwatch of queue.unwatchers.values()) unwatch();
+      if (queue?.waiters.size === 0) {
+        this.#queues.delete(key);
+        for (const unwatch of queue.unwatchers.values()) unwatch();
+      }
+      yield keyBytes(key);
     }
   }
 
-  #countNeeded(keys: readonly string[], change: 1 | -1): void {
-    for (const key of keys) {
-      const count = (this.#neededKeys.get(key) ?? 0) + change;
-      if (count === 0) this.#neededKeys.delete(key);
-      else this.#neededKeys.set(key, count);
-    }
+  #countNeeded(key: string, change: 1 | -1): void {
+    const count = (this.#neededKeys.get(key) ?? 0) + change;
+    if (count === 0) this.#neededKeys.delete(key);
+    else this.#neededKeys.set(key, count);
   }
 
   /** Records that a command has changed a key. */
@@ -149,6 +167,7 @@ export class WaitingClients {
     for (const { wait, attempt } of waiters) {
       const type = this.#typeOf(key);
       if (left-- === 0 || (type === undefined && !this.#neededKeys.has(key))) return;
+      if (attempt === undefined) continue;
       if (type === wait.type || wait.endsWithKey === true) attempt();
       // The pop of a client is of no use to those before it.
       this.#changed.delete(key);

@@ -1,8 +1,13 @@
 import { expect, it, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import type { MerganserNode } from '../../../src/node/index.js';
-import { engineOf } from '../../../src/store/engine.js';
-import { aNode, urlOf } from '../nodes.js';
+import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
+import { InternalErrors } from '../../../src/node/internal-errors.js';
+import { silentLog } from '../../../src/node/log.js';
+import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
+import { WaitingClients } from '../../../src/node/redis/waiting-clients.js';
+import { Engine, engineOf } from '../../../src/store/engine.js';
+import { aNode, atTheEnd, urlOf } from '../nodes.js';
 import { RawClient } from './raw-client.js';
 
 /** Clients that have begun to wait in this order. */
@@ -57,4 +62,39 @@ it('a client whose second key cannot be watched does not keep waiting for the fi
   expect(String(await refused!.reply())).toMatch('no room');
   node.store.list('jobs').append('job');
   expect(await worker!.reply()).toEqual(['jobs', 'job']);
+});
+
+const manyKeys = (prefix: string): string[] => Array.from({ length: 100 }, (_, i) => prefix + i);
+
+it.each([
+  ['BLPOP', `${manyKeys('k').join(' ')} 0`, ['RPUSH', 'k0', 'job']],
+  ['XREAD', `BLOCK 0 STREAMS ${manyKeys('k').join(' ')}${' $'.repeat(100)}`, ['XADD', 'k0', '*', 'a', 'b']],
+])('the keys of %s count towards the budget from the start of the wait to its end', async (name, rest, push) => {
+  const node = await aNode();
+  const growth = vi.spyOn(ConnectionMemory.prototype, 'noteGrowth');
+  atTheEnd(() => growth.mockRestore());
+  const [worker] = await waiting(node, [`${name} ${rest}`]);
+  const pusher = await RawClient.open(urlOf(node));
+  await vi.waitFor(async () => expect(await pusher.call('INFO', 'clients')).toMatch('blocked_clients:1'));
+  const consumer = growth.mock.lastCall?.[0];
+  expect(consumer?.usedBytes()).toBeGreaterThan(100_000);
+  await pusher.call(...push);
+  await worker!.reply();
+  expect(consumer?.usedBytes()).toBeLessThan(100_000);
+});
+
+it('a wait for many keys ends at once, and frees them in later turns or for the next wait', async () => {
+  const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
+  const clients = new WaitingClients(store, new TurnQueue(), new InternalErrors(silentLog));
+  const [ended, next] = [vi.fn(), vi.fn()];
+  for (const prefix of 'abc') clients.add({ type: 'list', keys: manyKeys(prefix), endsWithKey: true }, ended)();
+  expect(clients.count).toBe(0);
+  expect(clients.keyCount).toBeGreaterThan(0);
+  expect(clients.keyCount).toBeLessThan(100);
+  clients.add({ type: 'list', keys: ['c99'] }, next);
+  store.list('c99').append('job');
+  clients.noteChange('c99');
+  clients.serve();
+  expect([ended.mock.calls.length, next.mock.calls.length]).toEqual([0, 1]);
+  await vi.waitFor(() => expect([clients.keyCount, clients.neededKeyCount]).toEqual([1, 0]));
 });
