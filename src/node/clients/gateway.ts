@@ -112,7 +112,7 @@ export class Gateway implements ConnectionGateway {
     this.readPace = options.connectionMemory.readPace;
     this.slowLog = new SlowLog(options.slowMs);
     this.longWrites = new LongWrites(options.store);
-    this.topics = new Topics(options);
+    this.topics = new Topics(options, this.turns);
     this.rooms = new Rooms({ ...options, isReady: () => this.refusal === undefined }, this.turns);
     this.sessions = new ClientSessions({ ...options, wall: Date.now });
     this.#durability = new DurabilityQueue(options.copies);

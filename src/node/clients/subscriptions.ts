@@ -10,6 +10,7 @@ import { MAX_SUBSCRIPTIONS } from '../../base/limits.js';
 import type { AnswerWriter } from '../../protocol/answer.js';
 import { bytesOf, type Pieces } from '../../protocol/pieces.js';
 import type { Operation } from '../../protocol/operands.js';
+import type { Cleanup } from './cleanup-queue.js';
 import type { Target } from './target.js';
 import type { Topic, Topics } from './topics.js';
 
@@ -68,6 +69,7 @@ export class Subscriptions {
       },
     };
     topic.add(subscription);
+    this.#topics.cleanups.free(subscription.bytes);
     this.bytes += subscription.bytes;
     this.#open.set(id, subscription);
     subscription.changed();
@@ -83,8 +85,14 @@ export class Subscriptions {
     this.#topics.leave(subscription.topic, subscription);
   }
 
+  /** Ends all subscriptions at once. If they are many, they leave their topics in later turns. */
   closeAll(): void {
-    for (const id of this.#open.keys()) this.close(id);
+    const ended = [...this.#open.values()];
+    for (const subscription of ended) subscription.changed = ignoreChange;
+    this.#open.clear();
+    this.#changed.clear();
+    this.bytes = 0;
+    this.#topics.cleanups.add(leaveTopics(this.#topics, ended));
   }
 
   get hasChanged(): boolean {
@@ -106,12 +114,26 @@ export class Subscriptions {
     // Comparing the objects is enough: a topic returns the same one until the value has changed.
     if (value === subscription.sent || this.#open.get(id) !== subscription) return;
     subscription.sent = value;
-    this.bytes -= subscription.bytes;
+    const bytesBefore = subscription.bytes;
     // Subscribers of one topic share its memory.
     const shared = topic.bytes + (value instanceof MerganserError ? 0 : bytesOf(value));
     subscription.bytes = SUBSCRIPTION_BYTES + shared / topic.size;
-    this.bytes += subscription.bytes;
+    const growth = subscription.bytes - bytesBefore;
+    this.bytes += growth;
+    this.#topics.cleanups.free(growth);
     if (value instanceof MerganserError) this.#answers.subscriptionInterrupted(id, value.code, value.message);
     else this.#answers.subscriptionValue(id, value);
+  }
+}
+
+/** Outside the class, like `leaveTopics`, so that ended subscriptions do not keep their connection in memory. */
+function ignoreChange(): void {
+  return undefined;
+}
+
+function* leaveTopics(topics: Topics, ended: Subscription[]): Cleanup {
+  for (let subscription = ended.pop(); subscription !== undefined; subscription = ended.pop()) {
+    topics.leave(subscription.topic, subscription);
+    yield subscription.bytes;
   }
 }

@@ -28,9 +28,11 @@ import { writeTarget } from '../../protocol/key-target.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { Attempt } from '../memory/read-pace.js';
 import type { Timers } from '../timers.js';
+import { CleanupQueue } from './cleanup-queue.js';
 import { followCollection, isCollectionRead, readCollection } from './collections.js';
 import { performRead } from './operations.js';
 import { Target, targetBytes } from './target.js';
+import { TurnQueue } from './turn-queue.js';
 
 export interface Subscriber {
   /** Called when the value may have changed. */
@@ -46,6 +48,9 @@ export interface TopicHost {
 
 /** A value that takes longer to read is read again only after a pause. */
 const LONG_READ_MS = 5;
+/** Measured memory of a topic with its watcher, and of an error with its stack. */
+const TOPIC_BYTES = 1200;
+const ERROR_BYTES = 2600;
 /** Approximate memory for each byte of an encoded read, which is kept as the id and as operands. */
 const READ_FACTOR = 3;
 /** The same for the query of a collection, which is also kept in decoded form. */
@@ -104,7 +109,8 @@ export class Topic {
 
   /** Approximate memory, without the value. */
   get bytes(): number {
-    return this.#ownBytes + (this.#follower?.usedBytes() ?? 0);
+    const errorBytes = this.#lastAnswer instanceof MerganserError ? ERROR_BYTES : 0;
+    return TOPIC_BYTES + this.#ownBytes + errorBytes + (this.#follower?.usedBytes() ?? 0);
   }
 
   /** Follows the query, unless that was done. A read that was waiting can begin after the end of the topic. */
@@ -261,8 +267,11 @@ function sameBytes(piece: Uint8Array, other: Uint8Array | undefined): boolean {
 export class Topics {
   readonly #host: TopicHost;
   readonly #topics = new Map<string, Topic>();
+  /** Removes the subscribers of closed connections. */
+  readonly cleanups: CleanupQueue;
 
-  constructor(host: TopicHost) {
+  constructor(host: TopicHost, turns: TurnQueue = new TurnQueue()) {
+    this.cleanups = new CleanupQueue(turns, host.internalErrors);
     this.#host = host;
   }
 

@@ -241,3 +241,38 @@ it('a new subscriber is charged for its share of a live query, not for all of it
   expect(topic.bytes).toBeGreaterThan(100_000);
   expect(subscriptions.bytes).toBeLessThan(topic.bytes / 50);
 });
+
+describe('the subscriptions of a connection', () => {
+  const read = { ...blankOperation(), code: Op.counter.value };
+
+  function aConnection(): { store: Engine; topics: Topics; subscriptions: Subscriptions } {
+    const store = new Engine({ node: 'n', incarnation: 1, clock: () => 0 });
+    const topics = new Topics({ store, internalErrors: new InternalErrors(silentLog), timers: new ManualTimers() });
+    return { store, topics, subscriptions: new Subscriptions(topics, new AnswerWriter(), () => undefined) };
+  }
+
+  it('are charged for their topics, and for the errors that these keep', () => {
+    const { store, subscriptions } = aConnection();
+    subscriptions.open(1, new Target('counter', 'c', {}), read);
+    expect(subscriptions.bytes).toBeGreaterThan(1800);
+    store.register('c').set(1);
+    const subscription = subscriptions.takeChanged()!;
+    subscriptions.send(subscription, finish(subscription.topic.read()));
+    expect(subscriptions.bytes).toBeGreaterThan(4400);
+  });
+
+  it('end at once, and free their topics in later turns or for new subscriptions', async () => {
+    const { store, topics, subscriptions } = aConnection();
+    for (const prefix of 'abc') {
+      for (let i = 0; i < 100; i++) subscriptions.open(i, new Target('counter', prefix + i, {}), read);
+      expect(topics.size).toBe(100);
+      subscriptions.closeAll();
+    }
+    expect(topics.size).toBeGreaterThan(0);
+    store.increment('c0');
+    store.notifyWatchers();
+    expect([subscriptions.size, subscriptions.bytes, subscriptions.hasChanged]).toEqual([0, 0, false]);
+    subscriptions.open(0, new Target('counter', 'c0', {}), read);
+    await vi.waitFor(() => expect(topics.size).toBe(1));
+  });
+});
