@@ -60,6 +60,9 @@ const REQUEST = '!';
 const REMOVED = 'null';
 /** The clock of a client of which no state is known. */
 const UNSEEN = -1;
+/** Measured memory of a state besides its text, and of the last clock of a removed client. */
+const STATE_BYTES = 500;
+const REMOVED_CLOCK_BYTES = 80;
 
 /** A numbered state of a Yjs client, as JSON. */
 interface ClientState {
@@ -70,8 +73,8 @@ interface ClientState {
 /** The Yjs clients whose states an editor publishes. */
 interface Published {
   readonly clients: Set<number>;
-  /** The length of their states together. */
-  length: number;
+  /** The memory of their states together. */
+  bytes: number;
 }
 
 interface KnownState extends ClientState {
@@ -100,6 +103,8 @@ export class RoomAwareness {
   /** The last clocks of clients that were removed between the last two calls of `forgetRemoved`. */
   #olderRemovedClocks = new Map<number, number>();
   readonly #published = new WeakMap<object, Published>();
+  /** Memory of the states that other nodes publish. */
+  #remoteBytes = 0;
   #cancelRequest: (() => void) | undefined;
   /** The client and the state number that caused the last request for all states; undefined before the first one. */
   #lastRequest: string | undefined;
@@ -180,9 +185,14 @@ export class RoomAwareness {
     this.#applyRemote();
   }
 
-  /** Length of the states that an editor publishes. */
-  publishedLength(editor: object): number {
-    return this.#published.get(editor)?.length ?? 0;
+  /** Memory of the states that an editor publishes. */
+  publishedBytes(editor: object): number {
+    return this.#published.get(editor)?.bytes ?? 0;
+  }
+
+  /** Memory that belongs to no editor: the states of other nodes, and the clocks of removed clients. */
+  get commonBytes(): number {
+    return this.#remoteBytes + (this.#removedClocks.size + this.#olderRemovedClocks.size) * REMOVED_CLOCK_BYTES;
   }
 
   /** All states, as one update. */
@@ -234,11 +244,17 @@ export class RoomAwareness {
 
   /** Adds the state of a client to those of its editor, or removes it. */
   #notePublished(client: number, change: 'add' | 'remove'): void {
-    const { editor, json = '' } = this.#states.get(client) ?? {};
-    if (editor === undefined) return;
-    const published = this.#published.get(editor) ?? { clients: new Set(), length: 0 };
+    const { editor, json } = this.#states.get(client) ?? {};
+    if (json === undefined) return;
+    // A character takes up to two bytes.
+    const growth = (change === 'add' ? 1 : -1) * (STATE_BYTES + 2 * json.length);
+    if (editor === undefined) {
+      this.#remoteBytes += growth;
+      return;
+    }
+    const published = this.#published.get(editor) ?? { clients: new Set(), bytes: 0 };
     this.#published.set(editor, published);
-    published.length += change === 'add' ? json.length : -json.length;
+    published.bytes += growth;
     if (change === 'add') published.clients.add(client);
     else published.clients.delete(client);
   }

@@ -56,6 +56,8 @@ const MAX_COPIED_BYTES = 1 << 18;
 
 /** Approximate memory of an editor whose connection broke, with its closed WebSocket. */
 const LOST_EDITOR_BYTES = 8000;
+/** Measured memory of a room with an empty doc. */
+const ROOM_BYTES = 11_000;
 
 /** An awareness update without clients. */
 const NO_STATES = Uint8Array.of(0);
@@ -138,9 +140,21 @@ export class Room {
     return this.#editors.size;
   }
 
-  /** Memory used for all editors together, in bytes: the Yjs doc, and the editors that may return. */
+  /** Memory used for all editors together, in bytes: the room, its Yjs doc, and the editors that may return. */
   usedBytes(): number {
-    return this.#isReleased ? 0 : this.#doc.usedBytes + this.#graceTimers.size * LOST_EDITOR_BYTES;
+    return this.#isReleased ? 0 : ROOM_BYTES + this.#doc.usedBytes + this.#awareness.commonBytes + this.#lostBytes();
+  }
+
+  #lostBytes(): number {
+    let bytes = 0;
+    for (const editor of this.#graceTimers.keys()) bytes += LOST_EDITOR_BYTES + this.#awareness.publishedBytes(editor);
+    return bytes;
+  }
+
+  /** Frees most of the memory. The connected editors stay if it is enough to forget those that may return. */
+  freeMemory(reason: MerganserError): void {
+    if (this.#lostBytes() > this.usedBytes() / 2) this.#endGrace();
+    else this.release(reason);
   }
 
   /**
@@ -183,7 +197,7 @@ export class Room {
       editor.send(...syncMessage(STEP_1, yield* this.#doc.stateVectorInSteps()));
     });
     return () =>
-      editor.usedBytes + (this.#stateRequests.get(editor)?.length ?? 0) + this.#awareness.publishedLength(editor);
+      editor.usedBytes + (this.#stateRequests.get(editor)?.length ?? 0) + this.#awareness.publishedBytes(editor);
   }
 
   /** Queues work on the doc after all earlier work. */

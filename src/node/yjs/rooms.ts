@@ -192,7 +192,7 @@ export class Rooms {
       purpose: 'documents',
       name: `document ${key}`,
       usedBytes: () => room.usedBytes(),
-      release: (reason) => room.release(reason),
+      release: (reason) => room.freeMemory(reason),
     });
     this.#rooms.set(key, room);
     return room;

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import * as decoding from 'lib0/decoding';
+import * as encoding from 'lib0/encoding';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import type * as Y from 'yjs';
@@ -22,7 +23,7 @@ import { anEditor, type Editor, knows, textOf, until } from './editors.js';
 const GRACE_MS = 1000;
 
 /** Returns documents behind a real listener, with manual timers. */
-async function someRooms(): Promise<{
+async function someRooms(budget = Number.POSITIVE_INFINITY): Promise<{
   rooms: Rooms;
   timers: ManualTimers;
   url: string;
@@ -31,7 +32,7 @@ async function someRooms(): Promise<{
 }> {
   const timers = new ManualTimers();
   const store = new Engine({ node: 'us-1', incarnation: 1, clock: Date.now });
-  const memory = new ConnectionMemory(() => Number.POSITIVE_INFINITY, silentLog);
+  const memory = new ConnectionMemory(() => budget, silentLog);
   const rooms = new Rooms(
     {
       access: openAccess,
@@ -236,7 +237,56 @@ it('an editor that may return counts towards the memory for connections', async 
   socket.terminate();
   await vi.waitUntil(() => rooms.editors === 0);
   memory.check(0);
-  expect(memory.status.heldBytes).toBeGreaterThan(8000);
+  expect(memory.status.heldBytes).toBeGreaterThan(11_000 + 8000);
+});
+
+/** Connects an editor that publishes a state for so many clients. Resolves when the node has handled them. */
+async function publishes(url: string, clients: number, state: unknown): Promise<WebSocket> {
+  const socket = new WebSocket(`${url}/doc/page`);
+  atTheEnd(() => socket.terminate());
+  await once(socket, 'message');
+  const update = encoding.encode((encoder) => {
+    encoding.writeVarUint(encoder, clients);
+    for (let client = 0; client < clients; client++) {
+      encoding.writeUint8Array(encoder, Uint8Array.of(client, 0));
+      encoding.writeVarString(encoder, JSON.stringify(state));
+    }
+  });
+  socket.send(
+    Buffer.concat([Uint8Array.of(1), encoding.encode((encoder) => encoding.writeVarUint8Array(encoder, update))]),
+  );
+  await once(socket, 'message');
+  return socket;
+}
+
+it('awareness states count while their editor may return, and their clocks until they are forgotten', async () => {
+  const { rooms, memory, timers, url } = await someRooms();
+  const heldAt = (now: number): number => {
+    memory.check(now);
+    return memory.status.heldBytes;
+  };
+  await publishes(url, 0, {});
+  const before = heldAt(0);
+  (await publishes(url, 100, '€'.repeat(250))).terminate();
+  await vi.waitUntil(() => rooms.editors === 1);
+  expect(heldAt(1000) - before).toBeGreaterThan(100_000);
+  timers.pass(GRACE_MS);
+  const clockBytes = heldAt(2000) - before;
+  expect(clockBytes).toBeGreaterThan(5000);
+  expect(clockBytes).toBeLessThan(15_000);
+});
+
+it('lost editors that exceed the budget are forgotten, and the others stay', async () => {
+  const { rooms, memory, url } = await someRooms(80_000);
+  const other = await publishes(url, 0, {});
+  (await publishes(url, 1, 'x'.repeat(50_000))).terminate();
+  await vi.waitUntil(() => rooms.editors === 1);
+  memory.check(0);
+  memory.check(1000);
+  expect(memory.status.released).toBe(1);
+  other.ping();
+  await Promise.race([once(other, 'pong'), once(other, 'close')]);
+  expect(other.readyState).toBe(WebSocket.OPEN);
 });
 
 it.each([
