@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { MAX_CLIENT_SNAPSHOTS } from '../../src/base/limits.js';
 import { engineOf } from '../../src/store/engine.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
@@ -121,4 +121,11 @@ it('the snapshots of a client end with its session', async () => {
   const observer = await aClient(urlOf(node));
   await observer.counter('calls').value();
   expect(beforeImages.open).toHaveLength(0);
+});
+
+it('unused snapshots count towards the memory for connections', async () => {
+  const node = await aNode();
+  const db = await aClient(urlOf(node));
+  for (let i = 0; i < 4; i++) await db.snapshot();
+  await vi.waitFor(() => expect(node.status().memory.connections.heldBytes).toBeGreaterThanOrEqual(24_000));
 });

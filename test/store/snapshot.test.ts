@@ -167,6 +167,21 @@ describe('a snapshot', () => {
     expect(third.counter('key 0').value()).toBe(2);
   });
 
+  it('counts its list of changed cells, and frees its lists when it is closed by force', () => {
+    const db = store();
+    const { beforeImages } = db.replica;
+    const view = db.snapshotView();
+    const images = beforeImages.open[0]!;
+    db.increment('noted');
+    view.noteChanges();
+    const before = images.bytes;
+    for (let i = 0; i < 100; i++) db.increment(`key ${i}`);
+    expect(images.bytes - before).toBeGreaterThanOrEqual(400);
+    beforeImages.closeLargest();
+    expect([images.takeChanged().length, view.changes]).toEqual([0, 0]);
+    expect(() => view.hasChanged('noted')).toThrow(code('SNAPSHOT_CLOSED'));
+  });
+
   it('cannot be taken within a transaction, which may still be undone', () => {
     const db = store();
     expect(() => db.transaction((tx) => tx.snapshot())).toThrow(code('TRANSACTION_NESTED'));

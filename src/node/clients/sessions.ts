@@ -69,7 +69,8 @@ export class ClientSessions {
   readonly #sessions = new Map<string, ClientSession>();
   /** Page → its lost sessions. */
   readonly #lost = new Map<string, Set<ClientSession>>();
-  #lostCount = 0;
+  /** The memory of the lost sessions, with the snapshots that they had when they were lost. */
+  #lostBytes = 0;
   /** Page → its newest connected sessions, up to MAX_TABS. */
   readonly #connected = new Map<string, readonly ClientSession[]>();
   /** Connected session → the last request for a sign of life (`SessionConnection.challenge`), with its timer. */
@@ -112,15 +113,15 @@ export class ClientSessions {
 
   /** Memory of the sessions without a connection, in bytes. */
   usedBytes(): number {
-    return (this.#lostCount + this.#ended.size) * SESSION_BYTES;
+    return this.#lostBytes + this.#ended.size * SESSION_BYTES;
   }
 
   /**
-   * Frees memory: deletes the results of the older half of the ended sessions. If lost sessions are the majority, the
+   * Frees memory: deletes the results of the older half of the ended sessions. If lost sessions take most of it, the
    * older half of them ends first, before their grace period is over.
    */
   release(): void {
-    if (this.#lostCount > this.#ended.size)
+    if (this.#lostBytes > this.#ended.size * SESSION_BYTES)
       for (const sessions of olderHalf(this.#lost)) for (const session of sessions) this.#end(session);
     for (const forget of olderHalf(this.#ended)) forget();
   }
@@ -197,10 +198,12 @@ export class ClientSessions {
     const lost = this.#lost.get(session.page);
     if (lost === undefined) this.#lost.set(session.page, new Set([session]));
     else lost.add(session);
-    this.#lostCount++;
+    const bytes = SESSION_BYTES + session.snapshots.bytes;
+    this.#lostBytes += bytes;
     const cancel = this.#options.timers.after(this.#options.times.graceMs, () => this.#end(session));
     const unwatch = mayDouble() ? session.watchWindow(() => hasMoved() && this.#end(session)) : undefined;
     this.#stateTimers.set(session.id, () => {
+      this.#lostBytes -= bytes;
       cancel();
       unwatch?.();
     });
@@ -237,7 +240,7 @@ export class ClientSessions {
     this.#stateTimers.delete(session.id);
     this.#ended.delete(session.id);
     const lost = this.#lost.get(session.page);
-    if (lost?.delete(session) === true) this.#lostCount--;
+    lost?.delete(session);
     if (lost?.size === 0) this.#lost.delete(session.page);
   }
 

@@ -16,6 +16,9 @@ import type { Timers } from '../timers.js';
 import { readSnapshotCollection } from './collections.js';
 import { Target } from './target.js';
 
+/** Measured memory of a snapshot without earlier states, which have a budget of their own. */
+const SNAPSHOT_BYTES = 6000;
+
 /** The number of snapshots that this process has taken; part of their ids. */
 let snapshotCount = 0;
 
@@ -31,6 +34,11 @@ export class ClientSnapshots {
     this.#store = store;
     this.#timers = timers;
     this.#processId = processId;
+  }
+
+  /** Memory that counts towards the budget for connections. */
+  get bytes(): number {
+    return this.#open.size * SNAPSHOT_BYTES;
   }
 
   /** Executes an operation on snapshots. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY, and those of the read. */

@@ -9,7 +9,7 @@
  *   - a cell without a before-image still has the state that it had when the snapshot was opened;
  *   - a cell with a non-empty before-image is not dropped, so its number keeps its meaning;
  *   - a cell that has an image in the newest snapshot has one in all others, so a write checks one snapshot only.
- * Cost: 4 bytes per cell and 20 per slot; some 50 ns for the first change of a counter, 2 ns for each further one.
+ * Cost: 8 to 12 bytes per cell and 20 per slot; some 50 ns for the first change of a counter, 2 ns for each further one.
  */
 import { type ImagedReplica, CELLS_PER_SEGMENT, SnapshotImages } from './snapshot-images.js';
 
@@ -67,7 +67,7 @@ export class BeforeImages {
   /** Closes a snapshot. Its memory is free after `cleanUp`. */
   closeSnapshot(images: SnapshotImages): void {
     if (images.isClosed) return;
-    images.isClosed = true;
+    images.close();
     this.#open.splice(this.#open.indexOf(images), 1);
     this.#newest = this.#open.at(-1);
     this.#closed.push(images);

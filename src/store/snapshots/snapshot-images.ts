@@ -4,7 +4,7 @@
  * Example: a snapshot is opened while cell 7 has a state and cell 8 has none. Both change. Cell 7 now has a copy of its
  * state as its image, and cell 8 an empty one. The snapshot reads all other cells in the replica itself.
  *
- * Cost: 4 bytes per cell in segments with images, and 20 bytes per copied slot.
+ * Cost: 4 bytes per cell in segments with images, 4 to 8 per changed cell, and 20 per copied slot, all outside the heap.
  */
 import { MerganserError } from '../../base/error.js';
 import { copyChain } from '../../crdt/chain.js';
@@ -31,6 +31,9 @@ const EMPTY = 1;
 const SLOT_BYTES = 20;
 /** Estimated memory of an image with JavaScript objects. The copy shares the parts that do not change. */
 const OBJECT_BYTES = 400;
+const NO_CELLS = new Int32Array(0);
+/** The first capacity of the list of changed cells. */
+const FIRST_CHANGED_CELLS = 16;
 
 /** The replica that is copied. */
 export interface ImagedReplica {
@@ -49,8 +52,8 @@ export interface State {
 
 export class SnapshotImages {
   readonly #replica: ImagedReplica;
-  /** Copies of states without objects, which need not be released one by one. */
-  readonly #slots: Slots;
+  /** Copies of states without objects, which need not be released one by one. Undefined while there are none. */
+  #slots: Slots | undefined;
   /** When the snapshot was opened, in milliseconds since 1970. */
   readonly time: number;
   /**
@@ -59,10 +62,11 @@ export class SnapshotImages {
   readonly overlayId: number | undefined;
   readonly #segments: (Int32Array | undefined)[] = [];
   /** Cells that have received an image since the last call of `takeChanged`. */
-  #changed: number[] = [];
+  #changed = NO_CELLS;
+  #changedCount = 0;
   /** Estimated memory in bytes. */
   bytes = 0;
-  /** An upper bound of the deleted data that stays in memory because of this snapshot, besides `bytes`. */
+  /** An upper bound of what else stays in memory because of this snapshot: deleted data, and the notes of listings. */
   keptBytes = 0;
   /** Whether the images are released. */
   isClosed = false;
@@ -74,12 +78,21 @@ export class SnapshotImages {
   isBrief = false;
   /** Called when a cell is dropped, after which its number may be reused. */
   onDrop: (cell: number) => void = () => undefined;
+  /** Called when the snapshot is closed. */
+  onClose: () => void = () => undefined;
 
   constructor(replica: ImagedReplica, time: number) {
     this.#replica = replica;
-    this.#slots = new Slots(replica.slots.actors);
     this.time = time;
     this.overlayId = replica.overlay?.id;
+  }
+
+  /** Frees everything but the images, which `releaseSegment` frees. */
+  close(): void {
+    this.isClosed = true;
+    this.#changed = NO_CELLS;
+    this.#changedCount = 0;
+    this.onClose();
   }
 
   /** Errors: SNAPSHOT_CLOSED. */
@@ -96,7 +109,7 @@ export class SnapshotImages {
     const { cells, slots } = this.#replica;
     const entry = this.#entryOf(cell);
     if (entry === UNCHANGED) return { slots, head: cells.head(cell) };
-    return entry < 0 ? { slots, head: -entry } : { slots: this.#slots, head: entry - EMPTY };
+    return entry < 0 ? { slots, head: -entry } : { slots: this.#slots ?? slots, head: entry - EMPTY };
   }
 
   /** Whether the cell had a state, and has changed. */
@@ -115,7 +128,8 @@ export class SnapshotImages {
     const { cells, slots } = this.#replica;
     const head = cells.head(cell);
     const segment = this.#segments[cell >>> SEGMENT_BITS] ?? this.#allocate(cell >>> SEGMENT_BITS);
-    this.#changed.push(cell);
+    if (this.#changedCount === this.#changed.length) this.#growChanged();
+    this.#changed[this.#changedCount++] = cell;
     if (head === NO_SLOT) {
       segment[cell & MASK] = EMPTY;
       return;
@@ -123,6 +137,7 @@ export class SnapshotImages {
     const type = this.#replica.type(cell);
     this.keptBytes += RECORD_WORDS * 4 + cells.keyLength(cell);
     if (type.content === undefined) {
+      this.#slots ??= new Slots(slots.actors);
       segment[cell & MASK] = copyChain(slots, head, this.#slots) + EMPTY;
       this.bytes += SLOT_BYTES;
     } else {
@@ -145,9 +160,11 @@ export class SnapshotImages {
   }
 
   /** The cells that have changed since the last call. */
-  takeChanged(): readonly number[] {
-    const changed = this.#changed;
-    this.#changed = [];
+  takeChanged(): Int32Array {
+    const changed = this.#changed.subarray(0, this.#changedCount);
+    this.bytes -= this.#changed.byteLength;
+    this.#changed = NO_CELLS;
+    this.#changedCount = 0;
     return changed;
   }
 
@@ -158,7 +175,16 @@ export class SnapshotImages {
     this.#segments.pop()?.forEach((entry, i) => {
       if (entry < 0) this.#replica.type(first + i).free(slots, -entry);
     });
+    // A client can refer to a closed snapshot for minutes.
+    if (this.#segments.length === 0) this.#slots = undefined;
     return this.#segments.length > 0;
+  }
+
+  #growChanged(): void {
+    const grown = new Int32Array(Math.max(FIRST_CHANGED_CELLS, 2 * this.#changed.length));
+    grown.set(this.#changed);
+    this.bytes += grown.byteLength - this.#changed.byteLength;
+    this.#changed = grown;
   }
 
   #entryOf(cell: number): number {

@@ -23,6 +23,8 @@ import type { Replica } from '../replica.js';
 
 /** Keys that a listing reads at once. */
 const PAGE_KEYS = 1000;
+/** Approximate memory for noting that a key has changed. */
+const CHANGED_KEY_BYTES = 40;
 
 /** Some keys in order, and where the listing continues: after the name `next`, or nowhere. */
 interface Page {
@@ -50,6 +52,11 @@ export class SnapshotKeys {
     this.#existsInCopy = existsInCopy;
     // Another key may reuse the number of the cell.
     images.onDrop = (cell) => this.#changed.delete(cell);
+    images.onClose = () => {
+      this.#changed.clear();
+      this.#pending.length = 0;
+      this.#changedNames = undefined;
+    };
   }
 
   /** Up to `limit` keys with a prefix, in order, after the key `after`. Errors: SNAPSHOT_CLOSED. */
@@ -73,7 +80,6 @@ export class SnapshotKeys {
     const { lookupVersion } = cells;
     const present = yield* keyOrder.page(prefix, after, size);
     yield* this.noteChanges();
-    this.#images.checkOpen();
     // A key that was created after the snapshot leaves no trace of a change if its cell was dropped during the pauses.
     const mayHaveDropped = cells.lookupVersion !== lookupVersion;
     const isOld = (name: string): boolean => !mayHaveDropped || cells.cellsOfKey(name).some((c) => this.#wasLive(c));
@@ -97,8 +103,9 @@ export class SnapshotKeys {
     return yield* this.#changedThatExisted.page(prefix, '', Number.POSITIVE_INFINITY);
   }
 
-  /** Whether the key has changed, as far as `noteChanges` has found. */
+  /** Whether the key has changed, as far as `noteChanges` has found. Errors: SNAPSHOT_CLOSED. */
   hasChanged(key: string): boolean {
+    this.#images.checkOpen();
     return this.#present.cells.cellsOfKey(key).some((cell) => this.#changed.has(cell));
   }
 
@@ -106,7 +113,7 @@ export class SnapshotKeys {
     return this.#changed.size;
   }
 
-  /** Finds the keys that have changed since the last call. */
+  /** Finds the keys that have changed since the last call. Errors: SNAPSHOT_CLOSED. */
   *noteChanges(): Steps<void> {
     const { cells } = this.#present;
     for (const cell of this.#images.takeChanged()) this.#pending.push(cell);
@@ -118,6 +125,7 @@ export class SnapshotKeys {
       else yield* this.#noteKey(keyCell);
       if (i % ITEMS_PER_STEP === 0) yield;
     }
+    this.#images.checkOpen();
   }
 
   /** Records that a key has changed, and whether it existed in the snapshot. */
@@ -128,6 +136,7 @@ export class SnapshotKeys {
     const cellsOfKey = cells.cellsOfKey(key);
     const needsCopy = cellsOfKey.some((cell) => this.#dependsOnTime(cell));
     const hasExisted = needsCopy ? yield* this.#existsInCopy(key) : cellsOfKey.some((cell) => this.#wasLive(cell));
+    this.#images.keptBytes += CHANGED_KEY_BYTES;
     if (hasExisted) this.#changedThatExisted.add(utf8(key));
     // The cell may have been dropped while the key was copied.
     if (!needsCopy || (cells.exists(keyCell) && cells.name(keyCell) === key)) this.#changed.add(keyCell);

@@ -133,6 +133,17 @@ describe("a client's session", () => {
     expect(sessions.usedBytes()).toBe(0);
   });
 
+  it('counts with its snapshots until its client returns', () => {
+    const { sessions } = setUp();
+    const [carrier, { session }] = [new Carrier(), sessions.find(SESSION)];
+    sessions.attach(session, carrier);
+    for (let i = 0; i < 4; i++) session.snapshots.perform({ ...blankOperation(), code: Op.store.snapshot });
+    sessions.detach(session, carrier);
+    expect(sessions.usedBytes()).toBeGreaterThan(24_000);
+    sessions.attach(session, carrier);
+    expect(sessions.usedBytes()).toBe(0);
+  });
+
   it('does not change the gauge shares of others', () => {
     const { store, sessions, calls } = setUp();
     store.gauge('calls').add(100);
