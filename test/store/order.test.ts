@@ -16,6 +16,16 @@ function bytewise(a: string, b: string): number {
   return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
 
+/** The number of scores below the bound, without and with those that equal it. */
+function countsBelow(scores: Float64Array, bound: number): [number, number] {
+  let [below, equal] = [0, 0];
+  for (let i = 0; i < scores.length; i++) {
+    if ((scores[i] as number) < bound) below++;
+    else if (scores[i] === bound) equal++;
+  }
+  return [below, below + equal];
+}
+
 /** Members in an order tree, and the same members as a list that is sorted for each read. */
 class World {
   readonly cells = new Cells();
@@ -49,6 +59,7 @@ class World {
   /** Compares results of the tree with the expected ones. */
   check(random: Random): void {
     const sorted = this.sorted();
+    const scores = new Float64Array(sorted.map(({ score }) => score));
     const order = this.orders.treeOf(PARENT);
     const looks: [unknown, unknown][] = [
       [this.ranged(0, Number.MAX_SAFE_INTEGER), sorted.map(({ cell, score }) => [cell, score])],
@@ -61,8 +72,7 @@ class World {
       looks.push([order?.rank(cell), at]);
       looks.push([this.ranged(at, to), sorted.slice(at, to).map((entry) => [entry.cell, entry.score])]);
       for (const bound of [score, score + 0.5]) {
-        looks.push([order?.countBelow(bound, false), sorted.filter((entry) => entry.score < bound).length]);
-        looks.push([order?.countBelow(bound, true), sorted.filter((entry) => entry.score <= bound).length]);
+        looks.push([[order?.countBelow(bound, false), order?.countBelow(bound, true)], countsBelow(scores, bound)]);
       }
     }
     // `toEqual` is slow for long lists.

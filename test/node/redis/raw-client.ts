@@ -8,16 +8,28 @@ export type Reply = string | number | null | Error | readonly Reply[];
 export class RawClient {
   readonly socket: Socket;
   #received: Buffer = Buffer.alloc(0);
+  /** The free space directly after `#received`, so that a long reply is not copied again for each of its pieces. */
+  #room: Buffer = Buffer.alloc(0);
   #arrived: (() => void) | undefined;
 
   private constructor(socket: Socket) {
     this.socket = socket;
     socket.on('data', (bytes: Buffer) => {
-      this.#received = Buffer.concat([this.#received, bytes]);
+      this.#append(bytes);
       this.#arrived?.();
     });
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#arrived?.());
+  }
+
+  #append(bytes: Buffer): void {
+    const { length } = this.#received;
+    if (bytes.length > this.#room.length) {
+      this.#received = Buffer.concat([this.#received], 2 * length + bytes.length);
+      this.#room = this.#received.subarray(length);
+    }
+    this.#room = this.#room.subarray(bytes.copy(this.#room));
+    this.#received = Buffer.from(this.#received.buffer, this.#received.byteOffset, length + bytes.length);
   }
 
   /** @param url of the node, or of any port */
@@ -53,6 +65,10 @@ export class RawClient {
 }
 
 export function requestOf(parts: readonly (string | Uint8Array)[]): Buffer {
+  if (parts.every((part) => typeof part === 'string'))
+    return Buffer.from(
+      `*${parts.length}\r\n${parts.map((part) => `$${Buffer.byteLength(part)}\r\n${part}\r\n`).join('')}`,
+    );
   const all = parts.flatMap((part) => [`$${Buffer.byteLength(part)}\r\n`, part, '\r\n']);
   return Buffer.concat([`*${parts.length}\r\n`, ...all].map((part) => Buffer.from(part as string)));
 }
