@@ -14,7 +14,10 @@ import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from '
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { SOAK } from './property-tests/runs.js';
 
-/** Files that take half a minute or more. They start first, so that all workers end at about the same time. */
+/**
+ * Files that take long, especially for their size: Vitest would start the smallest files last. They start first, so that
+ * all workers end at about the same time.
+ */
 const LONGEST = [
   'property-tests/simulator',
   'test/cli/rolling-restart',
@@ -28,6 +31,11 @@ const LONGEST = [
   'test/chaos/',
   'test/types.test',
   'property-tests/sim-command',
+  'property-tests/laws',
+  'test/tutorial',
+  'test/node/storage/kill',
+  'test/node/storage/survival',
+  'test/node/memory/cache-eviction',
 ];
 
 class LongestFirst extends BaseSequencer {
@@ -76,7 +84,7 @@ const REPLACES_MODULES = /vi\.(mock|resetModules)\(/;
  * incarnation numbers of a process never decrease.
  */
 const NEEDS_OWN_PROCESS =
-  /registerType|memoryUsage|cpuUsage|maxMemory|process-memory|node:v8|executed-blocks|stubGlobal|useFakeTimers|setSystemTime|spyOn\(Date/;
+  /registerType|memoryUsage|cpuUsage\(|maxMemory|ProcessMemory|node:v8|executed-blocks|stubGlobal|useFakeTimers|setSystemTime|spyOn\(Date/;
 
 function testFilesWith(pattern: RegExp): string[] {
   return FOLDERS.flatMap((folder) =>
