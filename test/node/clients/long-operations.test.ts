@@ -293,7 +293,9 @@ describe('while a client operates on a large key, another one waits for at most 
     const request = async (): Promise<void> => {
       expect(await http(line, JSON.stringify(body))).toMatchObject({ status: 204, body: '' });
     };
-    expect(await longestWaitDuring(other, request)).toBeLessThan(LIMIT);
+    // Counting is slow, so two waits count together. One step of the transaction is too long for that.
+    const waits = line.endsWith('transaction') ? 1 : 2;
+    expect(await longestWaitDuring(other, request, waits)).toBeLessThan(LIMIT);
   });
 
   it.each([
