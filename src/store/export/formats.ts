@@ -305,17 +305,15 @@ export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
   presence.page(undefined, Number.POSITIVE_INFINITY).map(({ member }) => member),
 );
 
-/** One update in base64url. A list of the stored updates if operations wait for a missing one, or if Yjs fails. */
+/** One update in base64url. If Yjs fails on the document, a list of its stored updates, so that the export continues. */
 export const docFormat: KeyFormat<Doc> = {
   *read(doc, access) {
     try {
-      const update = yield* doc.updateInSteps();
-      if (!doc.isWaiting) return { value: toBase64url(update) };
+      return { value: toBase64url(yield* doc.updateInSteps()) };
     } catch {
-      // One document must not end the export.
+      const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, doc.key));
+      return { value: [...stored.values()].flat().map(({ bytes }) => toBase64url(bytes)) };
     }
-    const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, doc.key));
-    return { value: [...stored.values()].flat().map(({ bytes }) => toBase64url(bytes)) };
   },
   write(doc, { value }) {
     for (const update of Array.isArray(value) ? value : [value]) doc.apply(bytesIn(update));

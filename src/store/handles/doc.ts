@@ -128,11 +128,6 @@ export class Doc extends Handle {
     return this.#live.isBusy;
   }
 
-  /** Whether the last read has omitted stored operations, because they wait for one that is missing. */
-  get isWaiting(): boolean {
-    return this.#live.isWaiting;
-  }
-
   /** Sets the function that is called whenever `usedBytes` grows because of an update. */
   set onGrowth(observer: () => void) {
     this.#live.onGrowth = observer;

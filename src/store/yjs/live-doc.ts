@@ -96,11 +96,6 @@ export class LiveDoc {
     return this.#busyCount > 0;
   }
 
-  /** Whether operations or deletions wait for an operation that is missing. */
-  get isWaiting(): boolean {
-    return this.#integration.isWaiting;
-  }
-
   /** Whether the document has none of the cell's updates yet. */
   get isUnbuilt(): boolean {
     return this.#applied.size === 0;

@@ -866,21 +866,6 @@ it('a doc on which Yjs fails is exported as its stored updates, and the export c
   expect([copy.doc('a').toJSON(), copy.counter('b').value()]).toEqual([{ t: 'ba' }, 1]);
 });
 
-it.each([
-  ['insertion', 'abc'],
-  ['deletion', 'b'],
-])('an export of a doc keeps a waiting %s', async (kind, t) => {
-  const [db, copy, editor] = [store(), store(), store().doc('a')];
-  const updates: Uint8Array[] = [];
-  editor.observe((update) => void updates.push(update!));
-  editor.transact((page) => page.getText('t').insert(0, 'ab'));
-  editor.transact((page) => (kind === 'insertion' ? page.getText('t').insert(2, 'c') : page.getText('t').delete(0, 1)));
-  db.doc('a').apply(updates[1]!);
-  await importKeys(copy, bytesOf(await exported(db)), MERGE);
-  copy.doc('a').apply(updates[0]!);
-  expect(copy.doc('a').toJSON()).toEqual({ t });
-});
-
 it('an export writes a large nested value without decoding it', async () => {
   const db = store();
   const value = { list: Array.from({ length: 50_000 }, () => ({})), zero: -0, bytes: Uint8Array.of(1), text: 'ä"\n' };
