@@ -30,6 +30,7 @@ export async function* readEvents(
   const livePath = `${path}${path.includes('?') ? '&' : '?'}watch`;
   let lastId: string | undefined;
   let isFirst = true;
+  let reportedCode: string | undefined;
   const isAborted = (): boolean => signal?.aborted === true;
   while (!isAborted()) {
     const connection = new AbortController();
@@ -39,6 +40,7 @@ export async function* readEvents(
       const headers = lastId === undefined ? {} : { 'last-event-id': lastId };
       const { body } = await request(node, livePath, { headers, signal: AbortSignal.any(signals), isLive: true }, 0);
       isFirst = false;
+      reportedCode = undefined;
       for await (const event of eventsIn(body as ReadableStream<Uint8Array>, () => timer.refresh())) {
         lastId = event.id ?? lastId;
         if (event.name === 'problem') report(event.data);
@@ -49,6 +51,11 @@ export async function* readEvents(
       const isTemporary =
         !(error instanceof MerganserError) || UNREACHABLE.has(error.code) || statusOf(error.code) === 503;
       if (isFirst || !isTemporary) throw error;
+      // A refusal can last, and the last value would look current meanwhile.
+      if (error instanceof MerganserError && !UNREACHABLE.has(error.code) && error.code !== reportedCode) {
+        reportedCode = error.code;
+        process.stderr.write(`${error.code} ${error.message}; trying again\n`);
+      }
     } finally {
       clearTimeout(timer);
     }

@@ -347,8 +347,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
       checkOperation(this.#permissions, target.key, operation);
       const { session } = this.#writesOfSession();
       if (operation.code === Op.store.declareCollection) restorePolicy(this.#gateway.store, operation);
-      // These writes were acknowledged, so they get the same room as those of other nodes.
-      else this.#gateway.store.withLastMemory(() => session.writeShare(target, operation));
+      else session.writeShare(target, operation);
     } catch (error) {
       const { code } = this.#gateway.internalErrors.report(error);
       if (code === 'OUT_OF_MEMORY' && this.#cancelRoomCheck === undefined) this.#disconnectWhenRoomIsBack();
@@ -366,7 +365,7 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
   #disconnectWhenRoomIsBack(): void {
     this.#cancelRoomCheck = this.#gateway.access.timers.after(ROOM_CHECK_MS, () => {
       try {
-        this.#gateway.store.replica.checkMemory();
+        this.#gateway.store.withCheckedMemory(() => undefined);
       } catch {
         return this.#disconnectWhenRoomIsBack();
       }

@@ -59,6 +59,9 @@ const LOST_EDITOR_BYTES = 8000;
 /** Measured memory of a room with an empty doc. */
 const ROOM_BYTES = 11_000;
 
+/** Each forgotten editor costs a message to each connected one. A room that needs more in one step ends instead. */
+const MAX_REMOVALS = 5000;
+
 /** An awareness update without clients. */
 const NO_STATES = Uint8Array.of(0);
 /** Permanent errors. After any other one, the provider may try again. */
@@ -153,7 +156,8 @@ export class Room {
 
   /** Frees most of the memory. The connected editors stay if it is enough to forget those that may return. */
   freeMemory(reason: MerganserError): void {
-    if (this.#lostBytes() > this.usedBytes() / 2) this.#endGrace();
+    const removals = this.#graceTimers.size * this.#editors.size;
+    if (removals <= MAX_REMOVALS && this.#lostBytes() > this.usedBytes() / 2) this.#endGrace();
     else this.release(reason);
   }
 

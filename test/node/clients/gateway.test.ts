@@ -184,32 +184,28 @@ it('pauses within a long answer that the client reads at once, and executes no r
   expect([readyInTurn, outlet.isBusy]).toEqual([[4], false]);
 });
 
-it.each(['clients', 'replication'])(
-  'restores the shares of a client that returns without room for %s',
-  async (level) => {
-    const { gateway, timers, url } = await aGateway();
-    const { store } = gateway;
-    const wire = await Wire.to(url);
-    const db = await aClient(wire.url);
-    await Promise.all([db.gauge('calls').set(3), db.presence('agents').join('ann')]);
-    const shown = (): number[] => [store.gauge('calls').value(), store.presence('agents').members().length];
-    wire.refusing = true;
-    wire.cut();
-    await vi.waitFor(() => {
-      timers.pass(10);
-      expect(shown()).toEqual([0, 0]);
-    });
-    const refuse = (): never => {
-      throw new MerganserError('OUT_OF_MEMORY', 'full');
-    };
-    store.admitWrites = refuse;
-    if (level === 'replication') store.replica.checkMemory = refuse;
-    wire.refusing = false;
-    expect(await db.gauge('calls').value()).toBe(level === 'clients' ? 3 : 0);
-    timers.pass(1000);
-    store.replica.checkMemory = () => undefined;
-    timers.pass(1000);
-    expect(await db.gauge('calls').value()).toBe(3);
-    expect(shown()).toEqual([3, 1]);
-  },
-);
+it('restores the shares of a client that has returned to a full node, once there is room', async () => {
+  const { gateway, timers, url } = await aGateway();
+  const { store } = gateway;
+  const wire = await Wire.to(url);
+  const db = await aClient(wire.url);
+  await Promise.all([db.gauge('calls').set(3), db.presence('agents').join('ann')]);
+  const shown = (): number[] => [store.gauge('calls').value(), store.presence('agents').members().length];
+  wire.refusing = true;
+  wire.cut();
+  await vi.waitFor(() => {
+    timers.pass(10);
+    expect(shown()).toEqual([0, 0]);
+  });
+  const refuse = (): never => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  store.admitWrites = refuse;
+  wire.refusing = false;
+  expect(await db.gauge('calls').value()).toBe(0);
+  timers.pass(1000);
+  store.admitWrites = () => 0;
+  timers.pass(1000);
+  expect(await db.gauge('calls').value()).toBe(3);
+  expect(shown()).toEqual([3, 1]);
+});

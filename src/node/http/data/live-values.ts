@@ -61,6 +61,7 @@ export class LiveValue implements LiveSource {
     this.#topic = topics.open(target, operation);
     this.#subscriber = { changed };
     this.#topic.add(this.#subscriber);
+    topics.cleanups.free(this.#topic.bytes);
     this.#isMap = operation.code === Op.map.entries;
     this.#isDocument = this.#isMap && read !== undefined;
     this.#lastId = lastId;
