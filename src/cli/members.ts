@@ -57,7 +57,7 @@ export async function evict(node: string, { at = DEFAULT_ADDRESS, yes, force = f
   const silent =
     member.silentMs === 0 ? 'and answered just now' : `silent for ${duration(Math.round(member.silentMs / 1000))}`;
   const description = `${node} in ${member.region}, incarnation ${member.incarnation}, is ${member.state}, ${silent}.`;
-  const consequence = `${description} Its writes that no other member has will be lost.`;
+  const consequence = `${description} Its writes and objects that no other member has will be lost.`;
   if (!(await confirm({ yes, consequence, question: 'Evict it?' }))) return;
   const { incarnation } = await post<MemberStatus>(at, '/v1/admin/evict', { node, force });
   process.stdout.write(`evicted: ${node}, incarnation ${incarnation}. If it still runs, it restarts empty.\n`);

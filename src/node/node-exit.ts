@@ -22,6 +22,7 @@
  * counters (store/escrow/rights.ts), and the bytes of objects (objects/slice-handover.ts).
  */
 import { MerganserError } from '../base/error.js';
+import { hasLeftOrWasEvicted } from '../sync/membership/member-table.js';
 import { membersLacking, type MemberStatus } from './cluster.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
@@ -115,7 +116,7 @@ export class NodeExit {
 
   /** Announces the stop, waits until the data is safe, and then sends the clients to other nodes. */
   async #secureDataWhileServing(requestedAt: number): Promise<void> {
-    const { driver, engine, history, readiness } = this.#parts;
+    const { driver, history, readiness, replicator } = this.#parts;
     const { stopMs } = this.#options;
     readiness.stop();
     history.stop();
@@ -125,10 +126,9 @@ export class NodeExit {
     this.#step();
     await this.#saveData(requestedAt);
     await this.#redirectClients();
-    // The store is fenced, and accepts no writes, if the node has left, was evicted, or has failed to complete a leave.
-    const hasObjectsToSave = !engine.isFenced || this.#lateFailure !== undefined;
+    const isMember = !hasLeftOrWasEvicted(replicator.membership.own);
     // A node whose disk has the pending uploads continues them after its next start.
-    if (hasObjectsToSave && !(await this.#saveToDisk())) {
+    if (isMember && !(await this.#saveToDisk())) {
       await this.#finishUploads(requestedAt + stopMs);
       await this.#handOverObjects(stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
     }

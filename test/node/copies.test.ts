@@ -431,3 +431,14 @@ describe.each(['leave', 'drain'] as const)('a %s', (command) => {
     expect(send).not.toHaveBeenCalled();
   });
 });
+
+it('a node that is stopped in the last phase of its leave still hands over its objects', async () => {
+  const first = await aNode({ node: 'a', copies: 1 });
+  const second = await aNode({ node: 'b', copies: 1, join: [urlOf(first)] });
+  await put(first, 'a', bytesOf(1000));
+  const handOver = vi.spyOn(first.objects as Objects, 'handOver').mockReturnValueOnce(new Promise(() => undefined));
+  void first.leave({ force: true });
+  await vi.waitFor(() => expect(handOver).toHaveBeenCalled());
+  await first.close();
+  expect(second.status().objects.bytesInMemory).toBe(1000);
+});

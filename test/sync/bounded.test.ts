@@ -543,18 +543,21 @@ describe('the reserve of a crashed node in a counter that no other node knew', (
   });
 });
 
-it('a member that has never written receives the rights of a leaving one', () => {
-  const lab = new Lab();
-  const [first, old] = [lab.start('first'), lab.start('old')];
-  lab.link(old, first);
-  for (const { store } of [first, old]) store.rights.assignInitialRights();
-  old.store.bounded('stock', { min: 0 }).increment(100);
-  lab.run(1000);
-  for (const { replicator } of [first, old]) replicator.membership.announceLeaving(lab.now);
-  const fresh = lab.start('fresh');
-  for (const node of [first, old]) lab.link(fresh, node);
-  lab.run(1000);
-  old.store.rights.handOver();
-  lab.run(1000);
-  expect(most(() => fresh.store.bounded('stock', { min: 0 }).decrement())).toBeGreaterThan(0);
-});
+it.each(['announceLeaving', 'announceStopping'] as const)(
+  'a member that has never written receives rights after %s',
+  (announce) => {
+    const lab = new Lab();
+    const [first, old] = [lab.start('first'), lab.start('old')];
+    lab.link(old, first);
+    for (const { store } of [first, old]) store.rights.assignInitialRights();
+    old.store.bounded('stock', { min: 0 }).increment(100);
+    lab.run(1000);
+    for (const { replicator } of [first, old]) replicator.membership[announce](lab.now);
+    const fresh = lab.start('fresh');
+    for (const node of [first, old]) lab.link(fresh, node);
+    lab.run(1000);
+    old.store.rights.handOver();
+    lab.run(1000);
+    expect(most(() => fresh.store.bounded('stock', { min: 0 }).decrement())).toBeGreaterThan(0);
+  },
+);

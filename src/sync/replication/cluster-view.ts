@@ -174,7 +174,8 @@ export class MemberClusterView implements ClusterView {
 
   mayInheritRights(): boolean {
     const { own, table } = this.#membership;
-    return !own.temporary && [...table.all()].some(({ state }) => state === 'leaving');
+    // A node that was drained before its leave still has the state `stopping`, and so has a temporary one that ends.
+    return !own.temporary && [...table.all()].some(isEnding);
   }
 
   receiversOfRights(): number[] {
