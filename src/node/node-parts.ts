@@ -34,7 +34,14 @@ import { Endpoints } from './endpoints.js';
 import { History } from './history.js';
 import { nextIncarnation } from './incarnation.js';
 import { InternalErrors } from './internal-errors.js';
-import { connectionBudget, connectionLimit, ghostBudget, keyBudget, transferBudget } from './memory/budgets.js';
+import {
+  backingRequestLimit,
+  connectionBudget,
+  connectionLimit,
+  ghostBudget,
+  keyBudget,
+  transferBudget,
+} from './memory/budgets.js';
 import { ConnectionMemory } from './memory/connection-memory.js';
 import { MemoryControl } from './memory/memory-control.js';
 import type { ResolvedOptions } from './node-options.js';
@@ -297,6 +304,7 @@ export class NodeParts {
       ...storage,
       cluster,
       copies,
+      maxBackingRequests: backingRequestLimit(),
       now: Date.now,
       saved: (urgency) => this.#waitUntilSaved(urgency === 'background'),
       hasMembers: () => [...this.replicator.membership.members.others()].length > 0,

@@ -54,6 +54,8 @@ export interface CacheStorage {
   release(this: void, blobs: readonly Blob[]): void;
   /** The most backed records of a bucket. */
   readonly maxKnown: number;
+  /** The most reads and listings of a bucket that wait for its store. They continue when their clients have gone. */
+  readonly maxRequests: number;
 }
 
 /** A request to the store for the present version of an object. */
@@ -74,6 +76,8 @@ export class BackedCache {
   readonly #validations = new Map<string, Validation>();
   /** The running calls of `readUncached`. */
   readonly #uncachedReads = new Set<{ readonly key: string; isOutdated: boolean }>();
+  /** The number of requests that wait for the store. */
+  #requests = 0;
 
   constructor(options: BackedCacheOptions, storage: CacheStorage, closed: AbortSignal) {
     this.#options = options;
@@ -196,7 +200,7 @@ export class BackedCache {
       this.#validations.delete(key);
       if (found !== 'failed') this.#cacheAnswer(key, cached, found);
     };
-    const result = this.#request(key, cached, wantsBytes).then((found) => {
+    const result = this.#limited(() => this.#request(key, cached, wantsBytes)).then((found) => {
       const isReaderWaitingForBytes = wantsBytes && found !== undefined;
       // The first bytes go out before the record is written. If that write fails, the next reader asks the store.
       if (isReaderWaitingForBytes)
@@ -210,6 +214,20 @@ export class BackedCache {
     const validation: Validation = { result, isOutdated: false };
     this.#validations.set(key, validation);
     return result;
+  }
+
+  /** Sends a request unless too many wait. A silent store would otherwise fill the heap. Errors: OVER_BUDGET. */
+  async #limited<T>(request: () => Promise<T>): Promise<T> {
+    if (this.#requests >= this.#storage.maxRequests) {
+      const cause = `${this.#requests} requests already wait for the backing store of ${this.#options.bucket}`;
+      throw new MerganserError('OVER_BUDGET', `${cause}; try again, or give the node a larger heap`);
+    }
+    this.#requests++;
+    try {
+      return await request();
+    } finally {
+      this.#requests--;
+    }
   }
 
   /** Requests the description of an object, and with `wantsBytes` its bytes too. Returns a record, but writes none. */
@@ -319,7 +337,7 @@ export class BackedCache {
     const etagBefore = this.recordOf(key)?.backedEtag;
     this.#uncachedReads.add(read);
     try {
-      const found = await readWhole(this.#options.backing, key, maxBytes, this.#closed);
+      const found = await this.#limited(() => readWhole(this.#options.backing, key, maxBytes, this.#closed));
       // A direct write at another node has no change record, and shows only in a new backed record.
       const etagAfter = this.recordOf(key)?.backedEtag;
       const hasNewRecord = etagAfter !== undefined && etagAfter !== etagBefore;
@@ -332,7 +350,7 @@ export class BackedCache {
   /** Lists the objects in the store, without the changes that it lacks. Errors: BACKING_STORE_FAILED. */
   async list(options: ListOptions): Promise<ObjectPage> {
     try {
-      const page = await this.#options.backing.list(options, this.#closed);
+      const page = await this.#limited(() => this.#options.backing.list(options, this.#closed));
       return { ...page, objects: page.objects.map((info) => ({ ...info, headers: withoutTimestamp(info.headers) })) };
     } catch (error) {
       throw describeFailure(error);

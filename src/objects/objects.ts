@@ -76,6 +76,8 @@ import { WorkQueue } from './work-queue.js';
 const MAX_LISTED_FAILURES = 1000;
 /** The most listings that read records at a time. A page and the answer that follows can take several megabytes. */
 const MAX_LISTINGS = 4;
+/** Each bucket may have this many requests waiting for its backing store, however many buckets share the limit. */
+const MIN_BACKING_REQUESTS = 100;
 
 export interface ObjectsOptions {
   readonly store: Engine;
@@ -88,6 +90,8 @@ export interface ObjectsOptions {
   readonly backed?: readonly BackedBucketOptions[];
   /** The most objects in backing stores that have a record. */
   readonly maxCached: number;
+  /** The most reads and listings that wait for backing stores; by default any number. */
+  readonly maxBackingRequests?: number;
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /**
@@ -186,6 +190,10 @@ export class Objects implements ObjectStore {
       trackDelivery: options.trackDelivery,
       uploadFailed,
       orderUnprotected,
+      maxRequests: Math.max(
+        MIN_BACKING_REQUESTS,
+        (options.maxBackingRequests ?? Infinity) / (options.backed?.length ?? 1),
+      ),
       maxKnown: Math.ceil(options.maxCached / (options.backed?.length ?? 1)),
     };
     this.#backed = new Map((options.backed ?? []).map((one) => [one.bucket, new BackedBucket(one, storage)]));

@@ -34,6 +34,9 @@ const MAX_WAITS = 100;
 const MAX_BACKING_REQUESTS = 100;
 /** Limit for the total length of their session tokens. In most clusters, a token has a few hundred characters. */
 const MAX_CHARACTERS = 4 * MAX_TOKEN_CHARACTERS;
+/** Measured memory of a wait, and the most for each character of a decoded token. */
+const WAIT_BYTES = 6000;
+const CHARACTER_BYTES = 25;
 
 /** Whether an operation waits for replication or a backing store. */
 export function isWait({ code }: Operation): boolean {
@@ -53,6 +56,11 @@ export class ReplicationWaits {
   constructor(waits: NodeWaits, store: Engine) {
     this.#waits = waits;
     this.#store = store;
+  }
+
+  /** Approximate memory of the waits. */
+  get bytes(): number {
+    return (this.#open.size + this.#backingRequests) * WAIT_BYTES + this.#characters * CHARACTER_BYTES;
   }
 
   /**

@@ -100,9 +100,9 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     return session?.connection === this ? session : undefined;
   }
 
-  /** Memory of keys, subscriptions and snapshots, in bytes. */
+  /** Memory of keys, subscriptions, waits and snapshots, in bytes. */
   get bytes(): number {
-    return this.#targets.bytes + this.#subscriptions.bytes + (this.session?.snapshots.bytes ?? 0);
+    return this.#targets.bytes + this.#subscriptions.bytes + this.#waits.bytes + (this.session?.snapshots.bytes ?? 0);
   }
 
   finishItem(): boolean {

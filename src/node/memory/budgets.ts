@@ -7,6 +7,7 @@
  *   snapshots                          an eighth of the process; 1/32 while writes are refused
  *   documents as JavaScript objects    1/64 of the lower limit, up to 32 MB
  *   one log, top or shared text (Yjs)  a sixteenth of the lower limit
+ *   requests to backing stores         an eighth of the heap
  *   a token's `exactlyOnce` sessions   a sixteenth of the heap
  *
  * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole. Transfers from peers have
@@ -26,6 +27,8 @@ const IDLE_CONNECTION_BYTES = 14_000;
 const IDLE_TLS_BYTES = 45_000;
 /** Approximate memory of a session with `exactlyOnce` in the heap. */
 const EXACTLY_ONCE_SESSION_BYTES = 4000;
+/** Measured memory of an unanswered request to an S3 server in the heap. */
+const BACKING_REQUEST_BYTES = 45_000;
 
 /** The limit for the process unless the operator sets one. Node.js derives the heap limit from the machine's memory. */
 export function defaultMaxMemory(): number {
@@ -91,6 +94,11 @@ export function exactlyOnceLimit(): number {
     MAX_EXACTLY_ONCE_SESSIONS,
     Math.floor(oldGenerationLimit(heapLimit()) / 16 / EXACTLY_ONCE_SESSION_BYTES),
   );
+}
+
+/** The number of reads and listings that may wait for backing stores (objects/backed-cache.ts). */
+export function backingRequestLimit(): number {
+  return Math.floor(oldGenerationLimit(heapLimit()) / 8 / BACKING_REQUEST_BYTES);
 }
 
 /** The number of clients that a node accepts. */

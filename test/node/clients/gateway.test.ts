@@ -209,3 +209,13 @@ it('restores the shares of a client that has returned to a full node, once there
   expect(await db.gauge('calls').value()).toBe(3);
   expect(shown()).toEqual([3, 1]);
 });
+
+it('counts the waits of a client towards the memory for connections', async () => {
+  const [node, unlinked] = [await aNode(), await aNode()];
+  unlinked.store.increment('calls');
+  const db = await aClient(urlOf(node));
+  const ended = new AbortController();
+  atTheEnd(() => ended.abort());
+  for (let i = 0; i < 100; i++) db.waitFor(unlinked.store.token(), { signal: ended.signal }).catch(() => undefined);
+  await vi.waitFor(() => expect(node.status().memory.connections.heldBytes).toBeGreaterThan(600_000));
+});
