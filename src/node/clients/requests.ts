@@ -249,8 +249,12 @@ export class ClientRequests implements ClientMessageHandler, SessionConnection {
     const { address, answers } = this.#connection;
     const target = this.#targets.of(operation);
     this.#gateway.countRead(operation.code);
-    // The wait gets a copy, because the reader reuses the operation object for the next item.
-    if (isWait(operation)) return void this.#answerAfterWait(id, { ...operation });
+    if (isWait(operation)) {
+      // Decoding a long token takes milliseconds.
+      this.#connection.checkTimeNext();
+      // The wait gets a copy, because the reader reuses the operation object for the next item.
+      return void this.#answerAfterWait(id, { ...operation });
+    }
     const began = performance.now();
     let isLong = false;
     try {
