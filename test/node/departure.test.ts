@@ -145,8 +145,8 @@ describe('a stopping node', () => {
 });
 
 describe('the only two members', () => {
-  async function twoMembers(): Promise<Record<'us' | 'eu', MerganserNode>> {
-    const us = await aNode({ region: 'us', node: 'us' });
+  async function twoMembers(stopMs = 0): Promise<Record<'us' | 'eu', MerganserNode>> {
+    const us = await aNode({ region: 'us', node: 'us', stopMs });
     const eu = await aNode({ region: 'eu', node: 'eu', join: [urlOf(us)] });
     us.store.increment('calls');
     await us.durable(1);
@@ -155,7 +155,7 @@ describe('the only two members', () => {
   }
 
   it.each(['drain', 'close'] as const)('keep their data if one leaves during the %s of the other', async (end) => {
-    const { us, eu } = await twoMembers();
+    const { us, eu } = await twoMembers(end === 'close' ? LONG_MS : 0);
     const ending = us[end]();
     if (end === 'drain') await ending;
     await expect(eu.leave({ timeoutMs: 1000 })).rejects.toMatchObject({ code: 'TIMEOUT' });
