@@ -166,7 +166,7 @@ export class Departure {
 }
 
 /** The number of changes of objects that their backing stores lack. */
-function countUploads({ status }: Objects): number {
+export function countUploads({ status }: Objects): number {
   return Object.values(status.uploads).reduce((sum, { waiting }) => sum + waiting, 0);
 }
 

@@ -13,7 +13,7 @@
  *
  *   1. `#secureDataWhileServing` announces the stop, saves the data, and sends the clients to other nodes
  *   2. `#endWrites` makes the last writes, and *fences* the store: it refuses all further writes
- *   3. the data is saved again, and the node closes its links with a goodbye message
+ *   3. the objects are handed over, the data is saved again, and the node closes its links with a goodbye message
  *   4. `#releaseResources` closes the data folder and the sockets
  *
  * `leave` ends with `close`. A *temporary* node, one with a new name at each start, also leaves when it is closed.
@@ -24,6 +24,7 @@
 import { MerganserError } from '../base/error.js';
 import { hasLeftOrWasEvicted } from '../sync/membership/member-table.js';
 import { membersLacking, type MemberStatus } from './cluster.js';
+import { countUploads } from './departure.js';
 import type { ResolvedOptions } from './node-options.js';
 import type { NodeParts } from './node-parts.js';
 import { DRAINED } from './status.js';
@@ -100,8 +101,11 @@ export class NodeExit {
     const { admin, driver, engine, waits } = this.#parts;
     const requestedAt = driver.now();
     const closedError = new MerganserError('SHUTTING_DOWN', `${this.#name} was closed`);
-    await this.#secureDataWhileServing(requestedAt);
+    const { stopMs } = this.#options;
+    const areObjectsAtRisk = await this.#secureDataWhileServing(requestedAt);
     await this.#endWrites(closedError);
+    // After the last writes, because a service manager may kill the process during a long transfer.
+    if (areObjectsAtRisk) await this.#handOverObjects(stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
     // Until `sayGoodbye`, a member that stops as well may hand its data to this node. So the data is saved once more.
     // Data that arrives during this wait is not handed over again; only a data folder receives it, when it is closed.
     const isSaved = await this.#saveData(requestedAt);
@@ -114,8 +118,11 @@ export class NodeExit {
     engine.refuseReads(closedError);
   }
 
-  /** Announces the stop, waits until the data is safe, and then sends the clients to other nodes. */
-  async #secureDataWhileServing(requestedAt: number): Promise<void> {
+  /**
+   * Announces the stop, waits until the data is safe, and then sends the clients to other nodes. Returns whether the
+   * objects must be handed over, because no disk keeps them.
+   */
+  async #secureDataWhileServing(requestedAt: number): Promise<boolean> {
     const { driver, history, readiness, replicator } = this.#parts;
     const { stopMs } = this.#options;
     readiness.stop();
@@ -128,11 +135,10 @@ export class NodeExit {
     await this.#redirectClients();
     const isMember = !hasLeftOrWasEvicted(replicator.membership.own);
     // A node whose disk has the pending uploads continues them after its next start.
-    if (isMember && !(await this.#saveToDisk())) {
-      await this.#finishUploads(requestedAt + stopMs);
-      await this.#handOverObjects(stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
-    }
+    const areObjectsAtRisk = isMember && !(await this.#saveToDisk());
+    if (areObjectsAtRisk) await this.#finishUploads(requestedAt + stopMs);
     this.stopObjects();
+    return areObjectsAtRisk;
   }
 
   /**
@@ -228,7 +234,6 @@ export class NodeExit {
     admin.announceLeave();
     this.#leaves++;
     this.#lateFailure = undefined;
-    const requestedAt = driver.now();
     await this.#handOverForGood(timeoutMs, force, 'copyToOthers');
     // The node has accepted further writes meanwhile, and will never send them after it has left.
     this.#parts.endpoints.liftBandwidthLimit();
@@ -239,7 +244,7 @@ export class NodeExit {
     const lacksReceiver = (): boolean => cluster.servers().length > 0 && cluster.receiversOfRights().length === 0;
     if (!this.#isTemporary && cluster.knowsAllNodes()) await waits.waitUntil(() => !lacksReceiver(), TAKE_OVER_MS);
     await this.#redirectClients();
-    await this.#finishUploads(requestedAt + timeoutMs);
+    await this.#finishUploads(driver.now() + timeoutMs);
     engine.rights.handOver();
     engine.fence(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
     this.#step();
@@ -261,7 +266,13 @@ export class NodeExit {
     const isHandedOver = await departure.handOver(timeouts, true);
     if (force) return;
     if (!isHandedOver) this.#failLeave(this.#describeFailedHandover(timeoutMs));
-    const missing = await objects[method]({ timeoutMs, isForGood: true });
+    const copy = (): Promise<number> => objects[method]({ timeoutMs, isForGood: true });
+    let missing = await copy();
+    // An object needs no other node once its backing store has it.
+    if (missing > 0 && countUploads(objects) > 0) {
+      await this.#finishUploads(driver.now() + timeoutMs);
+      missing = await copy();
+    }
     if (missing > 0) this.#failLeave(`${describeMissing(missing)}, or give the objects up with --force`);
   }
 

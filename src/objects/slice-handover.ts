@@ -7,6 +7,7 @@ import type { Cluster, Copies } from './copies.js';
 import { type Blob, seal } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
 import { Turn } from './turn.js';
+import { within } from './within.js';
 
 /** The number of slices that are sent at the same time. */
 const SENT_AT_ONCE = 8;
@@ -70,16 +71,15 @@ export class SliceHandover {
   async #findMissing(batch: readonly OwnSlice[]): Promise<OwnSlice[]> {
     const { cluster } = this.#parts;
     let missing = [...batch];
-    for (let rank = 0; rank < cluster.others().length && this.#hasTime; rank++) {
+    // Half of the time must remain for sending.
+    const deadline = performance.now() + this.#options.timeoutMs / 2;
+    for (let rank = 0; rank < cluster.others().length && performance.now() < deadline; rank++) {
       const namesByNode = await this.#groupByReceiver(missing, rank);
-      const answers = await Promise.all([...namesByNode].map(([node, names]) => cluster.keep(node, names)));
-      const kept = new Set(answers.flat());
-      // A node that has timed out is tried last from now on, so the others get their time.
-      const hasFoundSilent = [...namesByNode.keys()].some((node) => cluster.isSilent(node));
-      if (kept.size > 0 || hasFoundSilent) this.#progressAt = performance.now();
+      const requests = [...namesByNode].map(([node, names]) => cluster.keep(node, names));
+      const answers = await Promise.all(requests.map((request) => within(deadline - performance.now(), request)));
+      const kept = new Set(answers.flatMap((answer) => (answer === 'timeout' ? [] : answer)));
+      if (kept.size > 0) this.#progressAt = performance.now();
       missing = missing.filter(([, name]) => !kept.has(name));
-      // The order of the receivers has changed.
-      if (hasFoundSilent) rank--;
     }
     return missing;
   }
@@ -90,7 +90,9 @@ export class SliceHandover {
     const turn = new Turn();
     for (const [blob, name] of own) {
       if (turn.isOver) await turn.next();
-      const node = this.#receiversOf(blob)[rank];
+      // The copy of a node that may end counts only if no node stays.
+      const staying = this.#parts.copies.receiversOf(blob, true);
+      const node = (staying.length > 0 ? staying : this.#receiversOf(blob))[rank];
       if (node === undefined || this.#parts.cluster.isSilent(node)) continue;
       const names = namesByNode.get(node) ?? [];
       names.push(name);
@@ -105,7 +107,9 @@ export class SliceHandover {
     for (const node of this.#receiversOf(blob)) {
       const bytes = await slices.read(name);
       if (bytes === undefined) return true;
-      if (!this.#hasTime || !(await cluster.send(node, name, seal(name, bytes)))) continue;
+      // The wait for one node can use up the time. The next one still gets its attempt.
+      if (!this.#hasTime && cluster.isSilent(node)) continue;
+      if (!(await cluster.send(node, name, seal(name, bytes)))) continue;
       this.#progressAt = performance.now();
       return true;
     }

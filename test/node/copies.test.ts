@@ -442,3 +442,13 @@ it('a node that is stopped in the last phase of its leave still hands over its o
   await first.close();
   expect(second.status().objects.bytesInMemory).toBe(1000);
 });
+
+it('a stopping node sends its objects although a member does not say which ones it has', async () => {
+  const first = await aNode({ node: 'a', copies: 1, stopMs: 8000 });
+  const second = await aNode({ node: 'b', copies: 1, join: [urlOf(first)] });
+  await put(first, 'a', bytesOf(1000));
+  const keep = vi.spyOn(SliceExchange.prototype, 'keep').mockReturnValue(new Promise(() => undefined));
+  atTheEnd(() => keep.mockRestore());
+  await first.close();
+  expect(second.status().objects.bytesInMemory).toBe(1000);
+});
