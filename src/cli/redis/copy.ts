@@ -138,13 +138,13 @@ async function copy(from: Server, to: Server, { once = false, functions = false 
   }
 }
 
-/** Reports each loss of a connection. Calls `giveUp` if it lasts. */
+/** Reports a lost connection unless the first attempt restores it. Calls `giveUp` if the outage lasts. */
 function reportOutages(redis: Redis, [address]: Server, line: ProgressLine, giveUp: (() => void) | undefined): void {
-  let lostAt: number | undefined;
-  redis.on('ready', () => (lostAt = undefined));
+  let [attempts, lostAt] = [0, 0];
+  redis.on('ready', () => (attempts = 0));
   redis.on('reconnecting', () => {
-    if (lostAt === undefined) {
-      lostAt = performance.now();
+    if (++attempts === 1) lostAt = performance.now();
+    else if (attempts === 2) {
       line.clear();
       process.stderr.write(`the connection to ${withoutSecrets(address)} is lost; connecting again\n`);
     } else if (performance.now() - lostAt > OUTAGE_FACTOR * timeoutMs()) giveUp?.();
