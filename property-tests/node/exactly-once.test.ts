@@ -198,6 +198,9 @@ class World {
 
   #start(name: string): Region {
     const node = this.#lab.start(name, { incarnation: this.#started++, isFirst: () => true });
+    const wall = (): number => EPOCH_MS + this.#lab.now + node.ahead;
+    // The jumps of the clock stand for hours that pass, so the node must not take them for mistakes.
+    node.store.replica.expiryIndex.clock.now = wall;
     const timers = new ManualTimers();
     const sessions = new ClientSessions({
       store: node.store,
@@ -206,7 +209,7 @@ class World {
       times: { graceMs: 10_000, retentionMs: HOUR_MS },
       log: silentLog,
       internalErrors: new InternalErrors(silentLog),
-      wall: () => EPOCH_MS + this.#lab.now + node.ahead,
+      wall,
     });
     return { node, timers, sessions };
   }
