@@ -22,7 +22,7 @@
  * counters (store/escrow/rights.ts), and the bytes of objects (objects/slice-handover.ts).
  */
 import { MerganserError } from '../base/error.js';
-import { hasLeftOrWasEvicted } from '../sync/membership/member-table.js';
+import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../sync/membership/member-table.js';
 import { membersLacking, type MemberStatus } from './cluster.js';
 import { countUploads } from './departure.js';
 import type { ResolvedOptions } from './node-options.js';
@@ -204,9 +204,8 @@ export class NodeExit {
 
   get #isOtherServing(): boolean {
     const { admin, replicator } = this.#parts;
-    // A temporary node without an address is embedded in an application, and takes no clients.
-    const takesClients = ({ node, addresses }: MemberStatus): boolean =>
-      addresses.length > 0 || replicator.membership.table.get(node)?.temporary !== true;
+    const takesClients = ({ node }: MemberStatus): boolean =>
+      !endsWithApplication(replicator.membership.table.get(node) as MemberRow);
     return admin.members().some((member) => member.linked && member.state === 'alive' && takesClients(member));
   }
 
@@ -294,9 +293,11 @@ export class NodeExit {
     const lacking = membersLacking(replicator.membership, engine.replica.vv);
     if (lacking.length > 0)
       return `no other member received all data within ${timeoutMs} ms; missing transactions: ${lacking.join(', ')}`;
-    const hasTemporary = [...replicator.membership.table.all()].some((row) => row.temporary && row.state === 'alive');
+    const hasTemporary = [...replicator.membership.table.all()].some(
+      (row) => endsWithApplication(row) && row.state === 'alive',
+    );
     return hasTemporary
-      ? 'the members that keep running are embedded nodes without a name of their own'
+      ? 'the members that keep running are embedded nodes with neither an address nor a name of their own'
       : 'all other members are leaving or stopping as well';
   }
 

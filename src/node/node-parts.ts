@@ -335,9 +335,8 @@ export class NodeParts {
   }
 
   #mayEnd({ node }: Member): boolean {
-    const { own, table } = this.replicator.membership;
-    const row = table.get(node);
-    return row === undefined || isEnding(row) || (row.temporary && !own.temporary);
+    const row = this.replicator.membership.table.get(node);
+    return row === undefined || isEnding(row);
   }
 
   /** The other nodes that are up, as far as this one knows. */

@@ -20,7 +20,7 @@ export interface OtherNode {
   readonly name: string;
   /** Whether it is in the region of this node. */
   readonly isNear: boolean;
-  /** Whether it is drained, stopping or leaving, or is temporary while this node is not. */
+  /** Whether it is drained, stopping or leaving. */
   readonly mayEnd?: boolean;
 }
 

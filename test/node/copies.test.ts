@@ -408,12 +408,14 @@ describe.each(['leave', 'drain'] as const)('a %s', (command) => {
     expect(far.status().objects.bytesInMemory).toBe(bytes.length);
   });
 
-  it('prefers a permanent node of another region to a temporary one', async () => {
+  it('prefers a serving node of another region to a drained one', async () => {
     const first = await aNode({ node: 'a', region: 'us', copies: 1 });
-    await aNode({ region: 'us', copies: 1, join: [urlOf(first)] });
+    const near = await aNode({ node: 'b', region: 'us', copies: 1, join: [urlOf(first)] });
     await put(first, 'a', bytesOf(1000));
     await aNode({ node: 'c', region: 'eu', join: [urlOf(first)] });
     await allServe(first);
+    await near.drain();
+    await vi.waitUntil(() => first.members().some(({ state }) => state === 'stopping'));
     const keep = vi.spyOn(SliceExchange.prototype, 'keep');
     atTheEnd(() => keep.mockRestore());
     await first[command]();

@@ -12,8 +12,8 @@
  * stopping node does not rely on the leaving one either, unless that one announces that it stays. Both still send
  * their data to each other.
  *
- * A temporary member ends with the application that embeds it. A permanent node relies on it only for a stop, and only
- * if there is no other permanent member.
+ * A temporary member without an address ends with the application that embeds it. A permanent node relies on it only
+ * for a stop, and only if there is no other permanent member.
  *
  * Example: all three nodes `a`, `b` and `c` are stopped at the same time. `a` relies on `b`, and `b` on `c`. `c` finds
  * no member to rely on.
@@ -22,7 +22,7 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Links } from '../links.js';
 import type { Member } from './member.js';
 import type { Membership } from './membership.js';
-import type { MemberRow } from './member-table.js';
+import { endsWithApplication, type MemberRow } from './member-table.js';
 
 export interface Handover {
   /** Whether a member that stays has everything. */
@@ -47,7 +47,8 @@ export function planHandover(vv: VersionVector, isLeaving: boolean, membership: 
   const needsPermanent = !own.temporary && (isLeaving || hasPermanentMember);
   for (const member of members.others()) {
     const link = links.to(member);
-    const { announced, temporary } = table.get(member.node) as MemberRow;
+    const row = table.get(member.node) as MemberRow;
+    const { announced } = row;
     const endsAlike = announced === own.announced && (announced === 'stopping' || announced === 'leaving');
     const stopsDuringLeave = isLeaving && announced === 'stopping';
     const hasAll = member.acknowledged.covers(vv);
@@ -56,7 +57,7 @@ export function planHandover(vv: VersionVector, isLeaving: boolean, membership: 
       absent.push(member);
       continue;
     }
-    if (hasAll && temporary && needsPermanent) continue;
+    if (hasAll && endsWithApplication(row) && needsPermanent) continue;
     receivers.push(member);
     if (announced === 'leaving' && !endsAlike) continue;
     // With the same table, the member has read that this node stops.

@@ -106,6 +106,11 @@ export function isEnding({ state }: MemberRow): boolean {
   return state === 'stopping' || state === 'leaving';
 }
 
+/** Whether the node serves only the application that embeds it, and ends with it for good. */
+export function endsWithApplication({ temporary, addresses }: MemberRow): boolean {
+  return temporary && addresses.length === 0;
+}
+
 /** Whether this incarnation is no member any more. */
 export function hasLeftOrWasEvicted({ state }: MemberRow): boolean {
   return state === 'closed' || state === 'evicted';
