@@ -1,7 +1,7 @@
 /**
  * Makes sure that other nodes have the slices of a node that is about to end. They usually have most of them, so the
- * node first requests that they keep these, and sends only the rest. A repeated handover therefore continues where the
- * previous one has ended.
+ * node first requests that they keep these, and sends only the rest. A repeated handover therefore sends no slice
+ * twice, but repeats these requests: at least one round trip for each NAMES_AT_ONCE slices.
  */
 import type { Cluster, Copies } from './copies.js';
 import { type Blob, seal } from './slices/slice.js';

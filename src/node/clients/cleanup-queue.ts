@@ -1,8 +1,8 @@
 /**
- * Frees what clients have left behind, such as thousands of subscriptions, over several turns.
+ * Frees ended subscriptions and waits over several turns, because one client can have thousands.
  *
- * The budget for connections no longer counts this memory. It stays bounded because whoever takes new memory of the
- * same kind frees as much of the old (`free`). So the sum of both does not grow while anything is left to free.
+ * The budget for connections no longer counts this memory. It stays bounded because each new subscription or wait
+ * first frees as many bytes from this queue as it takes (`free`).
  */
 import type { InternalErrors } from '../internal-errors.js';
 import { runInTurns, type TurnQueue } from './turn-queue.js';

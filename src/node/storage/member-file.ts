@@ -39,7 +39,7 @@ export interface SavedMembers extends SavedTable {
   readonly incarnation?: number;
   /** The members whose data the node was waiting for (../awaited-members.ts); absent if there are none. */
   readonly awaited?: readonly MemberProcess[] | undefined;
-  /** What the file contained before a node with another name used the folder. */
+  /** The contents of the file before a node with another name used the folder. */
   readonly former?: SavedMembers | undefined;
 }
 
@@ -170,14 +170,14 @@ export class MemberFile {
   }
 }
 
-/** What the node with this name has saved; undefined if it has not used the folder. */
+/** The contents that the node with this name has saved; undefined if it has not used the folder. */
 export function membersOf(saved: SavedMembers, name: string): SavedMembers | undefined {
   if (saved.node === name) return saved;
   // The other node has written meanwhile, and may have met further nodes.
   return saved.former?.node === name ? { ...saved.former, complete: false } : undefined;
 }
 
-/** What the node with this name keeps for another name: the last contents of the file that had members. */
+/** The last contents of the file that had members. The node with this name keeps them for another name. */
 function formerOf({ former, ...last }: SavedMembers, name: string): SavedMembers | undefined {
   return [last, former].find((saved) => saved !== undefined && saved.node !== name && saved.rows.length > 0);
 }
