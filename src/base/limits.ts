@@ -210,6 +210,8 @@ export const MAX_MEMBERS: number = 1024;
 export const MAX_NAME_BYTES: number = 128;
 /** Addresses that one node may advertise. */
 export const MAX_ADDRESSES: number = 8;
+/** Buckets with a backing store at one node. */
+export const MAX_BACKED_BUCKETS: number = 256;
 /** Length of an advertised address, a URL. */
 export const MAX_ADDRESS_BYTES: number = 256;
 /** The link is refused if the clocks of two nodes differ by more than this. */

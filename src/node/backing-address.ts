@@ -11,6 +11,7 @@ import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { checkBucket } from '../base/bucket-name.js';
 import { MerganserError } from '../base/error.js';
+import { MAX_BACKED_BUCKETS } from '../base/limits.js';
 import type { BackedBucketOptions } from '../objects/backed-bucket.js';
 import type { BackingStores } from '../objects/backing/backing-store.js';
 import type { S3Options } from '../objects/backing/s3.js';
@@ -31,6 +32,11 @@ type OpenedStore = Pick<BackedBucketOptions, 'bucket' | 'backing'>;
 /** Errors: BAD_CONFIG. */
 export async function openBackingStores(options: NodeOptions): Promise<BackedBucketOptions[]> {
   const { objects: addresses = [], backingStores = {} } = options;
+  if (addresses.length > MAX_BACKED_BUCKETS)
+    throw new MerganserError(
+      'BAD_CONFIG',
+      `objects names ${addresses.length} buckets; the limit is ${MAX_BACKED_BUCKETS}`,
+    );
   const credentials = credentialsIn(options);
   const stores = await Promise.all(addresses.map((address) => openBackingStore(address, backingStores, credentials)));
   const buckets = new Set<string>();

@@ -16,6 +16,7 @@
 import { MerganserError } from '../base/error.js';
 import { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
+import { hashText } from '../base/hash.js';
 import { isEnding } from '../sync/membership/member-table.js';
 import { isDownFor, type Member } from '../sync/membership/member.js';
 import type { PeerStatus } from '../sync/peer-status.js';
@@ -240,7 +241,7 @@ export class NodeParts {
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
   }
 
-  #makeReplicator({ isTemporary, listening, credentials }: NodeResources): Replicator {
+  #makeReplicator({ isTemporary, listening, credentials, storage }: NodeResources): Replicator {
     const { cluster, region, compress } = this.#options;
     return new Replicator(this.engine, {
       identity: newIdentity(),
@@ -249,6 +250,7 @@ export class NodeParts {
       addresses: advertisedAddresses(this.#options, listening, credentials.certificates?.isRequired),
       joining: true,
       temporary: isTemporary,
+      buckets: storage.backed.map(({ bucket }) => hashOfBucket(bucket)),
       isFirst: () => this.isBootstrapped,
       isAlone: () => this.isAlone,
       wall: Date.now,
@@ -290,10 +292,13 @@ export class NodeParts {
       others: () =>
         this.#runningMembers().map((other) => ({
           name: other.node,
+          incarnation: other.incarnation,
           isNear: other.region === region,
           mayEnd: this.#mayEnd(other),
         })),
       addressesOf: (name) => this.#addressesOf(name),
+      canUpload: (name, bucket) =>
+        this.replicator.membership.table.get(name)?.buckets?.includes(hashOfBucket(bucket)) === true,
       access: this.access,
       onSilence: (address) =>
         log.warn({ address }, 'a node does not answer requests for objects; check its --advertise'),
@@ -473,4 +478,9 @@ function makeEngine({ ttl, cache, maxMemory }: ResolvedOptions, { name, previous
   engine.replica.docMemory.limit = keyBudget(maxMemory);
   engine.replica.maxCellBytes = keyBudget(maxMemory);
   return engine;
+}
+
+/** Stands for the name of a bucket in the member table, whose rows must stay small. */
+function hashOfBucket(bucket: string): number {
+  return hashText(bucket) >>> 0;
 }

@@ -41,6 +41,8 @@ export interface SliceExchangeOptions {
   readonly others: () => readonly OtherNode[];
   /** The URLs at which peers dial a node, such as `ws://10.0.0.2:7400/peer`. */
   readonly addressesOf: (node: string) => readonly string[];
+  /** Whether a node has the backing store of a bucket. By default, none has. */
+  readonly canUpload?: Cluster['canUpload'];
   readonly access: AccessControl;
   /** Called when an address becomes silent. */
   readonly onSilence?: (address: string) => void;
@@ -70,6 +72,10 @@ export class SliceExchange implements Cluster {
 
   hasAddress(node: string): boolean {
     return this.#options.addressesOf(node).length > 0;
+  }
+
+  canUpload(node: string, bucket: string): boolean {
+    return this.#options.canUpload?.(node, bucket) === true;
   }
 
   isSilent(node: string): boolean {

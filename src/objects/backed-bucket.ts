@@ -28,7 +28,7 @@ import { BackedCache, type BackedCacheOptions, type CacheStorage } from './backe
 import type { BackedPart } from './backing/backing-store.js';
 import { describeFailure } from './backing/failure.js';
 import type { StoredObject } from './backing/whole-object.js';
-import { chooseNode } from './copies.js';
+import { chooseNode, otherUploaders } from './copies.js';
 import type { Condition } from './object-store.js';
 import { type BackedRecord, type ChangeRecord, isDeletion, type ObjectRecord, type UploadPlan } from './records.js';
 import type { Blob } from './slices/slice.js';
@@ -194,7 +194,7 @@ export class BackedBucket {
   planUpload(key: string): Required<UploadPlan> {
     const { cluster } = this.#storage;
     const previous = this.#changeOf(key)?.uploader;
-    const staysUploader = previous !== undefined && cluster.others().some(({ name }) => name === previous);
+    const staysUploader = previous !== undefined && otherUploaders(cluster, this.#options.bucket).includes(previous);
     return { uploader: staysUploader ? previous : cluster.self, timestamp: this.#nextTimestamp(key) };
   }
 
@@ -235,7 +235,7 @@ export class BackedBucket {
   #isUploader(key: string, { uploader }: ChangeRecord): boolean {
     const { cluster } = this.#storage;
     if (uploader === undefined || uploader === cluster.self) return true;
-    const othersUp = cluster.others().map(({ name }) => name);
+    const othersUp = otherUploaders(cluster, this.#options.bucket);
     if (othersUp.includes(uploader)) return false;
     return chooseNode(`${this.#options.bucket}/${key}`, [cluster.self, ...othersUp]) === cluster.self;
   }

@@ -34,7 +34,7 @@ import { POLICY_PREFIX } from '../store/collections/policy.js';
 import type { Engine } from '../store/engine.js';
 import type { BackedBucket } from './backed-bucket.js';
 import type { StoredObject } from './backing/whole-object.js';
-import { type Cluster, chooseNode } from './copies.js';
+import { type Cluster, chooseNode, listProcesses, otherUploaders } from './copies.js';
 import { Deliveries, type Replication } from './deliveries.js';
 import {
   documentKeyOf,
@@ -98,8 +98,11 @@ export class BackedCollections {
   /** The saved records of this node's documents that consist of deletion markers only. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
   #hasNewPolicy = true;
-  /** The nodes that were up at the last `follow`, sorted. The owners of documents are chosen among them. */
+  /** The other nodes that were up at the last `follow`. */
+  #processes = '';
+  /** The nodes among which the owners of documents are chosen: all of them, and by bucket those that can upload. */
   #nodes: readonly string[] = [];
+  readonly #uploaders = new Map<string, readonly string[]>();
   /** The last call of `follow`. The calls run one after the other. */
   #following: Promise<void> = Promise.resolve();
   /** The last work on a large document (`#run`), and the working time that all such work shares. */
@@ -297,15 +300,26 @@ export class BackedCollections {
     const { store, cluster } = this.#storage;
     const hasNewBuckets = this.#hasNewPolicy && (await this.#readPolicies());
     if (this.#changes === undefined && !hasNewBuckets) return;
-    const nodes = [cluster.self, ...cluster.others().map(({ name }) => name)].sort();
-    const hasNewOwners = nodes.join() !== this.#nodes.join();
-    this.#nodes = nodes;
-    if (hasNewBuckets || hasNewOwners) await this.#examineAll();
+    if (hasNewBuckets || listProcesses(cluster) !== this.#processes) {
+      this.#readNodes();
+      await this.#examineAll();
+    }
     const turn = new Turn();
     if (this.#changes === undefined || store.isFenced) return;
     const further = [...this.#toExamine];
     this.#toExamine.clear();
     await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...further]));
+  }
+
+  #readNodes(): void {
+    const { backed, cluster } = this.#storage;
+    this.#processes = listProcesses(cluster);
+    this.#nodes = [cluster.self, ...cluster.others().map(({ name }) => name)];
+    this.#uploaders.clear();
+    for (const bucket of this.#buckets.values()) {
+      const uploaders = [...(backed.has(bucket) ? [cluster.self] : []), ...otherUploaders(cluster, bucket)];
+      if (uploaders.length > 0) this.#uploaders.set(bucket, uploaders);
+    }
   }
 
   /** Updates `#buckets` and `#changes` from the policies. Returns whether the bucket of any collection has changed. */
@@ -342,7 +356,7 @@ export class BackedCollections {
       for await (const keys of this.#keysOf(collection)) await this.#examine(keys);
     for await (const [bucket, key] of this.#savedKeys('')) {
       if (bucket === this.#policyBucketOf(key)) await this.#examine([key]);
-      else if (this.#isOwner(key) && !store.isFenced) records.saved(bucket, key).delete();
+      else if (this.#isOwner(bucket, key) && !store.isFenced) records.saved(bucket, key).delete();
     }
   }
 
@@ -359,7 +373,7 @@ export class BackedCollections {
     for (const key of keys) {
       if (turn.isOver) await turn.next();
       const bucket = this.#bucketOf(key);
-      if (bucket === undefined || !this.#isOwner(key) || this.#isStopped) continue;
+      if (bucket === undefined || !this.#isOwner(bucket, key) || this.#isStopped) continue;
       const isExpiryRecorded = this.#noteExpiry(bucket, key);
       // `#write` compares a large document. A wait for that would delay `#noteExpiry` for other keys.
       if (!isExpiryRecorded || isLarge(store, key) || this.#isUnsaved(bucket, key, objectAt(store, key)))
@@ -386,8 +400,9 @@ export class BackedCollections {
     return records.tryWrite(() => this.#noteSaved(bucket, key, { md5, isRegister: type === 'register' }, expires));
   }
 
-  #isOwner(key: string): boolean {
-    return chooseNode(key, this.#nodes) === this.#storage.cluster.self;
+  /** If no node has the backing store, documents still have an owner, which reports the error. */
+  #isOwner(bucket: string, key: string): boolean {
+    return chooseNode(key, this.#uploaders.get(bucket) ?? this.#nodes) === this.#storage.cluster.self;
   }
 
   #queueOf(bucket: string): UploadQueue {

@@ -18,6 +18,8 @@ import { type Blob, seal, type Sealed, sliceNamesOf, unseal } from './slices/sli
 
 export interface OtherNode {
   readonly name: string;
+  /** Changes when the node restarts. */
+  readonly incarnation?: number;
   /** Whether it is in the region of this node. */
   readonly isNear: boolean;
   /** Whether it is drained, stopping or leaving. */
@@ -32,6 +34,8 @@ export interface Cluster {
   others(): readonly OtherNode[];
   /** Whether slices can be sent to a node. An embedded node may have no listener. */
   hasAddress(node: string): boolean;
+  /** Whether another node was started with the backing store of a bucket. An embedded node often has none. */
+  canUpload(node: string, bucket: string): boolean;
   /** Whether requests to a node time out, although it is up. Such a node is tried last. */
   isSilent(node: string): boolean;
   /** Reads a sealed slice: its bytes and their checksum. Undefined if the node lacks it or cannot be reached. */
@@ -49,6 +53,7 @@ export const ALONE: Cluster = {
   self: '',
   others: () => [],
   hasAddress: () => false,
+  canUpload: () => true,
   isSilent: () => false,
   read: () => Promise.resolve(undefined),
   send: () => Promise.resolve(false),
@@ -200,6 +205,16 @@ function namesElsewhere(nodes: readonly OtherNode[]): string[] {
 function ranked({ id, node }: Pick<Blob, 'id' | 'node'>, names: readonly string[]): string[] {
   const weight = (name: string): number => (name === node ? Infinity : mix(hashText(`${id} ${name}`)) >>> 0);
   return names.toSorted((a, b) => weight(b) - weight(a) || (a < b ? -1 : 1));
+}
+
+/** The other nodes that are up and can write to the backing store of a bucket. */
+export function otherUploaders(cluster: Cluster, bucket: string): string[] {
+  return cluster.others().flatMap(({ name }) => (cluster.canUpload(name, bucket) ? [name] : []));
+}
+
+/** A text that changes when another node comes, goes or restarts. */
+export function listProcesses(cluster: Cluster): string {
+  return JSON.stringify(cluster.others().map(({ name, incarnation }) => [name, incarnation]));
 }
 
 /** Chooses one of several nodes for a text. All nodes with the same list make the same choice. */

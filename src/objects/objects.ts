@@ -20,7 +20,7 @@ import { BackedCollections } from './backed-collections.js';
 import type { StoredObject } from './backing/whole-object.js';
 import { BlobChecks, type BlobOrigin } from './blob-checks.js';
 import { CHUNK_BYTES, joinSlices, storeBody } from './body.js';
-import { ALONE, type Cluster, Copies } from './copies.js';
+import { ALONE, type Cluster, Copies, listProcesses } from './copies.js';
 import { CopyQueue } from './copy-queue.js';
 import { checkCondition } from './condition.js';
 import { type BlobSource, Fetches } from './fetches.js';
@@ -137,7 +137,7 @@ export class Objects implements ObjectStore {
   readonly #listings = new WorkQueue(MAX_LISTINGS);
   readonly #stopped = new AbortController();
   /** The other nodes that were up at the last call of `follow`. */
-  #otherNames: readonly string[] = [];
+  #processes = '[]';
   readonly #readers = new SliceReaders((name, bytes) => this.#slices.isInMemory(name, bytes));
   /** Whether this node passes its slices on, and so takes no further ones. */
   #isHandingOver = false;
@@ -292,10 +292,10 @@ export class Objects implements ObjectStore {
    */
   async follow(): Promise<void> {
     await endSlowUploads(this.#arriving, this.#slices.roomBytes);
-    const names = this.#cluster.others().map(({ name }) => name);
+    const processes = listProcesses(this.#cluster);
     // A new node also changes who succeeds a lost one.
-    const haveNodesChanged = String(names) !== String(this.#otherNames);
-    this.#otherNames = names;
+    const haveNodesChanged = processes !== this.#processes;
+    this.#processes = processes;
     if (haveNodesChanged) await this.#takeOver();
     await this.collections.follow();
     await this.collections.forgetDeletions();

@@ -9,7 +9,7 @@
  *
  * Cost: one request (HEAD) for each deletion of an object that a node has written; nothing on a node without members.
  */
-import { type Cluster, chooseNode } from './copies.js';
+import { type Cluster, chooseNode, otherUploaders } from './copies.js';
 import { Deliveries, type Replication } from './deliveries.js';
 import type { Records } from './records.js';
 import { Turn } from './turn.js';
@@ -84,7 +84,7 @@ export class Tombstones {
     // This also brings the backed record of an object that has come back, so that `#deleteAgain` can delete it too.
     const timestamps = await this.#deliveries.take();
     const { cluster } = this.#storage;
-    const nodes = [cluster.self, ...cluster.others().map(({ name }) => name)];
+    const nodes = [cluster.self, ...otherUploaders(cluster, this.#bucket)];
     const turn = new Turn();
     for (const [key, timestamp] of timestamps) {
       if (turn.isOver) await turn.next();

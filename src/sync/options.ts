@@ -42,6 +42,8 @@ export interface ReplicatorOptions {
   readonly joining?: boolean;
   /** Whether the node is *temporary*: its name was generated for this process, so no later process will use it. */
   readonly temporary?: boolean;
+  /** Hashes of the buckets whose backing store this node can write to. They are only announced to the members. */
+  readonly buckets?: readonly number[];
   /** The tags of the data types that the application has registered. */
   readonly types?: readonly number[];
   /**
@@ -119,6 +121,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   addresses: [],
   joining: false,
   temporary: false,
+  buckets: [],
   // A getter, because applications register their types after this module was loaded.
   get types() {
     return registeredTags();

@@ -93,6 +93,8 @@ export interface Statement extends ProcessId {
   readonly reuses?: ReusedActor | undefined;
   /** The tags of the registered data types that it knows (known-types.ts). */
   readonly types?: readonly number[] | undefined;
+  /** Hashes of the buckets whose backing store it can write to. Only such nodes are chosen for uploads. */
+  readonly buckets?: readonly number[] | undefined;
 }
 
 export interface MemberRow extends Statement {
@@ -151,6 +153,7 @@ export function statementOf(statement: Statement): string {
     actorIncarnation,
     since,
     ...(statement.types ?? []),
+    ...(statement.buckets === undefined ? [] : [statement.buckets]),
   ]);
 }
 

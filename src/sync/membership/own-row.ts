@@ -25,6 +25,8 @@ export interface OwnRowOptions {
   readonly temporary: boolean;
   /** The tags of the registered data types that the process knows. */
   readonly types: readonly number[];
+  /** Hashes of the buckets whose backing store it can write to. */
+  readonly buckets: readonly number[];
 }
 
 export class OwnRow {
@@ -33,7 +35,7 @@ export class OwnRow {
   readonly #node: string;
 
   constructor(table: MemberTable, { node, incarnation }: IncarnationId, options: OwnRowOptions) {
-    const { identity, region, addresses, joining, temporary, types } = options;
+    const { identity, region, addresses, joining, temporary, types, buckets } = options;
     this.#table = table;
     this.#identity = identity;
     this.#node = node;
@@ -51,6 +53,7 @@ export class OwnRow {
       searching: joining,
       forgotten: 0,
       types,
+      ...(buckets.length > 0 && { buckets }),
     };
     // The time is only passed on to the table's listener, and there is none yet.
     this.#put(first, 0);

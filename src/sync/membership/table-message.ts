@@ -5,13 +5,13 @@
  *
  *   TABLE = hash of the sender's table, hash of the receiver's table, rows
  *   row   = node, incarnation, key, version, state, mark, region, addresses, protocol, flags,
- *           `forgotten`, [`forgetting`], [`reuses`], [`types`], signature
+ *           `forgotten`, [`forgetting`], [`reuses`], [`types`], [`buckets`], signature
  *
  * The flags tell which of the fields in brackets are present. member-table.ts explains all fields.
  */
 import { type Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
-import { MAX_ADDRESSES, MAX_DOT, MAX_MEMBERS } from '../../base/limits.js';
+import { MAX_ADDRESSES, MAX_BACKED_BUCKETS, MAX_DOT, MAX_MEMBERS } from '../../base/limits.js';
 import { readName } from '../../base/name.js';
 import { readAddress } from '../../base/address.js';
 import { LAST_TAG } from '../../crdt/crdt.js';
@@ -33,7 +33,8 @@ const SEARCHING = 4;
 const FORGETTING = 8;
 const TEMPORARY = 16;
 const TYPES = 32;
-const ALL_FLAGS = 63;
+const BUCKETS = 64;
+const ALL_FLAGS = 127;
 
 /** Minimum length of a row. */
 const MIN_ROW_BYTES = 12;
@@ -76,7 +77,7 @@ export function writeRow(w: Writer, row: MemberRow): void {
   w.uint(row.addresses.length);
   for (const address of row.addresses) w.string(address);
   w.uint(row.protocol);
-  const { forgotten, forgetting, reuses, types = [] } = row;
+  const { forgotten, forgetting, reuses, types = [], buckets } = row;
   w.byte(flagsOf(row));
   w.uint(forgotten);
   if (forgetting !== undefined) {
@@ -88,17 +89,22 @@ export function writeRow(w: Writer, row: MemberRow): void {
     w.uint(reuses.since);
   }
   if (types.length > 0) w.bytes(Uint8Array.from(types));
+  if (buckets !== undefined) {
+    w.uint(buckets.length);
+    for (const hash of buckets) w.uint(hash);
+  }
   w.string(row.signature);
 }
 
-function flagsOf({ complete, reuses, searching, forgetting, temporary, types = [] }: MemberRow): number {
+function flagsOf({ complete, reuses, searching, forgetting, temporary, types = [], buckets }: MemberRow): number {
   return (
     (complete ? COMPLETE : 0) |
     (reuses === undefined ? 0 : REUSES) |
     (searching ? SEARCHING : 0) |
     (forgetting === undefined ? 0 : FORGETTING) |
     (temporary ? TEMPORARY : 0) |
-    (types.length === 0 ? 0 : TYPES)
+    (types.length === 0 ? 0 : TYPES) |
+    (buckets === undefined ? 0 : BUCKETS)
   );
 }
 
@@ -123,6 +129,9 @@ export function readRow(r: Reader): MemberRow {
   const forgetting = has(FORGETTING) ? { upTo: r.uint(), running: r.uint() } : undefined;
   const reuses = has(REUSES) ? { actorIncarnation: r.uint(), since: bounded(r.uint(), MAX_DOT, 'dots') } : undefined;
   const types = has(TYPES) ? [...r.bytes(LAST_TAG)] : undefined;
+  const buckets = has(BUCKETS)
+    ? Array.from({ length: bounded(r.count(1), MAX_BACKED_BUCKETS, 'buckets') }, () => r.uint())
+    : undefined;
   if (reuses !== undefined && reuses.actorIncarnation >= incarnation)
     throw new MerganserError('MALFORMED_MESSAGE', 'a row of the member table reuses the actor of a later incarnation');
   const row = {
@@ -141,6 +150,7 @@ export function readRow(r: Reader): MemberRow {
     forgetting,
     reuses,
     types,
+    buckets,
     signature: readName(r),
     state: announced,
   };
