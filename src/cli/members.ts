@@ -17,8 +17,8 @@ export interface MembersFlags {
 }
 
 const POLL_MS = 200;
-/** Longer than all steps of a node that leaves. */
-const LEAVE_MS = 300_000;
+/** The transfer of many objects can take hours. silence.ts notices a node that hangs much earlier. */
+const HANDOVER_MS = 86_400_000;
 
 export async function members({ at = DEFAULT_ADDRESS, json = false }: MembersFlags): Promise<void> {
   const { members: all } = await readStatus(at);
@@ -74,23 +74,26 @@ export async function leave({ at = DEFAULT_ADDRESS, yes, force = false }: Member
   const lost = force ? ' Writes and objects that no other member has will be lost.' : '';
   const consequence = `${node} in ${region} will hand over its data, disconnect ${clients.connections} clients and end its process for good.${lost}`;
   if (!(await confirm({ yes, consequence, question: 'Let it leave?' }))) return;
-  const done = new AbortController();
-  void showProgress(at, done.signal);
   try {
     // Only the answer proves that the data is safe. A node also falls silent if it stalls or crashes.
-    await postTo(before, at, '/v1/admin/leave', { force }, LEAVE_MS);
+    await requestHandover(before, at, '/v1/admin/leave', { force });
   } catch (error) {
     if (!(error instanceof MerganserError) || error.code !== 'CONNECT_FAILED') throw error;
     const remedy = 'Keep its folder until merganser members at another node shows it as closed';
     throw new MerganserError('CONNECT_FAILED', `it is unknown whether ${node} has left. ${remedy}. ${error.message}`);
-  } finally {
-    done.abort();
   }
   while ((await statusIfAny(at))?.incarnation === before.incarnation) await pause(POLL_MS);
   process.stdout.write(`${node} has left the cluster for good\n`);
 }
 
-/** Prints each new reason why a leaving node waits, until the signal aborts. */
+/** Sends the command to leave or drain, and shows the progress until the node answers. */
+export async function requestHandover(status: NodeStatus, at: string, path: string, body: object): Promise<void> {
+  const done = new AbortController();
+  void showProgress(at, done.signal);
+  await postTo(status, at, path, body, HANDOVER_MS).finally(() => done.abort());
+}
+
+/** Prints each new reason why a node waits, until the signal aborts. */
 async function showProgress(at: string, signal: AbortSignal): Promise<void> {
   let lastReason: string | undefined;
   for (;;) {

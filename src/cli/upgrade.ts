@@ -6,15 +6,13 @@
 import { styleText } from 'node:util';
 import { DRAINED, type NodeStatus } from '../node/status.js';
 import { PROTOCOL } from '../sync/wire/handshake.js';
-import { DEFAULT_ADDRESS, postTo, readStatus } from './request.js';
+import { requestHandover } from './members.js';
+import { DEFAULT_ADDRESS, readStatus } from './request.js';
 
 export interface UpgradeFlags {
   readonly at?: string;
   readonly json?: boolean;
 }
-
-/** How long the command waits: longer than a node waits for others to take its data. */
-const DRAIN_MS = 300_000;
 
 export async function upgradeCheck({ at = DEFAULT_ADDRESS, json = false }: UpgradeFlags): Promise<void> {
   const status = await readStatus(at);
@@ -61,7 +59,7 @@ function obstaclesIn({ node, ready, joining, refused, stopping, members, problem
  */
 export async function drain({ at = DEFAULT_ADDRESS }: UpgradeFlags): Promise<void> {
   const status = await readStatus(at);
-  await postTo(status, at, '/v1/admin/drain', {}, DRAIN_MS);
+  await requestHandover(status, at, '/v1/admin/drain', {});
   process.stdout.write(
     `${status.node} is drained: other nodes have its data and its clients. Restart it when you like\n`,
   );

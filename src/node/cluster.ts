@@ -36,7 +36,10 @@ export interface MemberStatus {
 export interface LeaveOptions {
   /** Leave even if no other member can take the data. */
   readonly force?: boolean;
-  /** How long to wait until another member has the data, in milliseconds; 30 s by default. */
+  /**
+   * How long to wait until another member has the data, in milliseconds; 30 s by default. The transfer of objects
+   * ends only after so long without progress.
+   */
   readonly timeoutMs?: number;
 }
 

@@ -91,7 +91,7 @@ export class Departure {
   }
 
   /**
-   * Waits until the backing stores have all changes of objects, or until the deadline. Logs the changes that are left.
+   * Waits until the backing stores have all changes of objects, or until the deadline.
    * @param deadline by the clock of the driver
    * @param minMs the time that the stores get even if the deadline has passed
    */
@@ -108,10 +108,14 @@ export class Departure {
     };
     await waits.waitUntil(areUploaded, Math.max(minMs, deadline - this.#now()));
     this.waitReason = undefined;
+  }
+
+  /** Logs the changes of objects that this node will not upload any more, because it stops. */
+  logPendingUploads(objects: Objects): void {
     const left = countUploads(objects);
     if (left === 0) return;
     const message = `stopping although backing stores lack ${left} changes of objects; those that no other node has are lost`;
-    log.error({ uploads: objects.status.uploads }, message);
+    this.#options.log.error({ uploads: objects.status.uploads }, message);
   }
 
   #now(): number {

@@ -22,6 +22,7 @@
  * counters (store/escrow/rights.ts), and the bytes of objects (objects/slice-handover.ts).
  */
 import { MerganserError } from '../base/error.js';
+import type { HandoverOptions } from '../objects/slice-handover.js';
 import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../sync/membership/member-table.js';
 import { membersLacking, type MemberStatus } from './cluster.js';
 import { countUploads } from './departure.js';
@@ -43,6 +44,9 @@ const TAKE_OVER_MS = 5_000;
 
 const DRAINED_AND_ALONE = 'drained, but no other node serves: start one before you restart this node';
 
+/** How objects are passed on. After `handOver`, the node takes no further ones. */
+type CopyMethod = 'copyToOthers' | 'handOver';
+
 export class NodeExit {
   readonly #name: string;
   readonly #options: ResolvedOptions;
@@ -50,6 +54,10 @@ export class NodeExit {
   readonly #isTemporary: boolean;
   #closing: Promise<void> | undefined;
   #draining: Promise<void> | undefined;
+  /** Aborted by `close`, which takes over the handover of objects from a running drain or leave. */
+  readonly #closeRequest = new AbortController();
+  /** How far a drain or leave has copied the objects. */
+  #objectProgress: string | undefined;
   #isDrained = false;
   /** Whether the node has stopped executing the requests of clients. */
   #refusesClients = false;
@@ -80,7 +88,7 @@ export class NodeExit {
 
   /** The reason why the node still waits while it closes, drains or leaves; undefined if it does none of these. */
   get waitReason(): string | undefined {
-    const { waitReason } = this.#parts.departure;
+    const waitReason = this.#parts.departure.waitReason ?? this.#objectProgress;
     if (waitReason !== undefined) return waitReason;
     if (this.#lateFailure !== undefined) return this.#lateFailure;
     if (this.#isDrained) return this.#isOtherServing ? DRAINED : DRAINED_AND_ALONE;
@@ -93,6 +101,7 @@ export class NodeExit {
   }
 
   close(): Promise<void> {
+    this.#closeRequest.abort();
     this.#closing ??= keepAlive(this.#close());
     return this.#closing;
   }
@@ -123,7 +132,7 @@ export class NodeExit {
    * objects must be handed over, because no disk keeps them.
    */
   async #secureDataWhileServing(requestedAt: number): Promise<boolean> {
-    const { driver, history, readiness, replicator } = this.#parts;
+    const { departure, driver, history, objects, readiness, replicator } = this.#parts;
     const { stopMs } = this.#options;
     readiness.stop();
     history.stop();
@@ -137,6 +146,7 @@ export class NodeExit {
     // A node whose disk has the pending uploads continues them after its next start.
     const areObjectsAtRisk = isMember && !(await this.#saveToDisk());
     if (areObjectsAtRisk) await this.#finishUploads(requestedAt + stopMs);
+    if (areObjectsAtRisk || replicator.membership.own.state === 'closed') departure.logPendingUploads(objects);
     this.stopObjects();
     return areObjectsAtRisk;
   }
@@ -188,8 +198,11 @@ export class NodeExit {
         const message = `no other node received all data of ${this.#name} within ${timeoutMs} ms, so it continues to serve`;
         throw new MerganserError('TIMEOUT', message);
       }
-      const missing = (await this.#saveToDisk()) ? 0 : await this.#parts.objects.copyToOthers({ timeoutMs });
-      if (missing > 0)
+      // With a disk, the copies only keep the objects readable during the restart, which `copies: 1` does not promise.
+      const isOnDisk = await this.#saveToDisk();
+      const missing =
+        isOnDisk && this.#options.copies === 1 ? 0 : await this.#copyObjects('copyToOthers', { timeoutMs });
+      if (missing > 0 && !isOnDisk)
         throw new MerganserError('TIMEOUT', `${this.#name} continues to serve, because ${describeMissing(missing)}`);
       // Another node may have been drained at the same time.
       this.#checkOtherServes();
@@ -234,14 +247,9 @@ export class NodeExit {
     this.#leaves++;
     this.#lateFailure = undefined;
     await this.#handOverForGood(timeoutMs, force, 'copyToOthers');
+    await this.#findReceiverOfRights(force);
     // The node has accepted further writes meanwhile, and will never send them after it has left.
     this.#parts.endpoints.liftBandwidthLimit();
-    // Collects the rights of earlier incarnations first, so that `handOver` below passes them on as well.
-    await waits.waitUntil(() => !engine.rights.isTakingOver, TAKE_OVER_MS);
-    // A new member can receive rights only after its first write, which it makes when it learns of the leave.
-    const { cluster } = engine.replica;
-    const lacksReceiver = (): boolean => cluster.servers().length > 0 && cluster.receiversOfRights().length === 0;
-    if (!this.#isTemporary && cluster.knowsAllNodes()) await waits.waitUntil(() => !lacksReceiver(), TAKE_OVER_MS);
     await this.#redirectClients();
     await this.#finishUploads(driver.now() + timeoutMs);
     engine.rights.handOver();
@@ -257,15 +265,14 @@ export class NodeExit {
 
   /**
    * Waits until members that stay have all present data, and then the objects. Errors: TIMEOUT, unless with `force`.
-   * @param method passes on the objects; after `handOver`, the node takes no further ones
    */
-  async #handOverForGood(timeoutMs: number, force: boolean, method: 'copyToOthers' | 'handOver'): Promise<void> {
+  async #handOverForGood(timeoutMs: number, force: boolean, method: CopyMethod): Promise<void> {
     const { departure, driver, objects } = this.#parts;
     const timeouts = { requestedAt: driver.now(), linkedMs: timeoutMs, absentMs: timeoutMs };
     const isHandedOver = await departure.handOver(timeouts, true);
     if (force) return;
     if (!isHandedOver) this.#failLeave(this.#describeFailedHandover(timeoutMs));
-    const copy = (): Promise<number> => objects[method]({ timeoutMs, isForGood: true });
+    const copy = (): Promise<number> => this.#copyObjects(method, { timeoutMs, isForGood: true });
     let missing = await copy();
     // An object needs no other node once its backing store has it.
     if (missing > 0 && countUploads(objects) > 0) {
@@ -273,6 +280,35 @@ export class NodeExit {
       missing = await copy();
     }
     if (missing > 0) this.#failLeave(`${describeMissing(missing)}, or give the objects up with --force`);
+  }
+
+  /** Copies the objects for as long as that makes progress. Returns the number of slices left. Errors: SHUTTING_DOWN. */
+  async #copyObjects(method: CopyMethod, options: HandoverOptions): Promise<number> {
+    const onProgress = (done: number): void => {
+      this.#objectProgress = `copying objects to other nodes: ${Math.floor(100 * done)} %`;
+    };
+    try {
+      const missing = await this.#parts.objects[method]({ ...options, signal: this.#closeRequest.signal, onProgress });
+      if (missing > 0) this.checkOpen();
+      return missing;
+    } finally {
+      this.#objectProgress = undefined;
+    }
+  }
+
+  /** Lets a member become able to receive the rights of bounded counters. Errors: TIMEOUT, unless with `force`. */
+  async #findReceiverOfRights(force: boolean): Promise<void> {
+    const { engine, waits } = this.#parts;
+    // Collects the rights of earlier incarnations first, so that they are passed on as well.
+    await waits.waitUntil(() => !engine.rights.isTakingOver, TAKE_OVER_MS);
+    const { cluster } = engine.replica;
+    const hasReceiver = (): boolean => cluster.receiversOfRights().length > 0;
+    if (hasReceiver() || !engine.rights.hasUnused()) return;
+    // A new member can receive rights only after its first write, which it makes when it learns of the leave.
+    await waits.waitUntil(hasReceiver, TAKE_OVER_MS);
+    if (force || hasReceiver()) return;
+    const remedy = 'write any key at a member that stays and repeat the command, or give the rights up with --force';
+    this.#failLeave(`no member can receive its rights to bounded counters yet: ${remedy}`);
   }
 
   /** Errors: TIMEOUT. */

@@ -3,7 +3,7 @@
  * node first requests that they keep these, and sends only the rest. A repeated handover therefore sends no slice
  * twice, but repeats these requests: at least one round trip for each NAMES_AT_ONCE slices.
  */
-import type { Cluster, Copies } from './copies.js';
+import type { Cluster, Copies, OtherNode } from './copies.js';
 import { type Blob, seal } from './slices/slice.js';
 import type { Slices } from './slices/slices.js';
 import { Turn } from './turn.js';
@@ -19,10 +19,14 @@ export type OwnSlice = readonly [blob: Blob, name: string];
 export interface HandoverOptions {
   /** The handover ends after this many milliseconds without progress. */
   readonly timeoutMs: number;
-  /** It ends after this many in any case, except for the requests that have begun. By default `timeoutMs`. */
+  /** It ends after this many in any case, except for the requests that have begun. By default, never. */
   readonly longestMs?: number;
   /** Whether this node will not return, so that only nodes that stay count as receivers. */
   readonly isForGood?: boolean;
+  /** Ends the handover early. */
+  readonly signal?: AbortSignal;
+  /** Receives the part of the slices that other nodes have confirmed, from 0 to 1. */
+  readonly onProgress?: (done: number) => void;
 }
 
 interface Parts {
@@ -36,6 +40,10 @@ export class SliceHandover {
   readonly #options: HandoverOptions;
   readonly #beganAt = performance.now();
   #progressAt = this.#beganAt;
+  #total = 0;
+  #confirmed = 0;
+  /** By node: how many slices it has confirmed, and its incarnation at the first of them. */
+  readonly #receipts = new Map<string, { readonly incarnation: number | undefined; slices: number }>();
 
   constructor(parts: Parts, options: HandoverOptions) {
     this.#parts = parts;
@@ -44,22 +52,45 @@ export class SliceHandover {
 
   /** Returns the number of slices that no other node has confirmed. */
   async run(own: readonly OwnSlice[]): Promise<number> {
-    let unconfirmed = own.length;
+    this.#total = own.length;
     for (let at = 0; at < own.length && this.#hasTime; at += NAMES_AT_ONCE) {
-      const batch = own.slice(at, at + NAMES_AT_ONCE);
-      const missing = await this.#findMissing(batch);
-      unconfirmed -= batch.length - missing.length;
+      const missing = await this.#findMissing(own.slice(at, at + NAMES_AT_ONCE));
       const sendRest = async (): Promise<void> => {
         for (let next = missing.pop(); next !== undefined && this.#hasTime; next = missing.pop())
-          if (await this.#send(next).catch(() => false)) unconfirmed--;
+          await this.#send(next).catch(() => undefined);
       };
       await Promise.all(Array.from({ length: SENT_AT_ONCE }, sendRest));
     }
-    return unconfirmed;
+    return own.length - this.#confirmed + this.#countVoidReceipts();
+  }
+
+  #noteReceipt(node: string, slices: number): void {
+    if (slices === 0) return;
+    const receipts = this.#receipts.get(node) ?? { incarnation: this.#find(node)?.incarnation, slices: 0 };
+    receipts.slices += slices;
+    this.#receipts.set(node, receipts);
+    this.#confirmed += slices;
+    this.#progressAt = performance.now();
+    this.#options.onProgress?.(this.#confirmed / this.#total);
+  }
+
+  /** The number of slices whose receiver has ended during the handover, perhaps with them. */
+  #countVoidReceipts(): number {
+    let count = 0;
+    for (const [node, { incarnation, slices }] of this.#receipts) {
+      const other = this.#find(node);
+      if (other === undefined || other.incarnation !== incarnation) count += slices;
+    }
+    return count;
+  }
+
+  #find(node: string): OtherNode | undefined {
+    return this.#parts.cluster.others().find(({ name }) => name === node);
   }
 
   get #hasTime(): boolean {
-    const { timeoutMs, longestMs = 0 } = this.#options;
+    const { timeoutMs, longestMs = Number.POSITIVE_INFINITY, signal } = this.#options;
+    if (signal?.aborted === true) return false;
     return performance.now() < Math.min(this.#progressAt + timeoutMs, this.#beganAt + Math.max(timeoutMs, longestMs));
   }
 
@@ -75,10 +106,15 @@ export class SliceHandover {
     const deadline = performance.now() + this.#options.timeoutMs / 2;
     for (let rank = 0; rank < cluster.others().length && performance.now() < deadline; rank++) {
       const namesByNode = await this.#groupByReceiver(missing, rank);
-      const requests = [...namesByNode].map(([node, names]) => cluster.keep(node, names));
-      const answers = await Promise.all(requests.map((request) => within(deadline - performance.now(), request)));
-      const kept = new Set(answers.flatMap((answer) => (answer === 'timeout' ? [] : answer)));
-      if (kept.size > 0) this.#progressAt = performance.now();
+      const kept = new Set<string>();
+      const request = async ([node, names]: [string, string[]]): Promise<void> => {
+        const answer = await within(deadline - performance.now(), cluster.keep(node, names));
+        const answered = new Set(answer === 'timeout' ? [] : answer);
+        const confirmed = names.filter((name) => answered.has(name));
+        for (const name of confirmed) kept.add(name);
+        this.#noteReceipt(node, confirmed.length);
+      };
+      await Promise.all([...namesByNode].map(request));
       missing = missing.filter(([, name]) => !kept.has(name));
     }
     return missing;
@@ -101,18 +137,15 @@ export class SliceHandover {
     return namesByNode;
   }
 
-  /** Returns whether another node has the slice now, or this one has lost it meanwhile. Errors: DISK_FAILED. */
-  async #send([blob, name]: OwnSlice): Promise<boolean> {
+  /** Sends a slice to the first receiver that takes it. One that is gone meanwhile counts as done. Errors: DISK_FAILED. */
+  async #send([blob, name]: OwnSlice): Promise<void> {
     const { cluster, slices } = this.#parts;
     for (const node of this.#receiversOf(blob)) {
       const bytes = await slices.read(name);
-      if (bytes === undefined) return true;
+      if (bytes === undefined) return void this.#confirmed++;
       // The wait for one node can use up the time. The next one still gets its attempt.
       if (!this.#hasTime && cluster.isSilent(node)) continue;
-      if (!(await cluster.send(node, name, seal(name, bytes)))) continue;
-      this.#progressAt = performance.now();
-      return true;
+      if (await cluster.send(node, name, seal(name, bytes))) return this.#noteReceipt(node, 1);
     }
-    return false;
   }
 }

@@ -35,7 +35,7 @@ export interface ClusterView {
    * stay. A member that has never written is left out.
    */
   receiversOfRights(): readonly number[];
-  /** Whether another member may be about to leave, and this node is a permanent one that could receive its rights. */
+  /** Whether another member may be about to leave, and this node could receive its rights. */
   mayInheritRights(): boolean;
   /** The name of a member, or of this node, that does not know the registered data type; undefined if all know it. */
   memberWithoutType(tag: number): string | undefined;

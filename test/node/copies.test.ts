@@ -10,6 +10,7 @@ import { createNode, type MerganserNode, type NodeOptions } from '../../src/node
 import { silentLog } from '../../src/node/log.js';
 import { SliceExchange } from '../../src/node/slice-exchange.js';
 import { BackedBucket } from '../../src/objects/backed-bucket.js';
+import { CopyQueue } from '../../src/objects/copy-queue.js';
 import type { ObjectReader } from '../../src/objects/object-store.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import type { Objects } from '../../src/objects/objects.js';
@@ -422,6 +423,28 @@ describe.each(['leave', 'drain'] as const)('a %s', (command) => {
     expect(keep.mock.calls[0]?.[0]).toBe('c');
   });
 
+  /** Two nodes, of which only the first has 20 objects. Calls `onSent` after each slice that it has sent. */
+  async function withOnlyCopies(onSent: () => unknown): Promise<[MerganserNode, MerganserNode]> {
+    const first = await aNode({ node: 'a', copies: 1 });
+    const second = await aNode({ node: 'b', copies: 1, join: [urlOf(first)], stopMs: 0 });
+    await allServe(first);
+    for (let i = 0; i < 20; i++) await put(first, `key ${i}`, bytesOf(10));
+    const send = vi.spyOn(SliceExchange.prototype, 'send').mockImplementation(async (_node, name, sealed) => {
+      await (second.objects as Objects).keepSlice(name, Buffer.concat(sealed));
+      await onSent();
+      return true;
+    });
+    atTheEnd(() => send.mockRestore());
+    return [first, second];
+  }
+
+  it('shows how many objects it has copied', async () => {
+    const reasons: unknown[] = [];
+    const [first] = await withOnlyCopies(() => reasons.push(first.stoppingReason));
+    await first[command]();
+    expect(reasons).toContainEqual(expect.stringMatching(/copying objects to other nodes: [1-9]\d %/));
+  });
+
   it('sends no object that the other node has', async () => {
     const first = await aNode({ node: 'a', secret: SECRET });
     await aNode({ node: 'b', secret: SECRET, join: [urlOf(first)] });
@@ -453,4 +476,48 @@ it('a stopping node sends its objects although a member does not say which ones 
   atTheEnd(() => keep.mockRestore());
   await first.close();
   expect(second.status().objects.bytesInMemory).toBe(1000);
+});
+
+it('a node with a disk sends the objects that the other node lacks when it is drained', async () => {
+  const add = vi.spyOn(CopyQueue.prototype, 'add').mockReturnValue();
+  atTheEnd(() => add.mockRestore());
+  const first = await aNode({ node: 'a', data: await testFolder() });
+  const bytes = bytesOf(1000);
+  await put(first, 'a', bytes);
+  const second = await aNode({ node: 'b', join: [urlOf(first)] });
+  await vi.waitUntil(() => first.members().every(({ state }) => state === 'alive'));
+  await first.drain();
+  await first.close();
+  expect(await read(second, 'a')).toEqual(bytes);
+});
+
+describe('a member without the backing store', () => {
+  const KEYS = [...'abcdefghijkl'];
+
+  it('is not chosen to save documents', async () => {
+    const [options, stored] = await aFolderStore();
+    const server = await aNode({ ...options, node: 'a' });
+    await aNode({ node: 'b', join: [urlOf(server)] });
+    const calls = server.store.collection('calls', { backing: 'box' });
+    for (const key of KEYS) calls.set(key, { open: true });
+    await (server.objects as Objects).hastenUploads();
+    await vi.waitUntil(() => server.status().objects.uploads['box']?.waiting === 0);
+    expect(await Promise.all(KEYS.map((key) => stored(`calls/${key}.json`)))).not.toContain(undefined);
+  });
+
+  it('does not inherit the uploads of a stopped node', async () => {
+    const [options, stored] = await aFolderStore();
+    const server = await aNode({ ...options, node: 'a' });
+    await aNode({ node: 'b', region: 'far', join: [urlOf(server)] });
+    const writer = await aNode({ ...options, node: 'c', join: [urlOf(server)], data: await testFolder() });
+    const held = vi.spyOn(BackedBucket.prototype, 'noteChange').mockReturnValue();
+    for (const key of KEYS) await put(writer, key, bytesOf(10));
+    await follow(server, writer);
+    await writer.close();
+    held.mockRestore();
+    await vi.waitFor(async () => {
+      await (server.objects as Objects).hastenUploads();
+      expect(await Promise.all(KEYS.map(stored))).not.toContain(undefined);
+    });
+  });
 });

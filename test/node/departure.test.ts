@@ -334,6 +334,24 @@ describe('a leaving node', () => {
     expect(replacement.store.bounded('stock').value()).toBe(0);
   });
 
+  it('gives its rights to a server with a generated name', async () => {
+    const old = await aNode({ node: 'old' });
+    await old.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));
+    const replacement = await aNode({ join: [urlOf(old)] });
+    await old.leave();
+    await replacement.acquire((store) => store.bounded('stock', { min: 0 }).decrement(100));
+    expect(replacement.store.bounded('stock').value()).toBe(0);
+  });
+
+  it('stays while no member can receive its rights', async () => {
+    const old = await aNode({ node: 'old' });
+    await old.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));
+    await aNode({ node: 'new', join: [urlOf(old)] });
+    vi.spyOn(engineOf(old.store).replica.cluster, 'receiversOfRights').mockReturnValue([]);
+    await expect(old.leave()).rejects.toThrow('no member can receive its rights');
+    await old.acquire((store) => store.bounded('stock', { min: 0 }).decrement(100));
+  });
+
   it.each([[['us']], [['eu', 'ap']]])('in %j gives its rights to the node that stays', async (regions) => {
     const staying = await aNode({ region: 'us', node: 'staying' });
     const leaving: MerganserNode[] = [];

@@ -50,8 +50,23 @@ export class Handover {
     });
   }
 
-  /** Changes all counters in which this node has taken part, as its present actor or as an earlier one. */
+  hasUnusedRights(): boolean {
+    let hasAny = false;
+    this.#visitCounters((change) => {
+      hasAny ||= change.sides.some((side) => change.unused(side) > 0);
+    });
+    return hasAny;
+  }
+
   #changeAllCounters(modify: (change: RowChange) => void): void {
+    this.#visitCounters((change) => {
+      modify(change);
+      change.commit(this.#writer);
+    });
+  }
+
+  /** Visits all counters in which this node has taken part, as its present actor or as an earlier one. */
+  #visitCounters(visit: (change: RowChange) => void): void {
     const { cells, slots, self } = this.#replica;
     this.#replica.finishMerging();
     cells.forEach((cell) => {
@@ -61,8 +76,7 @@ export class Handover {
       if (!rowsOf(slots, head).has(self) && previousActors.size === 0) return;
       const change = new RowChange(this.#replica, cell, boundsOf(slots, head) as Bounds);
       change.takeOver(previousActors);
-      modify(change);
-      change.commit(this.#writer);
+      visit(change);
     });
   }
 }

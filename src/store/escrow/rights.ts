@@ -254,6 +254,11 @@ export class Rights {
     this.#handover.lowerAllLimits();
   }
 
+  /** Whether this node has rights that it could give away. Cost: visits every cell. */
+  hasUnused(): boolean {
+    return this.#handover.hasUnusedRights();
+  }
+
   /** Gives all unused rights away, because this node leaves for good. */
   handOver(): void {
     if (this.#writer.isFenced) return;

@@ -17,7 +17,7 @@ import type { Replica } from '../../store/replica.js';
 import { isLinked, isRemote, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';
-import { hasLeftOrWasEvicted, isEnding, type MemberRow } from '../membership/member-table.js';
+import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../membership/member-table.js';
 import type { Barriers } from './barrier.js';
 import { isFinal, knowsAllWriters } from './finality.js';
 import { horizonOf } from './horizon.js';
@@ -175,7 +175,8 @@ export class MemberClusterView implements ClusterView {
   mayInheritRights(): boolean {
     const { own, table } = this.#membership;
     // A node that was drained before its leave still has the state `stopping`, and so has a temporary one that ends.
-    return !own.temporary && [...table.all()].some(isEnding);
+    const mayGive = (row: MemberRow): boolean => (own.temporary ? row.state === 'leaving' : isEnding(row));
+    return !endsWithApplication(own) && [...table.all()].some(mayGive);
   }
 
   receiversOfRights(): number[] {
