@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest';
+import { replicate } from '../../property-tests/store/exchange.js';
+import { Engine } from '../../src/store/engine.js';
 import type { Stream } from '../../src/store/handles/stream.js';
 import { code } from '../error-code.js';
 import { pair } from '../sync/lab.js';
@@ -142,4 +144,21 @@ it('a group skips no entry if one region has removed an identifier that another 
   const group = a.store.stream('s').group('g');
   group.startAfter();
   expect(group.read('ann', 9).map(({ id }) => id)).toEqual(['1-1', '2-1']);
+});
+
+it.each(['read', 'move'])('a move of a group wins over an earlier %s elsewhere, after a clock was ahead', (other) => {
+  let now = 1_800_000_000_000;
+  const [a, b] = [new Engine({ node: 'a', incarnation: 1, clock: () => now }), store('b')];
+  const [here, there] = [a.stream('s').group('g'), b.stream('s').group('g')];
+  for (const n of [1, 2, 3, 4]) a.stream('s').add(n, { id: `${n}-0` });
+  here.startAfter();
+  now = 1_700_000_001_000;
+  replicate(a, b);
+  if (other === 'move') there.startAfter('1-0');
+  there.read('bob', 4);
+  here.startAfter('2-0');
+  here.read('ann');
+  replicate(a, b);
+  replicate(b, a);
+  for (const group of [here, there]) expect(group.read('cy', 4)).toEqual([{ id: '4-0', value: 4 }]);
 });

@@ -22,7 +22,7 @@ import { checkElement } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { finish, forEachInSteps, listAll, listInSteps, type Batches, type Steps } from '../../base/steps.js';
-import { copyForCaller, type LazyValue, toStorable, type Value } from '../../base/value.js';
+import { copyForCaller, type LazyValue, type Storable, toStorable, type Value } from '../../base/value.js';
 import * as registers from '../../crdt/register.js';
 import { FIRST_ID, idOfSortKey, isAfter, LAST_ID, sortKeyOf } from '../../crdt/stream-id.js';
 import type { Access } from '../access.js';
@@ -51,6 +51,8 @@ export interface Consumer {
 /** Which entries were delivered. */
 export interface Progress {
   /** Timestamp of the write that created or moved the group. */
+  readonly movedAt: number;
+  /** The same, but raised above that of the record which the write replaced, whose clock may have been ahead. */
   readonly since: number;
   /** Entries up to this identifier count as delivered. */
   readonly start: string;
@@ -62,8 +64,15 @@ export interface Progress {
   readonly delivered: LogCursor;
 }
 
-/** The form in which `Progress` is stored. */
-type StoredProgress = readonly [since: number, start: string, last: string, read: number | null, cursor: string];
+/** The form in which `Progress` is stored. `movedAt` is omitted if it equals `since`. */
+type StoredProgress = readonly [
+  since: number,
+  start: string,
+  last: string,
+  read: number | null,
+  cursor: string,
+  movedAt?: number,
+];
 
 /** The form in which a `Consumer` is stored. */
 type StoredConsumer = readonly [seenAt: number, activeAt: number | null];
@@ -97,7 +106,8 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const time = this.access.replica.clock.next();
     const start = checkId(id);
     if (read !== undefined) checkWhole('read', read, 0);
-    this.writeValue(this.#groupCellName, toStorable([time, start, start, read ?? null, '']), time);
+    const since = Math.max(time, ...this.#records().map(([earlier]) => earlier + 1));
+    this.writeValue(this.#groupCellName, toRecord({ since, movedAt: time, start, last: start, read }, ''), time);
   }
 
   /** Whether the group exists. */
@@ -286,19 +296,19 @@ export class StreamGroup<T = unknown> extends StreamCells {
   /** Which entries were delivered; undefined if the group does not exist. */
   progress(options?: NoOptions): Progress | undefined {
     refuseOptions(options);
-    const records = this.valuesOf(this.#groupCellName) as unknown as readonly StoredProgress[];
+    const records = this.#records().toSorted(latestMoveFirst);
     // Of concurrent records, only those of the latest creation or move of the group count.
-    const newest = Math.max(...records.map(([since]) => since));
-    const [first, ...others] = records.filter(([since]) => since === newest).map((record) => this.#progressOf(record));
+    const newest = records.filter((record) => latestMoveFirst(record, records[0] as StoredProgress) === 0);
+    const [first, ...others] = newest.map((record) => this.#progressOf(record));
     return first && others.reduce(merged, first);
   }
 
   /** The undelivered entries up to the largest delivered identifier. They have arrived late from other regions. */
   *lateInSteps(): Steps<string[]> {
-    const { since, start, last, delivered } = this.#requireProgress();
+    const { movedAt, start, last, delivered } = this.#requireProgress();
     const { cells, slots } = this.access.replica;
     const end = this.countBefore(sortKeyOf(last), true);
-    const examined = this.#bookmark(since)?.rank ?? 0;
+    const examined = this.#bookmark(movedAt)?.rank ?? 0;
     const from = Math.max(examined, this.countBefore(sortKeyOf(start), true));
     if (from >= end) return [];
     const idIfLate = (cell: number): string | undefined =>
@@ -315,6 +325,10 @@ export class StreamGroup<T = unknown> extends StreamCells {
     if (late === undefined) return last;
     const before = this.nameAt(this.countBefore(sortKeyOf(late)) - 1);
     return before === undefined ? start : laterOf(start, idOfSortKey(before));
+  }
+
+  #records(): readonly StoredProgress[] {
+    return this.valuesOf(this.#groupCellName) as unknown as readonly StoredProgress[];
   }
 
   get #groupCellName(): string {
@@ -345,10 +359,10 @@ export class StreamGroup<T = unknown> extends StreamCells {
 
   /**
    * Where this node's next read begins; undefined if the stream is empty. The bookmark is removed with the cell of the
-   * group, and begins anew when `since` changes.
+   * group, and begins anew when `movedAt` changes.
    */
-  #bookmark(since: number): Bookmark | undefined {
-    return this.sortedIndex()?.bookmark(this.elementCell(this.#groupCellName), since);
+  #bookmark(movedAt: number): Bookmark | undefined {
+    return this.sortedIndex()?.bookmark(this.elementCell(this.#groupCellName), movedAt);
   }
 
   /** Errors: BAD_ARGUMENT if the group does not exist. */
@@ -362,9 +376,9 @@ export class StreamGroup<T = unknown> extends StreamCells {
     );
   }
 
-  #progressOf([since, start, last, read, cursor]: StoredProgress): Progress {
+  #progressOf([since, start, last, read, cursor, movedAt = since]: StoredProgress): Progress {
     const delivered = readCursor(cursor, this.key, this.access.replica.actors);
-    return { since, start, last, read: read ?? undefined, delivered };
+    return { since, movedAt, start, last, read: read ?? undefined, delivered };
   }
 
   /**
@@ -378,9 +392,9 @@ export class StreamGroup<T = unknown> extends StreamCells {
     reserve: ReserveRoom | undefined,
   ): { readonly delivered: readonly StreamEntry<LazyValue>[]; readonly isAtEnd: boolean } {
     const progress = this.#requireProgress();
-    const { since, start, delivered } = progress;
+    const { movedAt, start, delivered } = progress;
     const { actors, clock } = this.access.replica;
-    const bookmark = this.#bookmark(since);
+    const bookmark = this.#bookmark(movedAt);
     if (bookmark === undefined) return { delivered: [], isAtEnd: true };
     const received = { start, covered: delivered.covered };
     const { entries: added, rank, isAtEnd } = this.nextEntries(bookmark, received, limit, reserve);
@@ -393,13 +407,22 @@ export class StreamGroup<T = unknown> extends StreamCells {
         // The progress is written last. If an earlier write fails, the entries are delivered again.
         if (needsAck) for (const { id } of added) this.assign(id, consumer, deliveredAt);
         this.setConsumer(consumer, deliveredAt, deliveredAt);
-        this.writeValue(this.#groupCellName, toStorable([since, start, last, progress.read ?? null, cursor]));
+        this.writeValue(this.#groupCellName, toRecord({ ...progress, last }, cursor));
       });
     }
     if (this.access.guard.isInTransaction) this.access.replica.onRollback.push(() => (bookmark.rank = 0));
     bookmark.rank = rank;
     return { delivered: added, isAtEnd };
   }
+}
+
+function toRecord({ since, movedAt, start, last, read }: Omit<Progress, 'delivered'>, cursor: string): Storable {
+  return toStorable([since, start, last, read ?? null, cursor, ...(movedAt === since ? [] : [movedAt])]);
+}
+
+/** Compares `since`, and then `movedAt`: concurrent moves can raise `since` to the same number. */
+function latestMoveFirst(a: StoredProgress, b: StoredProgress): number {
+  return b[0] - a[0] || (b[5] ?? 0) - (a[5] ?? 0);
 }
 
 /** The progress that two regions have made together. */
