@@ -166,7 +166,7 @@ function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boo
   const areLogs = (): boolean => access.typeOf(from) === 'log' && access.typeOf(to) === 'log';
   let cursor = writeCursor({ covered: copied, foreign: [] }, from, access.replica.actors);
   for (let previousCount = Number.POSITIVE_INFINITY; areLogs();) {
-    const page = finish(source.sinceInSteps(cursor));
+    const page = finish(source.sinceInSteps(cursor, Infinity));
     const entries = listAll(page.entries);
     // The last round must not pause. It also begins if writers append faster than the rounds do.
     const isLast = entries.length <= MAX_TRANSACTION_WRITES || entries.length >= previousCount;

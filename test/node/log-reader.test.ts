@@ -67,6 +67,22 @@ describe('a reader of a log', () => {
     expect(limit.mock.calls.map(([, limits]) => limits)).toEqual([options, { signal: options.signal }]);
   });
 
+  it('receives a large backlog in pages, also over HTTP', async () => {
+    const [us] = await aCluster('us');
+    const log = us!.store.log('calls', { cap: 1000 });
+    for (let i = 0; i < 17; i++) log.append('x'.repeat(1_000_000));
+    log.append('!');
+    const reader = follow(await aClient(urlOf(us!)));
+    await vi.waitFor(() => expect(reader.values.length).toBe(18));
+    expect(reader.pages.map(({ more }) => more)).toEqual([true, undefined]);
+    expect(log.since().entries.length).toBe(18);
+    const { body } = await fetch(`${urlOf(us!).replace('ws', 'http')}/v1/logs/calls?since&watch`);
+    // The last entry arrives without a further change of the log.
+    let hasLast = false;
+    for await (const chunk of body!) if ((hasLast = Buffer.from(chunk).includes('!'))) break;
+    expect(hasLast).toBe(true);
+  });
+
   it('is refused with an invalid cursor', async () => {
     const [us] = await aCluster('us');
     const db = await aClient(urlOf(us!));

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { finish, listAll } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
 import { pair } from '../sync/lab.js';
@@ -127,4 +128,22 @@ describe('the cursor of a log', () => {
     for (const text of wrong) expect(() => since(store, text)).toThrow(expect.objectContaining({ code: 'BAD_CURSOR' }));
     expect(since(store, '').values).toEqual([1]);
   });
+});
+
+it.each([1, 300])('pages of %i bytes deliver each entry once, whatever its time and the node', (maxBytes) => {
+  const { lab, a, b } = pair();
+  const times = [9, 2, 7, 4, 1, 8, 3, 6, 5];
+  for (const at of times) {
+    const { store } = at % 2 === 0 ? a : b;
+    store.transaction(() => [at, -at].forEach((value) => store.log(KEY).append(value, { at })));
+  }
+  lab.run(100);
+  const pages: number[][] = [];
+  for (let cursor = '', more = true; more && pages.length < 20;) {
+    const page = finish((pages.length % 2 === 0 ? a : b).store.log<number>(KEY).sinceInSteps(cursor, maxBytes));
+    pages.push(listAll(page.entries).map(({ value }) => value));
+    expect(page.missed).toBe(false);
+    [cursor, more] = [page.cursor, page.more === true];
+  }
+  expect([pages.length, pages.flat().length, new Set(pages.flat()).size]).toEqual([maxBytes === 1 ? 18 : 6, 18, 18]);
 });

@@ -58,7 +58,7 @@ export class MessageInbox {
     for (const node of logs.publishers()) {
       if (node === store.replica.node) continue;
       const log = logs.logOf(node);
-      const reader = { node, cursor: finish(log.sinceInSteps()).cursor, unreportedBytes: 0 };
+      const reader = { node, cursor: finish(log.sinceInSteps(undefined, Infinity)).cursor, unreportedBytes: 0 };
       readers.set(node, reader);
       // The publisher must not wait for the delivery of the earlier entries.
       this.#report(reader, log.lastPosition());

@@ -5,18 +5,30 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_LEAD_MS } from '../../base/hlc.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { DEFAULT_LOG_CAP, MAX_AHEAD_MS } from '../../base/limits.js';
-import { finish, listAll, type Batches, sortInSteps, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import {
+  finish,
+  forEachInSteps,
+  listAll,
+  type Batches,
+  sortInSteps,
+  ITEMS_PER_STEP,
+  type Steps,
+} from '../../base/steps.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { copyForCaller, toLazyValue, toStorable } from '../../base/value.js';
 import { joinDotsInto } from '../../crdt/chain.js';
 import * as type from '../../crdt/log.js';
 import { entryBytes } from '../../crdt/log-codec.js';
 import { checkRanges } from '../../crdt/settings.js';
+import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { isReservedName, NO_CELL } from '../cells.js';
 import { readCursor, writeCursor } from '../tokens/log-cursor.js';
 import { Handle } from './handle.js';
+
+/** The size of the entries in a page for a client, well below the limit of an answer. */
+const PAGE_BYTES = 16 << 20;
 
 export interface LogOptions {
   /**
@@ -47,6 +59,8 @@ export interface LogPage<T> {
   readonly missed: boolean;
   /** The cursor for the next call, at this node or another one. */
   readonly cursor: string;
+  /** Present if further entries did not fit into this page. In embedded code, a page has all of them. */
+  readonly more?: true;
 }
 
 export class Log<T = unknown> extends Handle {
@@ -114,13 +128,14 @@ export class Log<T = unknown> extends Handle {
    */
   since(cursor?: string, options?: NoOptions): LogPage<T> {
     refuseOptions(options);
-    const page = finish(this.sinceInSteps(cursor));
+    const page = finish(this.sinceInSteps(cursor, Infinity));
     return { ...page, entries: listAll(page.entries).map(decoded) };
   }
 
-  *sinceInSteps(cursor?: string): Steps<PageInBatches<LogEntry<T>>> {
+  /** @param maxBytes the page ends with the entry that reaches this size */
+  *sinceInSteps(cursor?: string, maxBytes: number = PAGE_BYTES): Steps<PageInBatches<LogEntry<T>>> {
     if (cursor !== undefined) checkName('cursor', cursor);
-    return yield* pageSince(this.access, this.key, this.head, cursor, toLogEntry<T>);
+    return yield* pageSince(this.access, this.key, this.head, cursor, toLogEntry<T>, maxBytes);
   }
 
   size(options?: NoOptions): number {
@@ -148,7 +163,7 @@ export class ReservedLog<T = unknown> extends Log<T> {
     return type.newest(this.access.replica.slots, this.head, 1)[0]?.[0]?.time ?? 0;
   }
 
-  /** Like `sinceInSteps`, with the position of each entry. */
+  /** Like `since`, with the position of each entry. */
   *positionedSinceInSteps(cursor?: string): Steps<PageInBatches<LogEntry<T> & { readonly position: number }>> {
     return yield* pageSince(this.access, this.key, this.head, cursor, (entry) => {
       const { at, value } = toLogEntry<T>(entry);
@@ -174,6 +189,7 @@ function* pageSince<E>(
   head: number,
   cursor: string | undefined,
   convert: (entry: type.Entry) => E,
+  maxBytes = Infinity,
 ): Steps<PageInBatches<E>> {
   const { slots, actors } = access.replica;
   // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
@@ -185,12 +201,47 @@ function* pageSince<E>(
   joinDotsInto(slots, head, covered);
   const nextCursor = writeCursor({ covered, foreign }, key, actors);
   const entries: type.Entry[] = [];
+  let bytes = 0;
   for (const part of parts) {
-    for (const entry of part) if (entry.n > received.get(entry.actor)) entries.push(entry);
+    for (const entry of part) {
+      if (entry.n <= received.get(entry.actor)) continue;
+      entries.push(entry);
+      bytes += entry.bytes;
+    }
     yield;
   }
   yield* sortInSteps(entries, (a, b) => a.arrival - b.arrival);
-  return { entries: inBatches([entries], convert), missed, cursor: nextCursor };
+  if (bytes <= maxBytes) return { entries: inBatches([entries], convert), missed, cursor: nextCursor };
+  const end = yield* endOfPage(entries, covered, maxBytes);
+  const page: type.Entry[] = [];
+  yield* forEachInSteps(entries, (entry) => entry.n <= end.get(entry.actor) && page.push(entry));
+  return {
+    entries: inBatches([page], convert),
+    missed,
+    cursor: writeCursor({ covered: end, foreign }, key, actors),
+    ...(page.length < entries.length && { more: true }),
+  };
+}
+
+/**
+ * The part of `covered` that one page delivers. A cursor has one dot for each actor, so a page must take the entries of
+ * an actor in the order of their dots, even if they have arrived in another.
+ */
+function* endOfPage(entries: readonly type.Entry[], covered: VersionVector, maxBytes: number): Steps<VersionVector> {
+  /** By actor: the entries that are not in the page, the next one last. */
+  const rest: (type.Entry[] | undefined)[] = [];
+  yield* forEachInSteps(entries, (entry) => (rest[entry.actor] ??= []).push(entry));
+  for (const own of rest) if (own !== undefined) yield* sortInSteps(own.reverse(), (a, b) => b.n - a.n);
+  let bytes = 0;
+  yield* forEachInSteps(entries, ({ actor }) => {
+    if (bytes < maxBytes) bytes += rest[actor]?.pop()?.bytes ?? 0;
+  });
+  const end = new VersionVector();
+  covered.dots.forEach((dot, actor) => {
+    const next = rest[actor]?.at(-1);
+    end.raise(actor, next === undefined ? dot : next.n - 1);
+  });
+  return end;
 }
 
 function* inBatches<E>(parts: readonly (readonly type.Entry[])[], convert: (entry: type.Entry) => E): Batches<E> {

@@ -140,6 +140,7 @@ export class LiveLog implements LiveSource {
   readonly #target: Target;
   /** The read `since`. Its `value` is the cursor, which advances with each page. */
   readonly #operation: Operation;
+  readonly #changed: () => void;
   readonly #unwatch: () => void;
 
   constructor(
@@ -154,6 +155,7 @@ export class LiveLog implements LiveSource {
     this.#memory = memory;
     this.#target = target;
     this.#operation = { ...operation, value: cursor ?? operation.value };
+    this.#changed = changed;
     this.#unwatch = store.watch('log', target.name, changed);
   }
 
@@ -165,6 +167,7 @@ export class LiveLog implements LiveSource {
     const entries = yield* listInSteps(page.entries);
     if (entries.length === 0 && !page.missed) return undefined;
     this.#operation.value = page.cursor;
+    if (page.more === true) this.#changed();
     return { id: page.cursor, json: yield* encodeJson(this.#memory, { ...page, entries }) };
   }
 
