@@ -10,6 +10,7 @@
  * Source: version 1 of the encoding of Yjs 13.
  */
 import * as decoding from 'lib0/decoding';
+import * as encoding from 'lib0/encoding';
 import { joinBytes } from '../base/byte-array.js';
 import { ANY_ARRAY, ANY_BYTES, ANY_NULL, ANY_OBJECT, ANY_STRING, ANY_UNDEFINED } from '../base/bytes.js';
 import { BYTE_ARRAY_BYTES, CONTAINER_BYTES, FIELD_BYTES, ITEM_BYTES } from '../base/limited-decoding.js';
@@ -144,6 +145,18 @@ export function skipPiece(reader: UpdateReader, sequence: Sequence, end: number)
   let bytes = OPERATION_BYTES;
   for (; sequence.left > 0 && reader.pos < end; sequence.left--) bytes += ITEM_BYTES + skipValue(reader, 0);
   return bytes;
+}
+
+/** The flags and place of a later piece of a sequence, which begins at `position`. Its origin is the unit before it. */
+export function headOfPiece({ head }: Sequence, { client, clock }: Position): Uint8Array {
+  const reader = decoding.createDecoder(head);
+  const flags = decoding.readUint8(reader);
+  if ((flags & HAS_LEFT_ORIGIN) !== 0) skipNumbers(reader, 2);
+  return encoding.encode((encoder) => {
+    encoding.writeUint8(encoder, flags | HAS_LEFT_ORIGIN);
+    for (const number of [client, clock - 1]) encoding.writeVarUint(encoder, number);
+    if ((flags & HAS_RIGHT_ORIGIN) !== 0) encoding.writeUint8Array(encoder, head.subarray(reader.pos));
+  });
 }
 
 /** Whether the next operation only stands for others that the update lacks. */
@@ -322,7 +335,7 @@ function isJsonTooDeep(json: Uint8Array): boolean {
   return depth > MAX_DOC_DEPTH;
 }
 
-function skipNumbers(reader: UpdateReader, count: number): number {
+function skipNumbers(reader: decoding.Decoder, count: number): number {
   for (let left = count; left > 0; left--) decoding.readVarUint(reader);
   return 0;
 }

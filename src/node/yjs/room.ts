@@ -33,6 +33,7 @@ import type { MessagePace } from '../message-pace.js';
 import { TaskQueue } from '../task-queue.js';
 import { RoomAwareness } from './awareness.js';
 import { Editor } from './editor.js';
+import { divideUpdate } from './update-parts.js';
 
 /** Kinds of messages. */
 const SYNC = 0;
@@ -64,6 +65,13 @@ const MAX_REMOVALS = 5000;
 
 /** An awareness update without clients. */
 const NO_STATES = Uint8Array.of(0);
+/** The same with padding, which editors ignore. It measures the speed of a link. */
+const PADDED_NO_STATES = new Uint8Array(1 << 16);
+/** The link is measured before a longer answer. */
+const LONG_ANSWER_BYTES = 1 << 18;
+/** The time that a part of such an answer should take, and the number of parts from which they get longer instead. */
+const PART_MS = 8000;
+const MAX_PARTS = 64;
 /** Permanent errors. After any other one, the provider may try again. */
 const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'BAD_KEY',
@@ -102,6 +110,8 @@ export class Room {
   /** The editors whose connection broke, each with a function that cancels the end of its grace period. */
   readonly #graceTimers = new Map<Editor, () => void>();
   readonly #tasks: TaskQueue;
+  /** Sends long answers. Behind the other tasks, those for many editors would pile up in memory. */
+  readonly #answers: TaskQueue;
   /** Whether a task of `#follow` is queued and has not begun. */
   #isFollowing = false;
   /** Whether the room ends to free its memory. */
@@ -113,6 +123,7 @@ export class Room {
     const { store, key, timers } = options;
     this.#options = options;
     this.#tasks = new TaskQueue(options.turns);
+    this.#answers = new TaskQueue(options.turns);
     this.#doc = store.doc(key);
     // The first step fails if the name is in use as another type.
     const opening = this.#doc.followInSteps();
@@ -308,7 +319,7 @@ export class Room {
       if (editor.socket.isPaused) editor.socket.resume();
     });
     // A short task is done when `#enqueue` returns. Otherwise nothing more is read from the editor until it is.
-    if (!isDone) editor.socket.pause();
+    if (!isDone) editor.pause();
   }
 
   *#process(editor: Editor, decoder: decoding.Decoder): Steps<void> {
@@ -349,7 +360,20 @@ export class Room {
 
   /** Answers an editor's request for missing operations. Errors: BAD_ARGUMENT. */
   *#answerStateRequest(editor: Editor): Steps<void> {
-    this.#sendDoc(editor, STEP_2, yield* this.#doc.updateInSteps(this.#stateRequests.get(editor)));
+    const update = yield* this.#doc.updateInSteps(this.#stateRequests.get(editor));
+    if (update.length <= LONG_ANSWER_BYTES) this.#sendDoc(editor, STEP_2, update);
+    else this.#sendLongAnswer(editor, update);
+  }
+
+  /**
+   * Like `#sendDoc`, but in parts if the link is slow. A provider reconnects after 30 seconds without a complete message,
+   * and would request the same answer for ever. Other long messages need no parts, because that request replaces them.
+   */
+  #sendLongAnswer(editor: Editor, update: Uint8Array): void {
+    if (!editor.send(...statesMessage(PADDED_NO_STATES))) return;
+    this.#missed.delete(editor);
+    this.#stateRequests.delete(editor);
+    editor.hold(update.length, (ms) => this.#answers.add(this.#runGuarded(sendInParts(editor, update, ms))));
   }
 
   /** Sends everything that an editor lacks. If its socket has filled meanwhile, the next `#catchUp` tries again. */
@@ -389,6 +413,18 @@ export class Room {
   #broadcastStates(states: Uint8Array, except: object | undefined): void {
     const message = statesMessage(states);
     for (const editor of this.#editors) if (editor !== except && editor.isGreeted) editor.send(...message);
+  }
+}
+
+/** @param ms the time in which the editor has read `PADDED_NO_STATES` */
+function* sendInParts(editor: Editor, update: Uint8Array, ms: number): Steps<void> {
+  const partBytes = Math.max((PADDED_NO_STATES.length * PART_MS) / ms, update.length / MAX_PARTS);
+  let parts = [update];
+  try {
+    parts = yield* divideUpdate(update, partBytes);
+  } finally {
+    // The provider takes STEP_2 for the end of the loading.
+    editor.sendHeld(parts.map((part, i) => syncMessage(i === parts.length - 1 ? STEP_2 : UPDATE, part)));
   }
 }
 
