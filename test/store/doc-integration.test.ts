@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
+import { seeds } from '../../property-tests/runs.js';
 import { finish } from '../../src/base/steps.js';
 import { DocIntegration, sortUpdate } from '../../src/store/yjs/doc-integration.js';
 import { Random } from '../../src/testing/random.js';
@@ -115,4 +116,44 @@ it('accepts a whole document in which many editors have set the same fields conc
   const doc = store().doc('page');
   doc.apply(Y.encodeStateAsUpdate(expected));
   expect(doc.toJSON()).toEqual({ map: expected.getMap('map').toJSON() });
+});
+
+it('accepts a whole document in which an editor has changed 1,500 concurrent insertions in their order', () => {
+  const expected = new Y.Doc();
+  const updates = Array.from({ length: 1500 }, (_, i) => {
+    const editor = new Y.Doc({ guid: 'editor' });
+    editor.clientID = 1500 - i;
+    editor.getArray('list').push([new Y.Map([['n', i]])]);
+    return Y.encodeStateAsUpdate(editor);
+  });
+  expected.clientID = 2000;
+  expected.transact(() => updates.forEach((update) => Y.applyUpdate(expected, update)));
+  expected.transact(() => expected.getArray<Y.Map<boolean>>('list').forEach((entry) => entry.set('done', true)));
+  const doc = store().doc('page');
+  doc.apply(Y.encodeStateAsUpdate(expected));
+  expect(doc.toJSON()).toEqual({ list: expected.getArray('list').toJSON() });
+});
+
+it('places the insertions of a crowd of editors as Yjs does', () => {
+  for (const seed of seeds(3)) {
+    const random = Random.seeded(seed);
+    const expected = new Y.Doc();
+    const versions = [Y.encodeStateAsUpdate(expected)];
+    const anchors = expected.getMap<Y.Map<boolean>>('anchors');
+    expected.clientID = 2 ** 31;
+    for (let i = 0; i < 120; i++) {
+      const editor = new Y.Doc({ guid: 'editor' });
+      editor.clientID = 1000 * random.below(1_000_000) + i;
+      Y.applyUpdate(editor, versions[random.below(versions.length)] as Uint8Array);
+      for (let n = 0; n < 6; n++) edit(editor, random);
+      editor.getMap('anchors').set(`${i}`, new Y.Map());
+      Y.applyUpdate(expected, Y.encodeStateAsUpdate(editor));
+      if (i % 40 === 1) versions.push(Y.encodeStateAsUpdate(editor));
+    }
+    // These references make the node integrate the editors in random order.
+    anchors.forEach((anchor) => anchor.set('seen', true));
+    const doc = store().doc('page');
+    doc.apply(Y.encodeStateAsUpdate(expected));
+    expect(doc.read(shown), `seed ${seed}`).toEqual(shown(expected));
+  }
 });

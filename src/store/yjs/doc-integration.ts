@@ -26,6 +26,7 @@ import { type Range, rootOf } from '../../crdt/doc-encoder.js';
 import type { DecodedUpdate } from '../../crdt/doc-update.js';
 import { valueBytes } from './doc-value-bytes.js';
 import { deleteContent, detachContent, type TypeContent } from './doc-deletion.js';
+import { Landmarks } from './doc-landmarks.js';
 import { splitReplacedPairs } from './doc-surrogates.js';
 import { DocTransactions } from './doc-transactions.js';
 
@@ -39,6 +40,8 @@ const COMPARISON_COST = 1 / 10;
 const COMPARISONS_PER_PAUSE = 512;
 /** The first value of a field is remembered if the search for it has passed this many others. */
 const MANY_VALUES = 16;
+/** An insertion becomes a landmark if it has needed more comparisons. */
+const MANY_COMPARISONS = 16;
 
 /** The operations and deletions of an update by client, the next one last. */
 export interface SortedUpdate {
@@ -125,6 +128,8 @@ export class DocIntegration {
   #onError!: OnError;
   /** Map → field → the value that was its first one at the last search. The next search begins there. */
   readonly #firstValues = new WeakMap<object, Map<string, Y.Item>>();
+  /** Those of the update that is being integrated. */
+  #landmarks: Landmarks | undefined;
   /** Number of operations and ranges that are not integrated yet. */
   remaining = 0;
   /** Number of comparisons with concurrent insertions, and their limit. */
@@ -179,6 +184,7 @@ export class DocIntegration {
       yield* addSorted(this.#structs, update.structs, compareStructs);
       yield* addSorted(this.#deletions, update.deletions, compareRanges);
       yield* this.#insertAll();
+      this.#landmarks = undefined;
       for (const [client, ranges] of this.#deletions) {
         yield* this.#deleteAll(client, ranges);
         yield;
@@ -281,13 +287,15 @@ export class DocIntegration {
     const replacesValue = parent !== null && parentSub !== null && left?.right === null && !left.deleted;
     const replacedContent = replacesValue ? detachContent(left) : undefined;
     transactions.insert(item, 0);
+    if (this.comparisons - comparisons > MANY_COMPARISONS) (this.#landmarks ??= new Landmarks()).add(item);
     if (replacedContent !== undefined) yield* deleteContent(replacedContent, transactions);
   }
 
   /** Places an item among the concurrent insertions at the same position, so that Yjs has nothing left to compare. */
   *#place(item: Y.Item): Steps<void> {
     const { left, right, origin, rightOrigin } = item;
-    const first = left === null ? yield* this.#firstSibling(item) : left.right;
+    const landmark = this.#landmarks?.before(item, this.#doc);
+    const first = landmark ?? (left === null ? yield* this.#firstSibling(item) : left.right);
     /** Concurrent insertion → its index among them. */
     const indexes = new Map<Y.Item, number>();
     /** The last insertion that precedes the item, and the number of insertions up to it. */
