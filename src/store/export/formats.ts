@@ -89,6 +89,25 @@ function sortedElements({ replica }: Access, set: number): Batches<string> {
   });
 }
 
+/**
+ * The size limit for an imported log or top. Each node applies the usual limit only to what it has seen, so several
+ * together can exceed it. This one is a quarter of the memory, which leaves room for work on the whole key.
+ */
+function importLimit({ replica }: Access): number {
+  return 4 * replica.maxCellBytes;
+}
+
+function withImportLimit(access: Access, write: () => void): void {
+  const { replica } = access;
+  const { maxCellBytes } = replica;
+  replica.maxCellBytes = importLimit(access);
+  try {
+    write();
+  } finally {
+    replica.maxCellBytes = maxCellBytes;
+  }
+}
+
 function differ(given: number | undefined, stored: number | undefined): boolean {
   return given !== undefined && stored !== undefined && given !== stored;
 }
@@ -215,7 +234,7 @@ export const logFormat: KeyFormat<Log> = {
     newCheck({ key, cap }, isReplacement, access) {
       const checkCount = cap === undefined ? withinCap(key, storedCap(key, access)) : undefined;
       if (!isReplacement) return checkCount;
-      const checkSize = withinSize(key, cap ?? Number.POSITIVE_INFINITY, access.replica.maxCellBytes);
+      const checkSize = withinSize(key, cap ?? Number.POSITIVE_INFINITY, importLimit(access));
       return (element) => {
         checkCount?.(element);
         checkSize(element);
@@ -226,8 +245,10 @@ export const logFormat: KeyFormat<Log> = {
     const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;
     return { cap, value: convertBatches(log.lastInSteps(log.size()), ({ at, value }) => [at, toLazyJson(value)]) };
   },
-  write(log, { value }) {
-    for (const [at, entry] of pairsIn<number, unknown>(value)) log.append(fromJson(entry), { at });
+  write(log, { value }, access) {
+    withImportLimit(access, () => {
+      for (const [at, entry] of pairsIn<number, unknown>(value)) log.append(fromJson(entry), { at });
+    });
   },
 };
 
@@ -343,8 +364,10 @@ export const quantilesFormat: KeyFormat<Quantiles> = {
 export const topFormat: KeyFormat<Top> = {
   optionsFor: ({ value }) => ({ items: Math.max(DEFAULT_TOP_ITEMS, listOf(value).length) }),
   read: (top) => ({ value: top.largest(MAX_TOP_ITEMS).map(({ item, count }) => [item, count]) }),
-  write(top, { value }) {
-    for (const [item, count] of pairsIn<string, number>(value)) top.add(item, count);
+  write(top, { value }, access) {
+    withImportLimit(access, () => {
+      for (const [item, count] of pairsIn<string, number>(value)) top.add(item, count);
+    });
   },
 };
 

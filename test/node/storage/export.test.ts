@@ -358,7 +358,7 @@ const LARGE_LOG = {
 /** Replaces the key `k` with a log that fails halfway, because the size limit falls after the checks. */
 function* failingReplacement(db: Engine): Steps<void> {
   for (const step of db.importKeys(true, false).add(LARGE_LOG)) {
-    if (db.replica.replacements.size > 0) db.replica.maxCellBytes = 200_000;
+    if (db.replica.replacements.size > 0) db.replica.maxCellBytes = 50_000;
     yield step;
   }
 }
@@ -400,9 +400,28 @@ it.each<[string, (db: Engine) => void]>([
   expect(await exported(db)).toBe(before);
 });
 
+it.each<[string, (db: Engine, text: string) => void]>([
+  ['log', (db, text) => db.log('k').append(text)],
+  ['top', (db, text) => db.top('k').add(text)],
+])('a %s that several regions have filled beyond the limit is imported', async (_, add) => {
+  const [all, copy] = [store('all'), store('copy')];
+  for (const name of 'abc') {
+    const db = store(name);
+    db.replica.maxCellBytes = copy.replica.maxCellBytes = 10_000;
+    expect(() => {
+      for (let i = 0; i < 20; i++) add(db, `${name.repeat(1000)}${i}`);
+    }).toThrow(TOO_LARGE);
+    replicate(db, all);
+  }
+  const text = await exported(all);
+  for (const replace of [false, true]) await importKeys(copy, bytesOf(text), { replace, dryRun: false });
+  expect(await exported(copy)).toBe(text);
+  expect(() => add(copy, 'more')).toThrow(TOO_LARGE);
+});
+
 it('a log that is too large is refused before it replaces a key, so the writes of others stay', () => {
   const db = withLargeSet();
-  db.replica.maxCellBytes = 200_000;
+  db.replica.maxCellBytes = 50_000;
   let writes = 0;
   expect(() => {
     for (const _ of db.importKeys(true, false).add(LARGE_LOG))
@@ -417,7 +436,7 @@ it('a replacement that fails after a client has written to the new content keeps
   while (db.type('k') !== 'log') steps.next();
   db.replica.maxCellBytes = Number.POSITIVE_INFINITY;
   db.log('k').append('of a client', { at: NOW + 1 });
-  db.replica.maxCellBytes = 200_000;
+  db.replica.maxCellBytes = 50_000;
   expect(() => finish(steps)).toThrow('others have already written to the new content');
   expect([db.log('k').last(1)[0]?.value, db.replica.changes.onChange]).toEqual(['of a client', undefined]);
   expect(await importKeys(db, bytesOf('{"key":"k","type":"set","value":["a"]}'), MERGE)).toMatchObject({ imported: 1 });
