@@ -93,6 +93,17 @@ export function* encodeChanges(doc: Y.Doc, { starts, deletions }: DocChanges): S
   return yield* writer.finish();
 }
 
+/** Encodes decoded operations that are in no document. Those of each client must be consecutive. */
+export function* encodeOperations(
+  byClient: ReadonlyMap<number, Iterable<Struct | Y.Skip>>,
+  deletions: ReadonlyMap<number, readonly Range[]>,
+): Steps<Uint8Array> {
+  const writer = new UpdateWriter();
+  for (const structs of byClient.values()) yield* writer.decodedOperations(structs);
+  yield* writer.deletions(deletions);
+  return yield* writer.finish();
+}
+
 /** Like `Y.encodeStateVector`. */
 export function* encodeStateVector(doc: Y.Doc): Steps<Uint8Array> {
   const states = yield* statesOf(doc, doc.store.clients.keys());
@@ -196,6 +207,23 @@ class UpdateWriter {
         else struct.write(this.#encoder, clock - struct.id.clock);
         if (this.#isStepFull()) yield* this.#pause();
       }
+    }
+  }
+
+  /** Writes all operations of one client. Decoding has cut the long ones. */
+  *decodedOperations(structs: Iterable<Struct | Y.Skip>): Steps<void> {
+    let section: Section | undefined;
+    for (const struct of structs) {
+      if (section === undefined) {
+        const { client, clock } = struct.id;
+        section = { clock, end: clock, count: 0, chunks: [] };
+        this.#sections.set(client, section);
+        this.#continueIn(section.chunks);
+      }
+      section.end += struct.length;
+      section.count++;
+      struct.write(this.#encoder, 0);
+      if (this.#isStepFull()) yield* this.#pause();
     }
   }
 

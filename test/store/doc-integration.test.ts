@@ -157,3 +157,13 @@ it('places the insertions of a crowd of editors as Yjs does', () => {
     expect(doc.read(shown), `seed ${seed}`).toEqual(shown(expected));
   }
 });
+
+it('a copy with the waiting operations is complete once the missing ones arrive', () => {
+  for (const seed of seeds(10)) {
+    const { updates, expected } = written(Random.seeded(seed));
+    const [doc, copy] = [store().doc('page'), store().doc('page')];
+    for (const update of updates.splice(updates.length / 3)) doc.apply(update);
+    for (const update of [doc.update(), finish(doc.waitingUpdateInSteps()), ...updates]) if (update) copy.apply(update);
+    expect(copy.read(shown), `seed ${seed}`).toEqual(shown(expected));
+  }
+});

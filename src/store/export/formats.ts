@@ -326,11 +326,16 @@ export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
   presence.page(undefined, Number.POSITIVE_INFINITY).map(({ member }) => member),
 );
 
-/** One update in base64url. If Yjs fails on the document, a list of its stored updates, so that the export continues. */
+/**
+ * One update in base64url, or a list of two if operations wait for missing ones. If Yjs fails on the document, a list of
+ * its stored updates, so that the export continues.
+ */
 export const docFormat: KeyFormat<Doc> = {
   *read(doc, access) {
     try {
-      return { value: toBase64url(yield* doc.updateInSteps()) };
+      const update = toBase64url(yield* doc.updateInSteps());
+      const waiting = yield* doc.waitingUpdateInSteps();
+      return { value: waiting === undefined ? update : [update, toBase64url(waiting)] };
     } catch {
       const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, doc.key));
       return { value: [...stored.values()].flat().map(({ bytes }) => toBase64url(bytes)) };

@@ -205,6 +205,12 @@ export class Doc extends Handle {
     return yield* since instanceof Map ? encodeSince(doc, since) : encodeInSteps(doc, since as Uint8Array | undefined);
   }
 
+  /** What `update` omits: the operations that wait for missing ones. Undefined if there are none. */
+  *waitingUpdateInSteps(): Steps<Uint8Array | undefined> {
+    yield* this.#catchUp();
+    return yield* this.#live.waitingUpdate();
+  }
+
   /**
    * Calls `observer` with each new update, and with `undefined` after the document was deleted or a transaction was
    * rolled back. Observers are notified whenever the document is accessed, for instance by a watcher of the key.

@@ -154,6 +154,11 @@ export class DocIntegration {
     for (const { structs } of this.#arrived) yield* structs.values();
   }
 
+  /** The operations and deletions that wait for missing ones. Call it after `run`. */
+  get waiting(): Pick<SortedUpdate, 'structs' | 'deletions'> {
+    return { structs: this.#structs, deletions: this.#deletions };
+  }
+
   /** Adds an update, which `run` integrates. */
   add(update: SortedUpdate): void {
     this.#arrived.push(update);

@@ -24,6 +24,7 @@ import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration
 import { docTooLarge } from './doc-memory.js';
 import { markSplitPairs, replaceLoneHalves } from './doc-surrogates.js';
 import { valueBytes } from './doc-value-bytes.js';
+import { encodeWaiting } from './doc-waiting.js';
 import type { NewUpdate } from './yjs-document.js';
 
 type StoredUpdate = Pick<UpdateRange, 'dot' | 'bytes'>;
@@ -175,6 +176,12 @@ export class LiveDoc {
         if (++count % (16 * ITEMS_PER_STEP) === 0) yield;
       }
     return yield* valueBytes([repeated]);
+  }
+
+  /** The operations that wait for missing ones, as an update; undefined if there are none. */
+  *waitingUpdate(): Steps<Uint8Array | undefined> {
+    const { isWaiting, waiting } = this.#integration;
+    return isWaiting ? yield* this.#whileBusy(encodeWaiting(this.#doc, waiting)) : undefined;
   }
 
   /** Applies all updates since the last call. Errors: OUT_OF_MEMORY. */

@@ -1,4 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
+import * as Y from 'yjs';
 import { EncodedValue } from '../../../src/base/encoded-value.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
@@ -871,6 +872,25 @@ it('dry runs reuse the name under which earlier ones have tried their writes', a
     return other.replica.cells.cellsOfKey('trial.').length;
   };
   expect([await cellsAfterDryRun(), await cellsAfterDryRun()]).toEqual([0, 0]);
+});
+
+it('a doc is exported with the operations that wait for missing ones, but without deleted text', async () => {
+  const [db, copy, editor] = [store(), store(), new Y.Doc()];
+  const updates: Uint8Array[] = [];
+  editor.on('update', (update: Uint8Array) => updates.push(update));
+  const body = editor.getText('body');
+  for (const text of ['secret a', 'b', 'c secret d']) body.insert(body.length, text);
+  body.delete(10, 8);
+  body.delete(0, 7);
+  const [missing] = updates.splice(1, 1);
+  for (const update of updates) db.doc('k').apply(update);
+  const text = await exported(db);
+  for (const update of [(JSON.parse(text) as { value: string[] }).value].flat())
+    expect(Buffer.from(update, 'base64url').toString()).not.toContain('secret');
+  await importKeys(copy, bytesOf(text), MERGE);
+  expect(await exported(copy)).toBe(text);
+  copy.doc('k').apply(missing!);
+  expect(copy.doc('k').toJSON()).toEqual({ body: 'abcd' });
 });
 
 it('a doc on which Yjs fails is exported as its stored updates, and the export continues', async () => {
