@@ -12,17 +12,17 @@ import { bytesOf, type Pieces } from '../../protocol/pieces.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { Cleanup } from './cleanup-queue.js';
 import type { Target } from './target.js';
-import type { Topic, Topics } from './topics.js';
+import type { Subscriber, Topic, Topics } from './topics.js';
 
 /** Approximate memory of a subscription besides its value. */
 const SUBSCRIPTION_BYTES = 300;
 
-export interface Subscription {
+export interface Subscription extends Subscriber {
   readonly id: number;
   readonly topic: Topic;
-  /** The last value that the client received, encoded as a list of byte arrays, or the last error. */
-  sent: Pieces | MerganserError | undefined;
-  /** Memory used for this subscription. */
+  /** Identifies the last value or error that was sent. The value itself would stay while the client does not read. */
+  sentVersion: number | undefined;
+  /** Its memory when it last sent a value, for the queue of cleanups. */
   bytes: number;
   /** Marks the subscription, because its value may have changed. */
   changed(): void;
@@ -35,14 +35,19 @@ export class Subscriptions {
   readonly #open = new Map<number, Subscription>();
   /** Subscriptions whose value may have changed since it was last sent. */
   readonly #changed = new Set<Subscription>();
-  /** Memory of all subscriptions and their values. */
-  bytes = 0;
+  /** The part of the memory of topics that belongs to the open subscriptions. */
+  #account = { bytes: 0 };
 
   /** @param requestPush called when a value may have changed */
   constructor(topics: Topics, answers: AnswerWriter, requestPush: () => void) {
     this.#topics = topics;
     this.#answers = answers;
     this.#requestPush = requestPush;
+  }
+
+  /** Memory of all subscriptions and their values. */
+  get bytes(): number {
+    return this.size * SUBSCRIPTION_BYTES + this.#account.bytes;
   }
 
   get size(): number {
@@ -61,7 +66,8 @@ export class Subscriptions {
     const subscription: Subscription = {
       id,
       topic,
-      sent: undefined,
+      account: this.#account,
+      sentVersion: undefined,
       bytes: SUBSCRIPTION_BYTES + topic.bytes / (topic.size + 1),
       changed: () => {
         this.#changed.add(subscription);
@@ -70,7 +76,6 @@ export class Subscriptions {
     };
     topic.add(subscription);
     this.#topics.cleanups.free(subscription.bytes);
-    this.bytes += subscription.bytes;
     this.#open.set(id, subscription);
     subscription.changed();
   }
@@ -80,7 +85,6 @@ export class Subscriptions {
     const subscription = this.#open.get(id);
     if (subscription === undefined) return;
     this.#open.delete(id);
-    this.bytes -= subscription.bytes;
     this.#changed.delete(subscription);
     this.#topics.leave(subscription.topic, subscription);
   }
@@ -91,7 +95,7 @@ export class Subscriptions {
     for (const subscription of ended) subscription.changed = ignoreChange;
     this.#open.clear();
     this.#changed.clear();
-    this.bytes = 0;
+    this.#account = { bytes: 0 };
     this.#topics.cleanups.add(leaveTopics(this.#topics, ended));
   }
 
@@ -111,16 +115,15 @@ export class Subscriptions {
   /** Sends the value of a subscription, or the error of reading it, unless the client has it or has unsubscribed. */
   send(subscription: Subscription, value: Pieces | MerganserError): void {
     const { id, topic } = subscription;
-    // Comparing the objects is enough: a topic returns the same one until the value has changed.
-    if (value === subscription.sent || this.#open.get(id) !== subscription) return;
-    subscription.sent = value;
+    const version = topic.versionOf(value);
+    const wasSent = version !== undefined && version === subscription.sentVersion;
+    if (wasSent || this.#open.get(id) !== subscription) return;
+    subscription.sentVersion = version;
     const bytesBefore = subscription.bytes;
     // Subscribers of one topic share its memory.
     const shared = topic.bytes + (value instanceof MerganserError ? 0 : bytesOf(value));
     subscription.bytes = SUBSCRIPTION_BYTES + shared / topic.size;
-    const growth = subscription.bytes - bytesBefore;
-    this.bytes += growth;
-    this.#topics.cleanups.free(growth);
+    this.#topics.cleanups.free(subscription.bytes - bytesBefore);
     if (value instanceof MerganserError) this.#answers.subscriptionInterrupted(id, value.code, value.message);
     else this.#answers.subscriptionValue(id, value);
   }

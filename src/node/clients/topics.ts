@@ -35,6 +35,8 @@ import { Target, targetBytes } from './target.js';
 import { TurnQueue } from './turn-queue.js';
 
 export interface Subscriber {
+  /** The topic keeps the subscriber's part of its memory in this sum. */
+  readonly account?: { bytes: number };
   /** Called when the value may have changed. */
   changed(): void;
 }
@@ -55,6 +57,8 @@ const ERROR_BYTES = 2600;
 const READ_FACTOR = 3;
 /** The same for the query of a collection, which is also kept in decoded form. */
 const QUERY_FACTOR = 40;
+/** Accounts are corrected when they are wrong by this factor. So not each subscriber that leaves visits all others. */
+const TOLERATED_FACTOR = 1.125;
 
 export class Topic {
   readonly id: string;
@@ -64,6 +68,8 @@ export class Topic {
   readonly #target: Target;
   readonly #operation: Operation;
   readonly #subscribers = new Set<Subscriber>();
+  /** The memory that is in the account of each subscriber. */
+  #chargedBytes = 0;
   /** For the read of a key. */
   readonly #unwatch: (() => void) | undefined;
   /** For the query of a collection, as soon as the store has room for it. */
@@ -71,6 +77,8 @@ export class Topic {
   #hasEnded = false;
   /** The last value that was read, encoded, or the error of reading it. */
   #lastAnswer: Pieces | MerganserError | undefined;
+  /** Counts the changes of `#lastAnswer`. */
+  #version = 0;
   /** Whether the value may have changed since the last read. */
   #isStale = true;
   /** Whether the next read can find a change of which the earlier subscribers were not notified. */
@@ -171,16 +179,25 @@ export class Topic {
       const now = performance.now();
       const readMs = now - began;
       if (readMs > LONG_READ_MS) this.#pausedUntil = now + readMs;
-      if (last === undefined || !sameAnswer(last, next)) this.#lastAnswer = next;
+      if (last === undefined || !sameAnswer(last, next)) {
+        this.#lastAnswer = next;
+        this.#version++;
+      }
       return this.#lastAnswer as Pieces | MerganserError;
     } finally {
       this.#isReading = false;
       this.#encoder = undefined;
+      this.#divideMemory();
       // The read was interrupted because its subscriber disconnected.
       if (!isComplete) this.#isStale = true;
       // The follower tracks the new result now, so it would not report a document that has left the previous one.
       if (mayFindNews && (!isComplete || this.#lastAnswer !== last)) this.#notify();
     }
+  }
+
+  /** A number that identifies a result of `read`; undefined if there is a newer one. */
+  versionOf(answer: Pieces | MerganserError): number | undefined {
+    return answer === this.#lastAnswer ? this.#version : undefined;
   }
 
   /** Notifies the subscribers if the value may have changed without a write: a new day has begun, or it is an error. */
@@ -214,6 +231,18 @@ export class Topic {
 
   add(subscriber: Subscriber): void {
     this.#subscribers.add(subscriber);
+    charge(subscriber, this.#chargedBytes);
+    this.#divideMemory();
+  }
+
+  /** Divides the memory among the present subscribers, also among those that do not read. */
+  #divideMemory(): void {
+    if (this.size === 0) return;
+    const before = this.#chargedBytes;
+    const bytes = Math.ceil((this.bytes + this.valueBytes) / this.size);
+    if (bytes <= before * TOLERATED_FACTOR && before <= bytes * TOLERATED_FACTOR) return;
+    this.#chargedBytes = bytes;
+    for (const subscriber of this.#subscribers) charge(subscriber, bytes - before);
   }
 
   /** Number of subscribers. */
@@ -223,7 +252,8 @@ export class Topic {
 
   /** Removes a subscriber. Returns whether no subscriber is left. */
   remove(subscriber: Subscriber): boolean {
-    this.#subscribers.delete(subscriber);
+    if (this.#subscribers.delete(subscriber)) charge(subscriber, -this.#chargedBytes);
+    this.#divideMemory();
     return this.#subscribers.size === 0;
   }
 
@@ -246,6 +276,10 @@ export class Topic {
     this.#cancelNotification = undefined;
     for (const subscriber of this.#subscribers) subscriber.changed();
   }
+}
+
+function charge({ account }: Subscriber, bytes: number): void {
+  if (account !== undefined) account.bytes += bytes;
 }
 
 /** The calendar day on which the result of a read depends, in the read's time zone; undefined for most reads. */

@@ -261,6 +261,22 @@ describe('the subscriptions of a connection', () => {
     expect(subscriptions.bytes).toBeGreaterThan(4400);
   });
 
+  it('are charged for a shared value that grows, and for all of it when the others have left', () => {
+    const { store, topics, subscriptions: idle } = aConnection();
+    const others = new Subscriptions(topics, new AnswerWriter(), () => undefined);
+    const [target, get] = [new Target('register', 'r', {}), { ...blankOperation(), code: Op.register.get }];
+    for (let i = 0; i < 9; i++) others.open(i, target, get);
+    idle.open(0, target, get);
+    store.register('r').set('x'.repeat(1e6));
+    finish(others.takeChanged()!.topic.read());
+    const tenths = (): number[] => [idle, others].map(({ bytes }) => Math.round(bytes / 1e5));
+    expect(tenths()).toEqual([1, 9]);
+    for (let i = 0; i < 8; i++) others.close(i);
+    expect(tenths()).toEqual([5, 5]);
+    others.closeAll();
+    expect(tenths()).toEqual([10, 0]);
+  });
+
   it('end at once, and free their topics in later turns or for new subscriptions', async () => {
     const { store, topics, subscriptions } = aConnection();
     for (const prefix of 'abc') {
