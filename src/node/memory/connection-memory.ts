@@ -89,7 +89,7 @@ export class ConnectionMemory {
   readonly #limit: ConnectionLimit | undefined;
   /** The consumers, with their sizes when they were last measured. */
   readonly #consumers = new Map<Consumer, number>();
-  /** The consumer of each HTTP connection, and the memory of the event stream that it is sending. */
+  /** The consumer of each HTTP connection, and the memory of the event stream that it is sending, or of its wait. */
   readonly #httpConsumers = new WeakMap<Socket, Consumer>();
   readonly #streamBytes = new WeakMap<Socket, () => number>();
   /** The sum of the sizes in `#consumers`. */
@@ -229,7 +229,7 @@ export class ConnectionMemory {
     return remove;
   }
 
-  /** Adds the memory of an event stream to that of its HTTP connection, until the returned function is called. */
+  /** Adds the memory of an event stream or a wait to its HTTP connection, until the returned function is called. */
   countStream(socket: Socket, usedBytes: () => number): () => void {
     this.#streamBytes.set(socket, usedBytes);
     const consumer = this.#httpConsumers.get(socket);

@@ -18,7 +18,7 @@ import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Gateway } from '../../clients/gateway.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
-import { type Fresh, RIGHTS_MS, RIGHTS_RETRY_MS } from '../../waits.js';
+import { type Fresh, RIGHTS_MS, RIGHTS_RETRY_MS, type WaitOptions } from '../../waits.js';
 import { allowPage } from '../origins.js';
 import { EVENTS_TYPE, sendError, sendProblem } from '../problem.js';
 import { refuseCredentials } from '../refuse-credentials.js';
@@ -41,9 +41,9 @@ export interface DataHost {
   readonly connectionMemory: ConnectionMemory;
   readonly objects: ObjectStore;
   /** Resolves once `copies` other regions, or the disk, have this node's last write. Errors: TIMEOUT, SHUTTING_DOWN. */
-  waitForCopies(copies: number | 'disk', timeoutMs: number): Promise<void>;
+  waitForCopies(copies: number | 'disk', options: WaitOptions): Promise<void>;
   /** Resolves once this node has all writes that reachable nodes have acknowledged. Errors: SHUTTING_DOWN. */
-  fresh(timeoutMs: number): Promise<Fresh>;
+  fresh(options: WaitOptions): Promise<Fresh>;
 }
 
 /** A request whose sender is known. */
@@ -59,6 +59,10 @@ interface Exchange {
 const DURABLE_MS = 30_000;
 /** How long a read waits for the writes of other regions. */
 const FRESH_MS = 2000;
+/** Approximate memory of a wait for other regions, with its request and response. */
+const WAIT_BYTES = 9000;
+/** Ends the wait of a closed connection, so no client receives it. */
+const CLIENT_LEFT = new MerganserError('TIMEOUT', 'the client has closed its connection');
 
 export class DataRequests {
   readonly #host: DataHost;
@@ -209,13 +213,37 @@ export class DataRequests {
     try {
       // Refuses an invalid or forbidden read before other regions are asked.
       this.#checkedRead(request, permissions);
-      const { unreachable } = await this.#host.fresh(FRESH_MS);
+      const { unreachable } = await this.#wait(exchange, 0, (signal) =>
+        this.#host.fresh({ timeoutMs: FRESH_MS, signal }),
+      );
       this.#host.gateway.access.recheckRequest(request, '');
       if (unreachable.length > 0)
         exchange.response.setHeader('merganser-unreachable', unreachable.map(encodeURIComponent).join(', '));
       this.#execute(exchange, () => this.#read(exchange));
     } catch (error) {
       this.#fail(exchange, error);
+    }
+  }
+
+  /**
+   * Counts a wait as memory of its connection, and ends it when that closes.
+   * @param heldBytes what the request keeps meanwhile
+   */
+  async #wait<T>(
+    { request: { socket } }: Exchange,
+    heldBytes: number,
+    wait: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const closed = new AbortController();
+    const abort = (): void => closed.abort(CLIENT_LEFT);
+    const stopCounting = this.#host.connectionMemory.countStream(socket, () => WAIT_BYTES + heldBytes);
+    if (socket.destroyed) abort();
+    else socket.on('close', abort);
+    try {
+      return await wait(closed.signal);
+    } finally {
+      socket.off('close', abort);
+      stopCounting();
     }
   }
 
@@ -268,11 +296,15 @@ export class DataRequests {
   /** Answers a write that was executed in this turn, once it has its copies. */
   async #confirm(exchange: Exchange, copies: number | 'disk', reply: Reply): Promise<void> {
     try {
-      if (copies !== 0) await this.#host.waitForCopies(copies, DURABLE_MS);
       const { status, location, json } = reply;
-      if (json === undefined) return void exchange.response.writeHead(status).end();
+      const body = json === undefined ? undefined : joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
+      // The result is kept as a value and as JSON.
+      if (copies !== 0)
+        await this.#wait(exchange, 2 * (body?.length ?? 0), (signal) =>
+          this.#host.waitForCopies(copies, { timeoutMs: DURABLE_MS, signal }),
+        );
+      if (body === undefined) return void exchange.response.writeHead(status).end();
       const headers = location === undefined ? [] : ['location', location];
-      const body = joinBytes(finish(encodeJson(this.#host.connectionMemory, json)));
       send(exchange.response, body, JSON_TYPE, headers, status);
     } catch (error) {
       // Any other code would say that nothing was done, and many clients repeat a request by themselves after a 503.

@@ -1,8 +1,10 @@
+import { connect } from 'node:net';
 import { Readable } from 'node:stream';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_OPERAND_BYTES } from '../../../../src/base/limits.js';
 import { silentLog } from '../../../../src/node/log.js';
 import { DelayedLink, type MerganserNode } from '../../../../src/node/index.js';
+import { Waits } from '../../../../src/node/waits.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aCluster, aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { type Answer, type Http, httpTo } from './http.js';
@@ -393,6 +395,23 @@ describe('data over HTTP', () => {
       [200, 'eu'],
       [403, undefined],
     ]);
+  });
+
+  it.each([
+    ['fresh', 'GET /v1/counters/a'],
+    ['waitForCopies', 'DELETE /v1/counters/a?durable=1'],
+  ] as const)('counts a wait (%s) as memory of its connection, and ends it with that', async (method, line) => {
+    const [us] = (await aCluster('us', 'eu')) as [MerganserNode];
+    const wait = vi.spyOn(Waits.prototype, method).mockReturnValue(new Promise<never>(() => undefined));
+    onTestFinished(() => wait.mockRestore());
+    const socket = connect(Number(new URL(urlOf(us)).port), '127.0.0.1');
+    socket.write(`${line} HTTP/1.1\r\nhost: localhost\r\ncache-control: no-cache\r\n\r\n`);
+    await vi.waitFor(() => expect(wait).toHaveBeenCalled());
+    const options = wait.mock.lastCall?.at(-1);
+    expect(options).toHaveProperty('signal.aborted', false);
+    await vi.waitFor(() => expect(us.status().memory.parts.clients).toBeGreaterThan(9000));
+    socket.destroy();
+    await vi.waitFor(() => expect(options).toHaveProperty('signal.aborted', true));
   });
 
   it('confirms a write when another region or the disk has it', async () => {
