@@ -54,15 +54,24 @@ export function addsItems(name: string, command: Command): boolean {
 
 /**
  * Runs the steps of a write that the node has admitted. They continue if memory becomes full, in the room for the
- * writes of other nodes. Errors: OUT_OF_MEMORY if that room is used up too.
+ * writes of other nodes. Errors: OUT_OF_MEMORY if that room is used up too. It says whether data has changed.
  */
 export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> {
+  let hasWritten = false;
+  // Read anew after each pause, in which other clients write.
+  let { dot } = store;
   try {
     for (;;) {
       const step = store.withLastMemory(() => steps.next());
       if (step.done === true) return;
+      hasWritten ||= store.dot !== dot;
       yield step.value;
+      ({ dot } = store);
     }
+  } catch (error) {
+    const isFull = error instanceof MerganserError && error.code === 'OUT_OF_MEMORY';
+    if (!isFull || !(hasWritten || store.dot !== dot)) throw error;
+    throw new MerganserError('OUT_OF_MEMORY', `a part of the command has taken effect, but ${error.message}`);
   } finally {
     steps.return();
   }

@@ -118,7 +118,8 @@ it.each([
 it('a long command ends when the node has no room at all, and a long removal continues', async () => {
   engine.admitWrites = () => (engine.type('new') === undefined ? 0 : refuse());
   engine.replica.checkMemory = refuse;
-  expect(String(await call(`SADD new ${ITEMS}`))).toMatch(/^Error: OOM/);
+  expect(String(await call(`SADD new ${ITEMS}`))).toMatch(/^Error: OOM a part of the command has taken effect/);
+  expect(String(await call(`SADD new ${ITEMS}`))).toBe('Error: OOM memory is full');
   expect(await call(`SREM new ${ITEMS}`)).toBeGreaterThan(0);
 });
 
