@@ -35,7 +35,7 @@ const replacement = fc.constantFrom('', 'x', '<%0>', '%1%1', '%%');
 
 it('all functions for patterns return what those of the original Lua return', async () => {
   const original = await OriginalLua.create();
-  const interpreter = new Interpreter(await compileLua(), silentLog);
+  const interpreter = new Interpreter(await compileLua(), silentLog, 128 << 20);
   const call = { keys: [], parameters: [], execute: () => Buffer.alloc(0) };
   fc.assert(
     fc.property(text, pattern, replacement, (...values) => {

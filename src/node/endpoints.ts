@@ -121,7 +121,7 @@ export class Endpoints implements Transport {
     const transport = await this.#loadTransport();
     const gateway = new Gateway(this.#gatewayOptions(waits));
     const data = new DataRequests({ gateway, connectionMemory, objects, waitForCopies, fresh });
-    const redis = new RedisClients(gateway, connectionMemory);
+    const redis = new RedisClients(gateway, connectionMemory, this.#host.options.maxMemory);
     this.#listener = listener;
     this.#gateway = gateway;
     this.#data = data;

@@ -42,11 +42,16 @@ export class CleanupQueue {
     }
   }
 
-  *#freeAll(): Generator<void, void> {
+  /** Frees all that is left, for work that must not find ended items. */
+  *drain(): Generator<undefined, void> {
     while (this.#cleanups.length > 0) {
       this.#internalErrors.run(() => this.free(1));
       yield;
     }
+  }
+
+  *#freeAll(): Generator<void, void> {
+    yield* this.drain();
     this.#isScheduled = false;
   }
 }

@@ -9,6 +9,8 @@
  *   one log, top or shared text (Yjs)  a sixteenth of the lower limit
  *   requests to backing stores         an eighth of the heap
  *   a token's `exactlyOnce` sessions   a sixteenth of the heap
+ *   waiting keyspace notifications     a sixteenth of the lower limit, up to 64 MB
+ *   a Lua script                       an eighth of the process and a quarter of the heap, up to 128 MB
  *
  * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole. Transfers from peers have
  * no budget of their own, because a joining node must receive as much as its peers can hold.
@@ -86,6 +88,19 @@ export function keyBudget(maxMemory: number): number {
 /** The heap that a node can spare for the cache of documents (store/collections/document-cache.ts). */
 export function documentCacheBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 64;
+}
+
+/** The memory for keyspace notifications that wait for their delivery (redis/channels.ts). */
+export function notificationBudget(maxMemory: number): number {
+  return Math.min(heapLimit() / 16, processLimit(maxMemory) / 16, 64 << 20);
+}
+
+/**
+ * The memory of a Lua script. The other limits of scripts follow from it (redis/scripts/scripts.ts), also that for
+ * copies of their values in the heap.
+ */
+export function scriptBudget(maxMemory: number): number {
+  return Math.min(oldGenerationLimit(heapLimit()) / 4, processLimit(maxMemory) / 8, 128 << 20);
 }
 
 /** The number of sessions with `exactlyOnce` that one access token may have (clients/session-quota.ts). */

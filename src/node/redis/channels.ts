@@ -17,9 +17,11 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_KEY_BYTES } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
 import { finish, ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
+import { type Cleanup, CleanupQueue } from '../clients/cleanup-queue.js';
 import { TURN_MS, type TurnQueue } from '../clients/turn-queue.js';
+import type { InternalErrors } from '../internal-errors.js';
 import type { Timers } from '../timers.js';
-import type { Client, SubscriptionKind } from './client.js';
+import { bytesOfSubscription, type Client, type SubscriptionKind } from './client.js';
 import { Glob } from './glob.js';
 import { MessageInbox } from './message-inbox.js';
 import { bytesOfMessage, type Message, MESSAGE_BYTES, MessageLogs } from './message-logs.js';
@@ -31,8 +33,6 @@ import { type Text, storedValueOf } from './strings.js';
 
 /** The largest message. All nodes keep the log in memory. */
 const MAX_MESSAGE_BYTES = 1 << 16;
-/** The limit for the queue of messages. Further ones are dropped, so that slow patterns cannot fill the memory. */
-const MAX_QUEUED_BYTES = 64 << 20;
 /** Each queued message lengthens a turn of the delivery, up to a limit, so that it keeps up with busy writers. */
 const EXTRA_MS_PER_MESSAGE = 0.1;
 const MAX_EXTRA_MS = 20;
@@ -51,6 +51,8 @@ export class Channels {
   readonly #inbox: MessageInbox;
   readonly #store: Engine;
   readonly #turns: TurnQueue;
+  /** Removes the subscribers that have left. */
+  readonly #cleanups: CleanupQueue;
   /** Kind → name → its subscribers. */
   readonly #subscribers: Readonly<Record<SubscriptionKind, Map<string, Set<Client>>>> = {
     channel: new Map(),
@@ -61,6 +63,8 @@ export class Channels {
   /** Keyspace notifications that are not delivered yet. */
   readonly #queue: Message[] = [];
   #queuedBytes = 0;
+  /** Further messages are dropped, so that slow patterns cannot fill the memory. */
+  readonly #maxQueuedBytes: number;
   /** The delivery of these messages, while it is interrupted. */
   #delivery: Steps<void> | undefined;
   /** The steps that send one message to its remaining subscribers, while they have paused. */
@@ -68,22 +72,30 @@ export class Channels {
   /** How long deliveries have taken since the last microtask. One command can cause a thousand notifications. */
   #spentMs = 0;
 
-  constructor(store: Engine, timers: Timers, turns: TurnQueue) {
+  constructor(store: Engine, timers: Timers, turns: TurnQueue, internalErrors: InternalErrors, maxQueuedBytes: number) {
     this.#store = store;
     this.#turns = turns;
+    this.#cleanups = new CleanupQueue(turns, internalErrors);
+    this.#maxQueuedBytes = maxQueuedBytes;
     const logs = new MessageLogs(store, timers);
     this.outbox = new MessageOutbox(logs);
     this.#inbox = new MessageInbox(logs, turns, (message) => this.#deliver(message));
   }
 
   /** The subscribers, by the name of the channel or by the pattern. */
-  names(kind: SubscriptionKind): ReadonlyMap<string, ReadonlySet<Client>> {
+  *names(kind: SubscriptionKind): Steps<ReadonlyMap<string, ReadonlySet<Client>>> {
+    yield* this.#cleanups.drain();
     return this.#subscribers[kind];
   }
 
   /** Errors: those of writes, for the first subscription at this node; then nothing has changed. */
   subscribe(client: Client, kind: SubscriptionKind, name: string): void {
+    if (client.subscriptions[kind].has(name)) return;
+    const bytes = bytesOfSubscription(kind, name);
+    // First, because it can close the inbox.
+    this.#cleanups.free(bytes);
     this.#inbox.open();
+    client.subscriptionBytes += bytes;
     const names = this.#subscribers[kind];
     const subscribers = names.get(name) ?? new Set();
     names.set(name, subscribers.add(client));
@@ -92,9 +104,14 @@ export class Channels {
   }
 
   unsubscribe(client: Client, kind: SubscriptionKind, name: string): void {
+    if (!client.subscriptions[kind].delete(name)) return;
+    client.subscriptionBytes -= bytesOfSubscription(kind, name);
+    this.#leave(client, kind, name);
+  }
+
+  #leave(client: Client, kind: SubscriptionKind, name: string): void {
     const names = this.#subscribers[kind];
     const subscribers = names.get(name);
-    client.subscriptions[kind].delete(name);
     subscribers?.delete(client);
     if (subscribers?.size !== 0) return;
     names.delete(name);
@@ -103,10 +120,23 @@ export class Channels {
     if (wasLastSubscription) this.#inbox.close();
   }
 
-  /** Ends all subscriptions of a client. */
+  /** Ends all subscriptions of a client at once. If they are many, their memory is freed in later turns. */
   remove(client: Client): void {
-    for (const kind of ['channel', 'pattern', 'shard'] as const)
-      for (const name of client.subscriptions[kind]) this.unsubscribe(client, kind, name);
+    if (!client.isSubscribed) return;
+    client.subscriptionBytes = 0;
+    for (const kind of ['channel', 'pattern', 'shard'] as const) {
+      const ended = [...client.subscriptions[kind]];
+      client.subscriptions[kind].clear();
+      this.#cleanups.add(this.#leaveAll(client, kind, ended));
+    }
+  }
+
+  *#leaveAll(client: Client, kind: SubscriptionKind, ended: string[]): Cleanup {
+    for (let name = ended.pop(); name !== undefined; name = ended.pop()) {
+      // After RESET or AUTH, the client may have subscribed again.
+      if (!client.subscriptions[kind].has(name)) this.#leave(client, kind, name);
+      yield bytesOfSubscription(kind, name);
+    }
   }
 
   /** Returns the number of subscribers at this node that receive the message. Errors: ERR, and those of writes. */
@@ -193,7 +223,7 @@ export class Channels {
 
   /** Delivers a message after those in the queue: at once, unless that takes long. */
   #enqueue(message: Message): void {
-    if (this.#queuedBytes > MAX_QUEUED_BYTES) return;
+    if (this.#queuedBytes > this.#maxQueuedBytes) return;
     this.#queue.push(message);
     this.#queuedBytes += bytesOfMessage(message);
     if (this.#delivery !== undefined) return;

@@ -14,7 +14,7 @@ export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 /** The limit for the queued requests of one transaction, as `Request.usedBytes` counts them. */
 const MAX_QUEUED_BYTES = 64 << 20;
 /** Memory for a subscription, and for a watched key, besides its name. */
-const SUBSCRIPTION_BYTES = 200;
+const SUBSCRIPTION_BYTES = 300;
 const WATCH_BYTES = 600;
 /** Memory for each character of a parsed pattern. */
 const PATTERN_CHARACTER_BYTES = 40;
@@ -60,6 +60,10 @@ export interface ClientConnection {
   logOut(): void;
 }
 
+export function bytesOfSubscription(kind: SubscriptionKind, name: string): number {
+  return SUBSCRIPTION_BYTES + name.length * (kind === 'pattern' ? 1 + PATTERN_CHARACTER_BYTES : 1);
+}
+
 export class Client {
   readonly id: number;
   readonly connection: ClientConnection;
@@ -87,6 +91,8 @@ export class Client {
     pattern: new Set(),
     shard: new Set(),
   };
+  /** Their memory. Adding it up for each check of the budget would delay other clients. */
+  subscriptionBytes = 0;
   /** The requests since MULTI; undefined outside of a transaction. */
   queue: Request[] | undefined;
   /** Memory for the transaction, in bytes. */
@@ -152,10 +158,7 @@ export class Client {
   usedBytes(): number {
     let bytes = this.queuedBytes + this.streamReaders.size * READER_BYTES + this.shares.size * SHARE_BYTES;
     for (const key of this.watched.keys()) bytes += key.length + WATCH_BYTES;
-    for (const names of Object.values(this.subscriptions))
-      for (const name of names) bytes += name.length + SUBSCRIPTION_BYTES;
-    for (const pattern of this.subscriptions.pattern) bytes += pattern.length * PATTERN_CHARACTER_BYTES;
-    return bytes;
+    return bytes + this.subscriptionBytes;
   }
 
   /** Adds a request to the transaction, unless EXEC will refuse it anyway. Errors: ERR if it has too many. */

@@ -22,8 +22,8 @@ export class RedisClients {
   readonly #memory: ConnectionMemory;
   readonly #connections = new Set<RedisConnection>();
 
-  constructor(gateway: Gateway, memory: ConnectionMemory) {
-    this.#server = new Server(gateway, memory);
+  constructor(gateway: Gateway, memory: ConnectionMemory, maxMemory: number) {
+    this.#server = new Server(gateway, memory, maxMemory);
     this.#replies.errorCounts = this.#server.errorCounts;
     this.#strings = new Strings(gateway.store);
     this.#memory = memory;

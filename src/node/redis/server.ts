@@ -1,6 +1,7 @@
 /** The state that all Redis clients of a node share, and that commands use. */
 import type { MerganserError } from '../../base/error.js';
 import type { Gateway } from '../clients/gateway.js';
+import { notificationBudget, scriptBudget } from '../memory/budgets.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { Channels } from './channels.js';
 import type { Client } from './client.js';
@@ -46,14 +47,20 @@ export class Server {
   commandRate: CommandRate = new CommandRate(performance.now());
   readonly errorCounts: ErrorCounts = new ErrorCounts();
 
-  constructor(gateway: Gateway, connectionMemory: ConnectionMemory) {
+  constructor(gateway: Gateway, connectionMemory: ConnectionMemory, maxMemory: number) {
     this.gateway = gateway;
     this.connectionMemory = connectionMemory;
-    this.channels = new Channels(gateway.store, gateway.access.timers, gateway.turns);
+    this.channels = new Channels(
+      gateway.store,
+      gateway.access.timers,
+      gateway.turns,
+      gateway.internalErrors,
+      notificationBudget(maxMemory),
+    );
     this.waiting = new WaitingClients(gateway.store, gateway.turns, gateway.internalErrors);
     this.keyEvents = new KeyEvents(gateway.store, this.channels);
     this.settings = new Settings(this.keyEvents, gateway.slowLog);
-    this.scripts = new Scripts(gateway.log);
+    this.scripts = new Scripts(gateway.log, scriptBudget(maxMemory));
     this.functions = new Functions(gateway.store, this.scripts);
   }
 

@@ -1,4 +1,6 @@
-import { expect, it, vi } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { silentLog } from '../../../src/node/log.js';
+import { scriptBudget } from '../../../src/node/memory/budgets.js';
 import { CopyBudget } from '../../../src/node/redis/scripts/copy-budget.js';
 import { decodeJson, encodeJson } from '../../../src/node/redis/scripts/json.js';
 import { Lua, ScriptTimeout } from '../../../src/node/redis/scripts/lua.js';
@@ -6,12 +8,13 @@ import { compileLua } from '../../../src/node/redis/scripts/lua-module.js';
 import { decodeMessagePack, encodeMessagePack } from '../../../src/node/redis/scripts/message-pack.js';
 import { plainAt } from '../../../src/node/redis/scripts/plain-values.js';
 import { writeResult } from '../../../src/node/redis/scripts/replies.js';
+import { Scripts } from '../../../src/node/redis/scripts/scripts.js';
 import { ReplyWriter } from '../../../src/node/redis/reply-writer.js';
 
 it('Lua itself reaches neither files nor other programs nor the environment', async () => {
   const compiled = await compileLua();
   const run = (script: string): number => {
-    const lua = new Lua(compiled, { null: () => 0 });
+    const lua = new Lua(compiled, { null: () => 0 }, 128 << 20);
     expect(lua.compile(Buffer.from(script), 'test')).toBe(true);
     lua.call(0, 1);
     return lua.stack.number(-1);
@@ -37,7 +40,7 @@ function withinLimit(lua: Lua, work: () => unknown): void {
 const LONG_CONDITION = `local a; if ${'a or '.repeat(60_000)} a then end`;
 
 async function aLua(): Promise<Lua> {
-  return new Lua(await compileLua(), { null: () => 0 });
+  return new Lua(await compileLua(), { null: () => 0 }, 128 << 20);
 }
 
 it.each([
@@ -94,4 +97,34 @@ it.each([
   lua.compile(Buffer.from('local t = {}; for _ = 1, 22 do t = { t, t } end; return t'), 'test');
   lua.call(1, 1);
   expect(() => withinLimit(lua, () => convert(lua))).toThrow(ScriptTimeout);
+});
+
+describe('the scripts of a node with little memory', () => {
+  const scripts = new Scripts(silentLog, scriptBudget(16 << 20));
+  const add = (source: string): string => scripts.add('', Buffer.from(source));
+  const run = (source: string): void =>
+    scripts.run('', { hash: add(source), keys: [], parameters: [], execute: () => Buffer.of() }, new ReplyWriter());
+  const fill = (count: number, item: string): string =>
+    `local s, t = ("x"):rep(1e4), {}; for i = 1, ${count} do t[i] = ${item} end`;
+
+  beforeAll(() => vi.waitUntil(() => scripts.isReady()).then(() => undefined));
+  beforeEach(() => {
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
+    return () => clock.mockRestore();
+  });
+
+  it.each([
+    ['values', fill(300, 's .. i'), 'not enough memory'],
+    ['copies', `${fill(300, 's')}; cjson.encode(t)`, 'more than 1 MB'],
+    ['replies', `${fill(300, 's')}; return t`, 'more than 2 MB'],
+    ['code', `local f; ${'f = function() end '.repeat(30_000)}`, 'not enough memory'],
+  ])('have less room for their %s, and the next one has all of it again', (_, source, error) => {
+    expect(() => run(source)).toThrow(error);
+    run(fill(120, 'i .. s'));
+  });
+
+  it('are forgotten earlier', () => {
+    const hashes = [1, 2, 3].map((n) => add(`return ${n}${' '.repeat(100_000)}`));
+    expect(hashes.map((hash) => scripts.has(hash))).toEqual([false, true, true]);
+  });
 });

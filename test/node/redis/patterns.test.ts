@@ -1,6 +1,8 @@
 import { expect, it, vi } from 'vitest';
 import { TURN_MS, type TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
+import { InternalErrors } from '../../../src/node/internal-errors.js';
+import { silentLog } from '../../../src/node/log.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { Channels } from '../../../src/node/redis/channels.js';
 import type { Client } from '../../../src/node/redis/client.js';
@@ -98,7 +100,13 @@ it('the notifications of one command share their time for comparisons', async ()
   const clock = vi.spyOn(performance, 'now');
   const later: (() => void)[] = [];
   const turns = { add: (work: () => void) => void later.push(work) } as unknown as TurnQueue;
-  const channels = new Channels(engineOf((await aNode()).store), realTimers, turns);
+  const channels = new Channels(
+    engineOf((await aNode()).store),
+    realTimers,
+    turns,
+    new InternalErrors(silentLog),
+    Infinity,
+  );
   let received = 0;
   const client = { subscriptions: { pattern: new Set() }, connection: { push: () => received++ } };
   channels.subscribe(client as unknown as Client, 'pattern', '*');

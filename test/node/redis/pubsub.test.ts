@@ -8,6 +8,9 @@ import type { Shares } from '../../../src/node/clients/shares.js';
 import { TurnQueue } from '../../../src/node/clients/turn-queue.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
+import { InternalErrors } from '../../../src/node/internal-errors.js';
+import { silentLog } from '../../../src/node/log.js';
+import { notificationBudget } from '../../../src/node/memory/budgets.js';
 import { Channels } from '../../../src/node/redis/channels.js';
 import { Client, type ClientConnection } from '../../../src/node/redis/client.js';
 import { MessageInbox } from '../../../src/node/redis/message-inbox.js';
@@ -123,7 +126,7 @@ describe('a message for many subscribers', () => {
     received: string[][];
     steps: Steps<number>;
   } {
-    const channels = new Channels(store(), { after: () => () => undefined }, new TurnQueue());
+    const channels = someChannels();
     const received = Array.from({ length: COUNT }, (): string[] => []);
     const reply = new ReplyWriter();
     const clients = received.map((messages, id) => {
@@ -438,4 +441,42 @@ it('a log is cleared only when its newest message is old', async () => {
     return log.size();
   };
   expect([sizeAfter(61_000), sizeAfter(121_000)]).toEqual([2, 0]);
+});
+
+function someChannels(maxQueuedBytes = Infinity): Channels {
+  const timers = { after: () => () => undefined };
+  return new Channels(store(), timers, new TurnQueue(), new InternalErrors(silentLog), maxQueuedBytes);
+}
+
+function aSubscriber(push: () => void = () => undefined): Client {
+  return new Client(1, { push } as unknown as ClientConnection, { size: 0 } as Shares);
+}
+
+it('many subscriptions end at once, and are freed later, except those that were made again', () => {
+  const [channels, client] = [someChannels(), aSubscriber()];
+  const names = finish(channels.names('channel'));
+  for (const prefix of 'abc') {
+    for (let i = 0; i < 100; i++) channels.subscribe(client, 'channel', prefix + i);
+    expect([names.size, client.usedBytes() > 30_000]).toEqual([100, true]);
+    channels.remove(client);
+  }
+  expect([names.size > 0, client.isSubscribed, client.usedBytes()]).toEqual([true, false, 0]);
+  expect(finish(channels.publish('channel', 'c0', Buffer.from('x')))).toBe(0);
+  channels.subscribe(client, 'channel', 'c0');
+  expect([...finish(channels.names('channel')).keys()]).toEqual(['c0']);
+  channels.unsubscribe(client, 'channel', 'c0');
+  expect(client.usedBytes()).toBe(0);
+});
+
+it('a node with little memory keeps fewer notifications that it cannot deliver yet', () => {
+  const channels = someChannels(notificationBudget(1 << 20));
+  const push = vi.fn();
+  channels.subscribe(aSubscriber(push), 'pattern', 'news*');
+  let now = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => (now += 100));
+  for (let i = 0; i < 100; i++) channels.notify('news', Buffer.alloc(10_000, 'x'), 'this node');
+  clock.mockRestore();
+  // A message completes the notifications before it.
+  finish(channels.publish('channel', 'other', Buffer.from('x')));
+  expect(push).toHaveBeenCalledTimes(8);
 });

@@ -33,7 +33,7 @@ const SUBCOMMANDS: Commands = {
   shardchannels: { arity: atLeast(2), run: listChannels('shard') },
   numsub: { arity: atLeast(2), run: countSubscribers('channel') },
   shardnumsub: { arity: atLeast(2), run: countSubscribers('shard') },
-  numpat: { arity: 2, run: ({ server, reply }) => reply.integer(server.channels.names('pattern').size) },
+  numpat: { arity: 2, run: countPatterns },
 };
 
 function publish(kind: 'channel' | 'shard'): Command {
@@ -122,7 +122,7 @@ function listChannels(kind: SubscriptionKind) {
   return function* ({ server, reply, client }: Context, request: Request): Steps<void> {
     const pattern = request.count > 2 ? new Glob(request.name(2)) : undefined;
     const found: string[] = [];
-    for (const name of server.channels.names(kind).keys()) {
+    for (const name of (yield* server.channels.names(kind)).keys()) {
       if (client.permissions.allows('read', name) && (pattern?.matches(name) ?? true)) found.push(name);
       yield;
     }
@@ -130,14 +130,20 @@ function listChannels(kind: SubscriptionKind) {
   };
 }
 
+function* countPatterns({ server, reply }: Context): Steps<void> {
+  const { size } = yield* server.channels.names('pattern');
+  reply.integer(size);
+}
+
 function countSubscribers(kind: SubscriptionKind) {
-  return ({ server, reply, client }: Context, request: Request): void => {
+  return function* ({ server, reply, client }: Context, request: Request): Steps<void> {
+    const subscribers = yield* server.channels.names(kind);
     const names = request.names(2);
     for (const name of names) client.permissions.check('read', name);
     reply.array(2 * names.length);
     for (const name of names) {
       reply.bulk(bytesOfName(name));
-      reply.integer(server.channels.names(kind).get(name)?.size ?? 0);
+      reply.integer(subscribers.get(name)?.size ?? 0);
     }
   };
 }

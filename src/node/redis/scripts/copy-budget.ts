@@ -7,7 +7,8 @@
 import { RedisError } from '../redis-error.js';
 import type { LuaStack } from './lua.js';
 
-const MAX_COPIED_BYTES = 64 << 20;
+/** The limit, as a share of that of the interpreter. */
+const COPIED_SHARE = 1 / 2;
 /** Approximate memory for a value in JavaScript, besides the bytes of a text. */
 const VALUE_BYTES = 128;
 
@@ -15,19 +16,20 @@ const VALUE_BYTES = 128;
 const UNCHECKED = 1024;
 
 export class CopyBudget {
-  readonly #script: Pick<LuaStack, 'checkTime'>;
+  readonly #script: Pick<LuaStack, 'checkTime' | 'maxBytes'>;
   #usedBytes = 0;
   #steps = 0;
 
-  constructor(script: Pick<LuaStack, 'checkTime'>) {
+  constructor(script: Pick<LuaStack, 'checkTime' | 'maxBytes'>) {
     this.#script = script;
   }
 
   /** Counts a value. Errors: an error for the script if the budget is used up; `ScriptTimeout`. */
   countValue(textBytes = 0): void {
     this.#usedBytes += VALUE_BYTES + textBytes;
-    if (this.#usedBytes > MAX_COPIED_BYTES)
-      throw new RedisError(`the values of one call take more than ${MAX_COPIED_BYTES >> 20} MB; pass less at once`);
+    const maxBytes = COPIED_SHARE * this.#script.maxBytes;
+    if (this.#usedBytes > maxBytes)
+      throw new RedisError(`the values of one call take more than ${maxBytes >> 20} MB; pass less at once`);
     this.countStep(textBytes);
   }
 

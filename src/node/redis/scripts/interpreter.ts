@@ -22,8 +22,8 @@ import { lineAtTop, pushReply, textField } from './replies.js';
 import { STRUCT_FUNCTIONS } from './struct.js';
 import type { TimeLimit } from './time-limit.js';
 
-/** When the texts of the compiled scripts exceed this size, all are forgotten, and compiled again on their next use. */
-const MAX_COMPILED_BYTES = 4 << 20;
+/** When the texts of the compiled scripts exceed this share of the memory, all are forgotten until their next use. */
+const COMPILED_SHARE = 1 / 32;
 /** Memory for a script beside its text. */
 export const SCRIPT_BYTES = 1024;
 /**
@@ -73,9 +73,9 @@ export class Interpreter {
   /** The version in which the script receives replies, whatever its client uses. `redis.setresp` changes it. */
   #respVersion: RespVersion = 2;
 
-  constructor(compiled: CompiledLua, log: NodeLog) {
+  constructor(compiled: CompiledLua, log: NodeLog, maxBytes: number) {
     this.#log = log;
-    this.#lua = new Lua(compiled, this.#functions());
+    this.#lua = new Lua(compiled, this.#functions(), maxBytes);
     // The table at position `COMPILED`.
     this.#lua.stack.pushTable();
   }
@@ -83,6 +83,11 @@ export class Interpreter {
   /** Memory for scripts, in bytes. */
   get usedBytes(): number {
     return this.#lua.peakBytes;
+  }
+
+  /** See `Lua.isCrowded`. */
+  get isCrowded(): boolean {
+    return this.#lua.isCrowded;
   }
 
   /** See `Lua.until`. */
@@ -119,7 +124,7 @@ export class Interpreter {
     if (isCompiled) return;
     if (source[0] === BYTECODE) throw new RedisError('ERR a script must be a text');
     this.#compiledBytes += source.length + SCRIPT_BYTES;
-    if (this.#compiledBytes > MAX_COMPILED_BYTES) this.#forgetCompiled();
+    if (this.#compiledBytes > COMPILED_SHARE * this.#lua.maxBytes) this.#forgetCompiled();
     // compiled[hash] = the compiled script
     stack.pushCopy(COMPILED);
     stack.pushText(hash);

@@ -6,7 +6,7 @@
  * the interpreter in an undefined state, so the caller must create another one. The clock is read in all loops of the
  * interpreter (metered-loops.ts), and before each function of the node.
  *
- * Cost: 10 ms and 1 MB. The memory grows up to `MAX_BYTES` and is freed only with the interpreter.
+ * Cost: 10 ms and 1 MB. The memory grows up to `maxBytes` and is freed only with the interpreter.
  */
 import { randomInt } from 'node:crypto';
 import { RedisError } from '../redis-error.js';
@@ -14,8 +14,6 @@ import { type CompiledLua, LuaInstance } from './lua-module.js';
 import { PRELUDE } from './prelude.js';
 import type { TimeLimit } from './time-limit.js';
 
-/** The most memory that scripts can use. */
-export const MAX_BYTES: number = 128 << 20;
 /** Size of the scratch buffer in Lua's memory. Strings up to this size are passed through it without an allocation. */
 const BUFFER_BYTES = 64 << 10;
 /** Lua's pseudo-index of a function's first upvalue. For a function of the node, that is its index in `#functions`. */
@@ -49,13 +47,16 @@ export type LuaFunction = (stack: LuaStack) => number;
 export class LuaStack {
   /** For long work with the values of a script. Errors: `ScriptTimeout`. */
   readonly checkTime: () => void;
+  /** That of the interpreter. */
+  readonly maxBytes: number;
   readonly #instance: LuaInstance;
   readonly #state: number;
   /** A pointer to the scratch buffer. */
   readonly #buffer: number;
 
-  constructor(instance: LuaInstance, state: number, buffer: number, checkTime: () => void) {
-    this.checkTime = checkTime;
+  constructor(instance: LuaInstance, state: number, buffer: number, lua: Lua) {
+    this.checkTime = () => lua.checkTime();
+    this.maxBytes = lua.maxBytes;
     this.#instance = instance;
     this.#state = state;
     this.#buffer = buffer;
@@ -188,6 +189,8 @@ export class LuaStack {
 
 export class Lua {
   readonly stack: LuaStack;
+  /** The most memory that scripts can use. */
+  readonly maxBytes: number;
   readonly #instance: LuaInstance;
   readonly #state: number;
   readonly #buffer: number;
@@ -196,7 +199,7 @@ export class Lua {
   readonly #functions: LuaFunction[] = [];
   #usedBytes = 0;
   #peakBytes = 0;
-  /** Whether `MAX_BYTES` applies: only while a script runs. At other times, Lua could not report a lack of memory. */
+  /** Whether `maxBytes` applies: while a script is compiled or runs. At other times, Lua could not report a refusal. */
   #isLimited = false;
   #timeLimit: Pick<TimeLimit, 'isOver'> | undefined;
 
@@ -204,7 +207,8 @@ export class Lua {
    * The stack of a new interpreter contains the function that executes a script.
    * @param functions for the prelude, which passes them on to scripts
    */
-  constructor(compiled: CompiledLua, functions: Readonly<Record<string, LuaFunction>>) {
+  constructor(compiled: CompiledLua, functions: Readonly<Record<string, LuaFunction>>, maxBytes: number) {
+    this.maxBytes = maxBytes;
     const instance = (this.#instance = new LuaInstance(compiled, () => this.checkTime()));
     const lua = instance.functions;
     this.#buffer = lua.malloc(BUFFER_BYTES);
@@ -214,7 +218,7 @@ export class Lua {
     });
     this.#callback = instance.pointerTo((state) => this.#callFunction(state), { parameters: 1, results: 1 });
     this.#state = lua.lua_newstate(allocate, 0);
-    this.stack = new LuaStack(instance, this.#state, this.#buffer, () => this.checkTime());
+    this.stack = new LuaStack(instance, this.#state, this.#buffer, this);
     lua.luaL_openlibs(this.#state);
     this.#runPrelude(functions);
   }
@@ -238,6 +242,14 @@ export class Lua {
   }
 
   /**
+   * Whether garbage could make the next script fail. Lua collects it when the used memory has doubled, but not when the
+   * limit is reached.
+   */
+  get isCrowded(): boolean {
+    return this.#usedBytes > this.maxBytes / 2;
+  }
+
+  /**
    * Compiles a script, and pushes it as a function. If it is invalid, pushes the text of the error and returns false.
    * Errors: `ScriptTimeout`.
    */
@@ -247,7 +259,9 @@ export class Lua {
     const start = functions.malloc(source.length + name.length + 2);
     this.#instance.bytes.set(source, start);
     this.#instance.bytes.set(Buffer.from(`@${name}\0`), start + source.length);
+    this.#isLimited = true;
     const error = functions.luaL_loadbuffer(this.#state, start, source.length, start + source.length);
+    this.#isLimited = false;
     functions.free(start);
     return error === 0;
   }
@@ -292,8 +306,7 @@ export class Lua {
   #callFunction(state: number): number {
     this.checkTime();
     // A coroutine has a stack of its own.
-    const stack =
-      state === this.#state ? this.stack : new LuaStack(this.#instance, state, this.#buffer, this.stack.checkTime);
+    const stack = state === this.#state ? this.stack : new LuaStack(this.#instance, state, this.#buffer, this);
     const work = this.#functions[stack.number(FUNCTION_NUMBER)] as LuaFunction;
     try {
       const count = work(stack);
@@ -315,7 +328,7 @@ export class Lua {
    */
   #allocate(pointer: number, before: number, after: number): number {
     const added = after - (pointer === 0 ? 0 : before);
-    if (this.#isLimited && added > 0 && this.#usedBytes + added > MAX_BYTES) return 0;
+    if (this.#isLimited && added > 0 && this.#usedBytes + added > this.maxBytes) return 0;
     this.#usedBytes += added;
     this.#peakBytes = Math.max(this.#peakBytes, this.#usedBytes);
     if (after > 0) return this.#instance.functions.realloc(pointer, after);

@@ -19,7 +19,7 @@
  *
  * No command replies with a big number or a verbatim string. In a result, both become strings.
  */
-import { RedisError } from '../redis-error.js';
+import { LongReplyError, RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import { floatIn, MAX_INT64, MIN_INT64 } from '../request.js';
 import { BOOLEAN, type LuaStack, NIL, NUMBER, STRING, TABLE, TOP } from './lua.js';
@@ -95,10 +95,13 @@ function pushPairs(stack: LuaStack, reply: Buffer, start: number, count: number,
 }
 
 /**
- * Writes the value at the top as a reply, and removes it. Errors: ERR for a table that contains itself.
+ * Writes the value at the top as a reply, and removes it. Errors: ERR for a table that contains itself or is too large.
  * @param hasBooleans whether the script has chosen RESP 3
  */
 export function writeResult(reply: ReplyWriter, stack: LuaStack, hasBooleans: boolean): void {
+  // A table can contain the same text many times, and the limit for all replies is too high for a small node.
+  if (reply.size > stack.maxBytes)
+    throw new LongReplyError(`ERR the reply would have more than ${stack.maxBytes >> 20} MB; request less at once`);
   const type = stack.type(TOP);
   if (type === STRING) reply.bulk(stack.bytes(TOP));
   else if (type === NUMBER) reply.integer(integerOf(stack.number(TOP)));

@@ -13,7 +13,7 @@ import type { Client } from '../client.js';
 import { RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
 import { Interpreter, type ResultReader, SCRIPT_BYTES, type ScriptCall, sha1 } from './interpreter.js';
-import { MAX_BYTES, ScriptTimeout, TOP } from './lua.js';
+import { ScriptTimeout, TOP } from './lua.js';
 import { type CompiledLua, compileLua } from './lua-module.js';
 import { plainAt, type Plain } from './plain-values.js';
 import { writeResult } from './replies.js';
@@ -21,8 +21,10 @@ import { type BusyReplies, MAX_MS, TimeLimit } from './time-limit.js';
 
 /** The least recently used interpreters beyond this number are closed. */
 const MAX_INTERPRETERS = 64;
-/** The least recently used scripts beyond this size are forgotten. Clients send them again after NOSCRIPT. */
-const MAX_KEPT_BYTES = 16 << 20;
+/** The memory of an interpreter without scripts. A small node keeps fewer of them. */
+const INTERPRETER_BYTES = 1 << 20;
+/** Beyond this share of `#maxBytes`, the least recently used scripts are forgotten. Clients then send them again. */
+const KEPT_SHARE = 1 / 8;
 
 /** A command that uses Lua. */
 export interface ScriptRun extends BusyReplies {
@@ -33,6 +35,8 @@ export interface ScriptRun extends BusyReplies {
 
 export class Scripts {
   readonly #log: NodeLog;
+  /** The memory of the running script, and that of all idle interpreters together. */
+  readonly #maxBytes: number;
   #lua: CompiledLua | undefined;
   #isLoading = false;
   #loadingError: Error | undefined;
@@ -45,8 +49,9 @@ export class Scripts {
   #run: ScriptRun | undefined;
   #timeLimit: TimeLimit | undefined;
 
-  constructor(log: NodeLog) {
+  constructor(log: NodeLog, maxBytes: number) {
     this.#log = log;
+    this.#maxBytes = maxBytes;
   }
 
   /**
@@ -126,7 +131,7 @@ export class Scripts {
     this.#sources.set(hash, Buffer.from(source));
     this.#keptBytes += source.length + SCRIPT_BYTES;
     for (const oldest of this.#sources.keys()) {
-      if (this.#keptBytes <= MAX_KEPT_BYTES || oldest === hash) break;
+      if (this.#keptBytes <= KEPT_SHARE * this.#maxBytes || oldest === hash) break;
       this.#remove(oldest);
     }
     return hash;
@@ -185,7 +190,8 @@ export class Scripts {
    * success or a `RedisError`. Any other error leaves it in an undefined state, so it is dropped.
    */
   #use<T>(credential: string, work: (interpreter: Interpreter) => T): T {
-    const interpreter = this.#interpreters.get(credential) ?? new Interpreter(this.#lua as CompiledLua, this.#log);
+    const interpreter =
+      this.#interpreters.get(credential) ?? new Interpreter(this.#lua as CompiledLua, this.#log, this.#maxBytes);
     this.#interpreters.delete(credential);
     let result: T;
     try {
@@ -203,14 +209,15 @@ export class Scripts {
    * memory.
    */
   #keep(credential: string, interpreter: Interpreter): void {
+    if (interpreter.isCrowded) return;
     interpreter.clean();
     this.#interpreters.set(credential, interpreter);
     let usedBytes = 0;
-    for (const each of this.#interpreters.values()) usedBytes += each.usedBytes;
+    for (const each of this.#interpreters.values()) usedBytes += Math.max(INTERPRETER_BYTES, each.usedBytes);
     for (const [oldest, each] of this.#interpreters) {
-      if (this.#interpreters.size <= MAX_INTERPRETERS && usedBytes <= MAX_BYTES) break;
+      if (this.#interpreters.size <= MAX_INTERPRETERS && usedBytes <= this.#maxBytes) break;
       this.#interpreters.delete(oldest);
-      usedBytes -= each.usedBytes;
+      usedBytes -= Math.max(INTERPRETER_BYTES, each.usedBytes);
     }
   }
 }
