@@ -517,6 +517,18 @@ describe('a joining node', () => {
     },
   );
 
+  it.each([
+    ['serves after the timeout if its seed is frozen', {}, true],
+    ['waits for the end of its first attempt', { failures: 0 }, false],
+    ['waits during a further attempt at a seed that has refused it', { code: 'CLOCK_SKEW' }, false],
+  ])('with own data %s', (_, seed, isReady) => {
+    const { readiness, pass } = joining({ seeds: [{ ...SEED, isSilent: true, ...seed }], hasOwnData: true });
+    pass(RETURN_MS);
+    expect(readiness.isReady).toBe(false);
+    pass(JOIN_MS);
+    expect(readiness.isReady).toBe(isReady);
+  });
+
   it('logs what it waits for until it is ready, each reason once', () => {
     const { around, readiness, log, pass } = joining({ peers: syncing, members: serving });
     pass(3_000);
