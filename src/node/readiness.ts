@@ -109,7 +109,7 @@ export interface ReadinessOptions {
   readonly predatesData: (node: string) => boolean;
   /** Other joining nodes that may still find a member with data. */
   readonly searching: () => readonly string[];
-  /** Publishes whether this node may still find a member with data. */
+  /** Publishes whether this node may still find a member with data, or has found one. */
   readonly announceSearch: (searching: boolean) => void;
   /** The reason for a recently refused link with another node, in either direction. */
   readonly refusal: () => Refusal | undefined;
@@ -236,7 +236,8 @@ export class Readiness {
     if (this.isReady || !this.#hasBegun) return;
     this.#isSupplied ||= this.#liveServingMembers().some((node) => this.#options.hasCaughtUpWith(node));
     const searchBlocker = this.#searchBlocker();
-    const isSearching = searchBlocker !== undefined;
+    // Others take the end of a search for "there is no data", so a supplied node announces it only by becoming ready.
+    const isSearching = searchBlocker !== undefined || this.#isSupplied;
     if (isSearching !== this.#isSearching) {
       this.#isSearching = isSearching;
       this.#options.announceSearch(isSearching);
@@ -317,7 +318,11 @@ export class Readiness {
   /** The serving members among them. One that was still joining when its link began may have received more since. */
   #liveServingMembers(): string[] {
     const peersThatSentAll = this.#peersThatSentAll();
-    return this.#servingMembers().filter((node) => peersThatSentAll.has(node));
+    // After a broken link, the member table can still doubt a member whose data has just arrived.
+    const serves = ({ state }: JoiningMember): boolean => SERVING.has(state) || state === 'suspect' || state === 'down';
+    return this.#options
+      .members()
+      .flatMap((member) => (serves(member) && peersThatSentAll.has(member.node) ? [member.node] : []));
   }
 
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */

@@ -529,6 +529,12 @@ describe('a joining node', () => {
     expect(readiness.isReady).toBe(isReady);
   });
 
+  it.each(['alive', 'suspect', 'down'] as const)('with the data of a member lets others wait for it: %s', (state) => {
+    const { readiness, search } = joining({ peers: live, members: [{ node: 'us', state }], buildsIndexes: true });
+    expect(readiness.reason).toBe('building the indexes of collections');
+    expect(search).not.toHaveBeenCalled();
+  });
+
   it('logs what it waits for until it is ready, each reason once', () => {
     const { around, readiness, log, pass } = joining({ peers: syncing, members: serving });
     pass(3_000);

@@ -81,8 +81,9 @@ export interface Statement extends ProcessId {
   /** Whether the name was generated for this process, so that no later one will use it. */
   readonly temporary: boolean;
   /**
-   * Whether the node is joining and may still find a member that has data. Meanwhile, no other node assumes that the
-   * cluster has no data. A node that stops or leaves sets this if it has never served, because it may lack the data.
+   * Whether the node is joining and may still find a member that has data, or has found one. Meanwhile, no other node
+   * assumes that the cluster has no data. A node that stops or leaves sets this if it has never served, because it may
+   * lack the data.
    */
   readonly searching: boolean;
   /** A time, at first 0. Processes that started up to then and are not in the table have ended (forgetting.ts). */
