@@ -88,6 +88,41 @@ describe('a reloaded page', () => {
     },
   );
 
+  it.each([
+    ['has received a long answer', true],
+    ['is sent a long answer after the reload', true],
+    ['may still be receiving a long answer', false],
+  ])('ends a silent previous page that %s: %s', async (state, isEnded) => {
+    const node = await aNode({ graceMs: DAY_MS });
+    const wire = await Wire.to(urlOf(node));
+    const first = await aClient(wire.url, { session: SESSION });
+    const other = await aClient(urlOf(node));
+    const lengths = [0, 0];
+    for (const [i, db] of [first, other].entries())
+      await new Promise((resolve) =>
+        db.register<string>('r').subscribe((text = '') => resolve((lengths[i] = text.length))),
+      );
+    const sendLongAnswer = async (reader: number): Promise<void> => {
+      node.store.register('r').set('x'.repeat(70_000));
+      await vi.waitUntil(() => lengths[reader] === 70_000, { interval: 0 });
+      await other.gauge('online').value();
+    };
+    if (state.startsWith('has')) await sendLongAnswer(0);
+    // After two round trips, the node has all pongs.
+    await arrives(first, 'lobby');
+    await first.gauge('online').value();
+    wire.refusing = true;
+    wire.cutClients();
+    if (state.startsWith('may')) await sendLongAnswer(1);
+    const challenge = vi.spyOn(ClientConnection.prototype, 'challenge');
+    atTheEnd(() => challenge.mockRestore());
+    await aClient(urlOf(node), { session: SESSION });
+    if (state.startsWith('is')) await sendLongAnswer(1);
+    const atDeadline = challenge.mock.results[0]?.value as () => boolean;
+    expect(atDeadline()).toBe(isEnded);
+    await vi.waitFor(() => expect(online(node)).toEqual(isEnded ? [0, 0, 0] : [1, 1, 0]));
+  });
+
   it('gives a silent previous page no further time with each reload', async () => {
     const node = await aNode({ graceMs: DAY_MS });
     const wire = await Wire.to(urlOf(node));

@@ -98,9 +98,9 @@ export class ClientConnection implements RequestConnection {
   isActive = true;
   /** The turn of the event loop in which the last message arrived. */
   #lastTurn = -1;
-  /** The content of the pong that must arrive before further requests are executed. */
+  /** The label of the pong that must arrive before further requests are executed. */
   #expectedPong: string | undefined;
-  /** The number of calls of `requirePong`, which gives each ping a content of its own. */
+  /** The number of calls of `requirePong`, which gives each ping a label of its own. */
   #requiredPongs = 0;
   /** Whether no pong has arrived since the last `challenge`. */
   #isChallenged = false;
@@ -387,10 +387,14 @@ export class ClientConnection implements RequestConnection {
     if (this.#isChallenged && this.#hasChallengeDeadline) return undefined;
     this.#hasChallengeDeadline = true;
     this.#isChallenged = true;
+    // Later answers follow the ping, so they cannot delay it.
+    const { hasBacklog } = this.#outlet;
     this.#outlet.probe();
     return () => {
       this.#hasChallengeDeadline = false;
-      const isDead = this.#isChallenged && (this.#isClosed || !this.#outlet.mayDelayPong);
+      // The socket of a busy outlet is not read.
+      const mayBeLate = hasBacklog || this.#outlet.isBusy;
+      const isDead = this.#isChallenged && (this.#isClosed || !mayBeLate);
       if (isDead) this.terminate();
       return isDead;
     };
@@ -399,10 +403,10 @@ export class ClientConnection implements RequestConnection {
   receivePong(content: string): void {
     // A pong counts as activity only with a session: port scanners and abandoned proxies also answer pings.
     if (this.hasSession) this.isActive = true;
-    if (content === PROGRESS_PING) return;
+    const label = this.#outlet.notePong(content);
+    if (label === PROGRESS_PING) return;
     this.#isChallenged = false;
-    this.#outlet.notePong();
-    if (content !== this.#expectedPong) return;
+    if (label !== this.#expectedPong) return;
     this.#expectedPong = undefined;
     this.#continue();
   }

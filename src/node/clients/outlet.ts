@@ -24,11 +24,12 @@ const TURN_FRAGMENT_BYTES = 2 << 20;
 /** Maximum length of the reason in a close frame. */
 const REASON_BYTES = 120;
 /**
- * A ping with this content follows each PING_BYTES of answers. Its pong shows that a slow client is still reading,
- * while the regular ping waits behind megabytes in the buffers of the system or of a proxy.
+ * A ping with this label follows each PING_BYTES of answers. Its pong shows that a slow client is still reading,
+ * while the regular ping waits behind megabytes in the buffers of the system or of a proxy. It also confirms a long answer
+ * at once, which otherwise would excuse the silence of a page that has ended since (`hasBacklog`).
  */
 export const PROGRESS_PING = 'progress';
-const PING_BYTES = 128 << 10;
+const PING_BYTES = LONG_ANSWER_BYTES;
 
 /** WebSocket close status by error code; policy violation for the rest. */
 const CLOSE_STATUS: Readonly<Record<string, number>> = {
@@ -77,8 +78,10 @@ export class Outlet {
   /** Bytes read, and bytes sent in fragments, since the last pause. */
   #readBytes = 0;
   #fragmentBytes = 0;
-  /** Bytes sent since the client last answered a ping. They may still be on their way. */
-  #unconfirmedBytes = 0;
+  /** Bytes sent: in total, before the last ping, and before the last ping that the client has answered. */
+  #sentBytes = 0;
+  #pingedBytes = 0;
+  #confirmedBytes = 0;
 
   constructor(socket: WebSocket, turns: Turns, pace: ReadPace, events: OutletEvents) {
     this.#pace = pace;
@@ -185,8 +188,8 @@ export class Outlet {
 
   #transmit(message: Uint8Array): void {
     this.#messages.send(message);
-    if ((this.#unconfirmedBytes % PING_BYTES) + message.length >= PING_BYTES) this.probe(PROGRESS_PING);
-    this.#unconfirmedBytes += message.length;
+    this.#sentBytes += message.length;
+    if (this.#sentBytes - this.#pingedBytes >= PING_BYTES) this.probe(PROGRESS_PING);
     if (this.#isFull || !this.#pace.isFull(this.#messages.usedBytes)) return;
     this.#isFull = true;
     this.#socket.pause();
@@ -210,18 +213,22 @@ export class Outlet {
     this.#socket.resume();
   }
 
-  /** Requests a sign of life. @param content what the pong must contain */
-  probe(content = ''): void {
-    this.#socket.ping(content);
+  /** Requests a sign of life. The pong repeats the label, and the number of bytes that were sent before the ping. */
+  probe(label = ''): void {
+    this.#pingedBytes = this.#sentBytes;
+    this.#socket.ping(`${label}@${this.#sentBytes}`);
   }
 
-  notePong(): void {
-    this.#unconfirmedBytes = 0;
+  /** Returns the label of the ping. A client may also send a pong unprompted, with any content. */
+  notePong(content: string): string {
+    const [label = '', bytes] = content.split('@');
+    if (Number(bytes) > this.#confirmedBytes) this.#confirmedBytes = Number(bytes);
+    return label;
   }
 
-  /** Whether the pong of a running client can be late: the ping waits behind long answers, or the socket is not read. */
-  get mayDelayPong(): boolean {
-    return this.isBusy || this.#unconfirmedBytes >= LONG_ANSWER_BYTES;
+  /** Whether a ping that is sent now may wait behind long answers, which are still on their way. */
+  get hasBacklog(): boolean {
+    return this.#sentBytes - this.#confirmedBytes >= LONG_ANSWER_BYTES;
   }
 
   terminate(): void {

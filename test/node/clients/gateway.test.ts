@@ -106,6 +106,7 @@ it('confirms no write when it closes a connection and drops the message with the
     pause: ignore,
     resume: ignore,
     close: ignore,
+    ping: ignore,
   };
   const outlet = new Outlet(fullSocket as never, { add: ignore }, new ReadPace(() => Number.POSITIVE_INFINITY), {
     progressed: ignore,
