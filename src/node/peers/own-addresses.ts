@@ -7,7 +7,8 @@ import type { LookupFunction } from 'node:net';
 
 export class OwnAddresses {
   readonly #own = new Set<string>();
-  #lookups = 0;
+  /** The addresses with which lookups have begun, the latest one last. */
+  #tried: string[] = [];
 
   /** Records an IP address that led this node to itself. */
   add(address: string): void {
@@ -15,8 +16,9 @@ export class OwnAddresses {
   }
 
   /**
-   * Looks up a name for a socket. Own addresses are left out as long as there are others. Each lookup begins with
-   * another address, because a frozen node still accepts connections, and would get all attempts.
+   * Looks up a name for a socket. Own addresses are left out as long as there are others. Each lookup begins with the
+   * address that has waited longest, because a frozen node still accepts connections, and would get all attempts.
+   * Counting the lookups would not suffice: a name server can rotate its answers in step.
    */
   readonly lookup: LookupFunction = (name, options, done) => {
     lookup(name, { ...options, all: true }, (error, found: LookupAddress[]) => {
@@ -26,8 +28,10 @@ export class OwnAddresses {
       }
       const others = found.filter(({ address }) => !this.#own.has(address));
       const addresses = others.length > 0 ? others : found;
-      addresses.push(...addresses.splice(0, this.#lookups++ % addresses.length));
+      addresses.sort((a, b) => this.#tried.indexOf(a.address) - this.#tried.indexOf(b.address));
       const [first] = addresses;
+      this.#tried = addresses.slice(1).flatMap(({ address }) => (this.#tried.includes(address) ? [address] : []));
+      if (first !== undefined) this.#tried.push(first.address);
       if (options.all === true || first === undefined) done(null, addresses);
       else done(null, first.address, first.family);
     });
