@@ -45,7 +45,6 @@ function withShortStrings(code: string): string {
 /** Modules that pages have in a smaller form. Only that form may import the original. */
 const REPLACED: Readonly<Record<string, string>> = {
   [resolve('src/base/bytes.js')]: resolve('src/base/small-bytes.ts'),
-  [resolve('src/client/platform.js')]: resolve('src/client/browser-platform.ts'),
 };
 
 const forPages: Plugin = {
@@ -65,22 +64,35 @@ const forPages: Plugin = {
       // The numbers themselves, so that their tables can be dropped.
       .replaceAll(/\bOp\.(\w+)\.(\w+)/g, (_, type: 'store', name: 'find') => String(Op[type][name]))
       .replaceAll(/\bItemCode\.(\w+)/g, (_, name: 'ping') => String(ItemCode[name]))
+      // The reader for pages has no limits for texts.
+      .replaceAll(/\breader\.string\(MAX_\w+\)/g, 'reader.string()')
       // Only exported constants are replaced by their values.
       .replaceAll(/^const [A-Z_\d]+ = /gm, 'export $&'),
 };
 
+/** Parts of code that a minifier keeps or repeats: texts, properties, calls, keywords and numbers. */
+const LASTING = /"[^"]*"|`[^`]*`|\.\w+|\w+\(|\b(?:if|let|for|of|return|throw|typeof|try|catch|new|void|\d+)\b/;
+
+/** Code without its spaces and the names of its variables. */
+function shapeOf(code: string): string {
+  const parts = new RegExp(`${LASTING.source}|(\\w+)|\\s+`, 'g');
+  return code.replaceAll(parts, (part, name?: string) => (name === undefined ? part.trim() : 'x'));
+}
+
 /**
  * Turns the functions of the module into arrow functions, and puts them first, where they exist before any code runs.
- * They then compress about 180 bytes better than between the classes.
+ * They then compress about 180 bytes better than between the classes. Similar code compresses best side by side,
+ * so the functions are sorted by their shape, and the table of types comes before all code.
  */
 const arrowFunctions: Plugin = {
   name: 'arrow functions',
   renderChunk(code) {
-    const [functions, others]: [string[], string[]] = [[], []];
+    const [table, functions, others]: [string[], string[], string[]] = [[], [], []];
     for (const node of this.parse(code).body) {
       const text = code.slice(node.start, node.end);
+      if (/^\w+ tables = /.test(text)) table.push(text);
       // Arrow functions cannot yield, and have no `this` or `arguments`.
-      if (node.type !== 'FunctionDeclaration' || node.generator || /\b(?:this|arguments)\b/.test(text))
+      else if (node.type !== 'FunctionDeclaration' || node.generator || /\b(?:this|arguments)\b/.test(text))
         others.push(text);
       else {
         const head = code.slice(node.id?.end, node.body?.start);
@@ -88,7 +100,8 @@ const arrowFunctions: Plugin = {
         functions.push(`var ${node.id?.name} = ${node.async ? 'async ' : ''}${head.trim()} => ${body};`);
       }
     }
-    return [...functions, ...others].join('\n');
+    functions.sort((a, b) => (shapeOf(a) < shapeOf(b) ? -1 : 1));
+    return [...table, ...functions, ...others].join('\n');
   },
 };
 
@@ -104,6 +117,8 @@ export default defineConfig({
     emptyOutDir: false,
     rolldownOptions: {
       input: 'src/client/sdk.ts',
+      // Only code for Node.js loads these. It is dropped, but they would still become chunks.
+      external: ['ws', /handshake-failure/],
       preserveEntrySignatures: 'strict',
       checks: { pluginTimings: false },
       tsconfig: false,

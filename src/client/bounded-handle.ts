@@ -28,7 +28,7 @@ export class BoundedHandle extends Handle {
    * Adds a whole number above zero. Rejects with INSUFFICIENT_RIGHTS if no rights arrive in time; then nothing has
    * changed.
    */
-  increment(n = 1, options?: RightsOptions): Promise<void> {
+  increment(n?: number, options?: RightsOptions): Promise<void> {
     return this.#change(Op.bounded.increment, n, options);
   }
 
@@ -36,11 +36,11 @@ export class BoundedHandle extends Handle {
    * Subtracts a whole number above zero. Rejects with INSUFFICIENT_RIGHTS if no rights arrive in time; then nothing has
    * changed.
    */
-  decrement(n = 1, options?: RightsOptions): Promise<void> {
+  decrement(n?: number, options?: RightsOptions): Promise<void> {
     return this.#change(Op.bounded.decrement, n, options);
   }
 
-  #change(code: number, n: number, options: RightsOptions | undefined): Promise<void> {
+  #change(code: number, n = 1, options?: RightsOptions): Promise<void> {
     return this.calls.promised(() => {
       const { timeoutMs, ...writeOptions } = checkWriteOptions(options, RIGHTS_OPTIONS) ?? {};
       const send = (): Promise<void> => this.calls.send(code, options && writeOptions, n);

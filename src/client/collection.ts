@@ -191,7 +191,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
    * changed as `set` says. Resolves with undefined if there is none. If another node must pass the document on,
    * waits for at most `timeoutMs`, 2,000 by default, and then rejects with INSUFFICIENT_RIGHTS.
    */
-  take(query?: Query<T>, options: TakeCallOptions<T> = {}): Promise<Entry<T> | undefined> {
+  take(query?: Query<T>, options?: TakeCallOptions<T>): Promise<Entry<T> | undefined> {
     return this.promised(() => {
       const {
         set,
@@ -200,7 +200,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
         ...writeOptions
       } = checkWriteOptions(options, TAKE_OPTIONS) ?? {};
       // With `set: undefined`, the caller hardly means to delete the document, so `setAndRemoved` refuses it.
-      const isKept = 'set' in options;
+      const isKept = 'set' in (options ?? {});
       const send = (conditions?: Query<T>, changes?: Partial<T>): Promise<Entry<T> | undefined> => {
         const fields = isKept ? setAndRemoved(changes as object) : {};
         // By this, the node recognises repeated attempts. An invalid timeout is refused below.
@@ -225,7 +225,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
       if (schema === undefined || set === undefined) return send(query, set);
       const [conditions, given] = [copyOf(query ?? {}) as Query<T>, copyOf(set)];
       // A validator needs a whole document, so the changes are checked with the first one that could be taken.
-      return this.find({ ...conditions, limit: 1 }, { timeout: options.timeout, signal: options.signal }).then(
+      return this.find({ ...conditions, limit: 1 }, { timeout: options?.timeout, signal: options?.signal }).then(
         ([first]) => first && send(conditions, validateChanges(schema, this.keyOf(first.id), first.doc, given, true)),
       );
     });
@@ -237,8 +237,13 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   }
 
   /** The ids that begin with `prefix`, in order. `page` selects a part of them, as in the store's collections. */
-  keys(prefix = '', page: CollectionKeysOptions = {}, options?: CallOptions): Promise<string[]> {
-    return this.#read(Op.store.ids, () => ({ prefix, options: withoutInfiniteLimit(definedFields(page)) }), options);
+  keys(prefix?: string, page?: CollectionKeysOptions, options?: CallOptions): Promise<string[]> {
+    const [start = '', part = {}] = [prefix, page];
+    return this.#read(
+      Op.store.ids,
+      () => ({ prefix: start, options: withoutInfiniteLimit(definedFields(part)) }),
+      options,
+    );
   }
 
   /** How the node answers a query: the index that it uses, and how many documents it reads in vain. */
@@ -373,29 +378,8 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   }
 }
 
-if (!IN_PAGE) {
-  refuseSecondOptions(CollectionWrites.prototype, { set: 2, update: 2, delete: 1 });
-  refuseSecondOptions(Collection.prototype, {
-    get: 1,
-    set: 2,
-    update: 2,
-    add: 1,
-    find: 1,
-    findUnique: 1,
-    take: 1,
-    count: 1,
-    keys: 2,
-    explain: 1,
-    save: 1,
-    fresh: 1,
-    load: 0,
-    policy: 0,
-    configure: 1,
-    watch: 2,
-    subscribe: 2,
-    subscribeDocument: 2,
-  });
-}
+refuseSecondOptions(CollectionWrites);
+refuseSecondOptions(Collection);
 
 /** The names and values of a document's fields, which nodes list in no particular order. */
 type Fields = [string, FieldValue][];

@@ -212,7 +212,7 @@ export class Database extends KeyWrites {
    * The live keys that begin with `prefix`, in the order of their bytes. Many keys come in several pages: keys that are
    * written or deleted meanwhile may be missing.
    */
-  keys(prefix = '', options: KeysOptions = {}): Promise<string[]> {
+  keys(prefix?: string, options?: KeysOptions): Promise<string[]> {
     return listKeys(this.calls, prefix, options);
   }
 
@@ -229,16 +229,16 @@ export class Database extends KeyWrites {
   on<Name extends keyof DatabaseEvents & string>(
     name: Name,
     listener: (event: DatabaseEvents[Name]) => void,
-    options: NoOptions = NO_OPTIONS,
+    options?: NoOptions,
   ): () => void {
-    checkKnown(options, NO_OPTIONS);
+    if (options !== undefined) checkKnown(options, NO_OPTIONS);
     if (typeof name !== 'string' || !Object.hasOwn(EVENTS, name))
       throw wrongArgument(`an event must be one of ${Object.keys(EVENTS).join(', ')}`, name);
     return this.#emitter.on(name, checkFunction('the listener', listener));
   }
 
-  status(options: NoOptions = NO_OPTIONS): DatabaseStatus {
-    checkKnown(options, NO_OPTIONS);
+  status(options?: NoOptions): DatabaseStatus {
+    if (options !== undefined) checkKnown(options, NO_OPTIONS);
     const { lastId, answeredUpTo } = this.#session.position;
     return {
       state: this.#state,
@@ -257,7 +257,7 @@ export class Database extends KeyWrites {
    * DISCONNECTED.
    * @param options a number is a `timeout`
    */
-  async close(options: CallOptions | number = CLOSE_MS): Promise<void> {
+  async close(options?: CallOptions | number): Promise<void> {
     if (typeof options === 'number' && !(options >= 0))
       throw wrongArgument('timeout must be a positive number of milliseconds', options);
     const { timeout = CLOSE_MS, signal } =
@@ -345,18 +345,4 @@ export async function connect(url: string | readonly string[], options: ConnectO
   return database;
 }
 
-if (!IN_PAGE)
-  refuseSecondOptions(Database.prototype, {
-    ttl: 1,
-    token: 0,
-    waitFor: 1,
-    fresh: 0,
-    version: 1,
-    transaction: 1,
-    collection: 1,
-    keys: 1,
-    snapshot: 0,
-    on: 2,
-    status: 0,
-    close: 0,
-  });
+refuseSecondOptions(Database);

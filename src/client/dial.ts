@@ -11,9 +11,12 @@
  * accepts connections.
  */
 import { MerganserError } from '../base/error.js';
+import { IN_PAGE } from '../base/in-page.js';
+import { NEXT_ADDRESS_MS } from '../base/name-lookup.js';
 import { readGreeting } from '../protocol/answer.js';
 import { backoffMs } from './backoff.js';
 import type { Settings } from './connect-options.js';
+import { openByName, withoutIpAddress } from './further-nodes.js';
 import { loadPlatform, type Platform } from './platform.js';
 import { Socket } from './socket.js';
 
@@ -23,7 +26,7 @@ const MAX_ATTEMPT_MS = 30_000;
 export interface DialEvents {
   /** Passes on the connected socket after its greeting. */
   found(url: string, socket: Socket): void;
-  /** No address has a node that serves this client. @param errors one per address */
+  /** No address has a node that serves this client. @param errors one per given address */
   failed(errors: readonly MerganserError[]): void;
 }
 
@@ -34,7 +37,8 @@ export interface HeadStart {
 }
 
 export class Dial {
-  readonly #urls: readonly string[];
+  /** The given addresses, and those of further nodes behind their names (further-nodes.ts). */
+  #urls: readonly string[];
   readonly #events: DialEvents;
   /** The attempts that are under way, by address. */
   readonly #opening = new Map<string, Socket>();
@@ -66,13 +70,17 @@ export class Dial {
     return this.#urls.map(problemOf).join('; ');
   }
 
-  async #start({ connectTimeout, ca }: Settings, headStart: HeadStart | undefined): Promise<void> {
-    const limitMs = Math.min(connectTimeout, MAX_ATTEMPT_MS);
+  async #start(settings: Settings, headStart: HeadStart | undefined): Promise<void> {
+    const limitMs = Math.min(settings.connectTimeout, MAX_ATTEMPT_MS);
     this.#after(limitMs, () => this.#failAll(`no answer within ${limitMs} ms`));
-    try {
-      this.#platform = await loadPlatform(ca);
-    } catch (error) {
-      return this.#failAll(String(error));
+    // A page has nothing to load, but no event may occur before the constructor has returned.
+    if (IN_PAGE) await Promise.resolve();
+    else {
+      try {
+        this.#platform = await loadPlatform(settings.ca);
+      } catch (error) {
+        return this.#failAll(String(error));
+      }
     }
     if (headStart === undefined) return this.#tryAll();
     this.#after(headStart.ms, () => this.#tryAll());
@@ -94,8 +102,15 @@ export class Dial {
   }
 
   /** Tries the addresses that were not tried yet. */
-  #tryAll(): void {
-    for (const url of this.#urls) if (!this.#opening.has(url) && !this.#errors.has(url)) this.#try(url);
+  #tryAll(urls = this.#urls): void {
+    for (const url of urls) if (!this.#opening.has(url) && !this.#errors.has(url)) this.#try(url);
+  }
+
+  /** Tries further nodes one after the other, so that a healthy first node gets the only connection. */
+  #addFurther(addresses: readonly string[]): void {
+    this.#urls = [...new Set([...this.#urls, ...addresses])];
+    for (const [i, address] of addresses.entries())
+      this.#after((i + 1) * NEXT_ADDRESS_MS, () => this.#tryAll([address]));
   }
 
   /** @param failures the number of earlier attempts at this address */
@@ -118,9 +133,12 @@ export class Dial {
         if (refusal !== undefined) return failed(`${refusal.code}: ${refusal.message}`, refusal.code);
         this.#opening.delete(url);
         this.stop();
-        this.#events.found(url, socket);
+        this.#events.found(IN_PAGE ? url : withoutIpAddress(url), socket);
       };
-      const socket = new Socket(this.#platform as Platform, url, { received, closed: failed });
+      const events = { received, closed: failed };
+      const socket = IN_PAGE
+        ? new Socket(url, events)
+        : openByName(this.#platform as Platform, url, events, (addresses) => this.#addFurther(addresses));
       this.#opening.set(url, socket);
     } catch (error) {
       // For example, a page from an https address may not open a ws address.
@@ -134,6 +152,11 @@ export class Dial {
     this.#errors.set(url, new MerganserError(code, `${url}: ${reason}`));
     if (this.#errors.size < this.#urls.length) return;
     this.stop();
-    this.#events.failed([...this.#errors.values()]);
+    // A further address may be unreachable from here, which must not hide that the client is refused for good.
+    this.#events.failed(
+      IN_PAGE
+        ? [...this.#errors.values()]
+        : [...this.#errors].flatMap(([address, error]) => (address === withoutIpAddress(address) ? [error] : [])),
+    );
   }
 }

@@ -2,7 +2,6 @@
  * The methods that return the handle of a key, such as `counter('calls')`: for the database, transactions and
  * snapshots.
  */
-import { IN_PAGE } from '../base/in-page.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { TYPE_NAMES } from '../crdt/schema.js';
 import { type HandleOptions, tagOf } from '../protocol/key-target.js';
@@ -24,12 +23,13 @@ export abstract class HandleSource extends Methods {
   protected abstract handle(type: TypeName, key: string, options: object | undefined): Handle;
 
   static {
+    refuseSecondOptions(HandleSource);
     for (const type of TYPE_NAMES) {
       const value = function open(this: HandleSource, key: string, options?: object): Handle {
         return this.handle(type, key, options);
       };
       Object.defineProperty(HandleSource.prototype, type, {
-        value: IN_PAGE ? value : withOneObjectOfOptions(value, 1),
+        value: withOneObjectOfOptions(value),
       });
     }
   }
@@ -44,5 +44,3 @@ export abstract class HandleSource extends Methods {
     return this.handle(type, key, options) as H;
   }
 }
-
-if (!IN_PAGE) refuseSecondOptions(HandleSource.prototype, { open: 2 });

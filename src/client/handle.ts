@@ -39,13 +39,13 @@ export class Handle {
       length: number,
       value: (this: Handle, ...given: unknown[]) => unknown,
     ): void => {
-      Object.defineProperty(value, 'length', { value: length });
+      if (!IN_PAGE) Object.defineProperty(value, 'length', { value: length });
       if (!(name in Base.prototype)) Object.defineProperty(TypeHandle.prototype, name, { value });
     };
     for (const [name, { code, takes = 'none' }] of Object.entries({ ...writes, ...reads })) {
       const { length: operandCount } = SHAPES[takes];
       defineMethod(name, operandCount + 1, function call(...given) {
-        const options = (IN_PAGE ? given[operandCount] : optionsAt(given, operandCount)) as CallOptions;
+        const options = optionsAt(given, operandCount) as CallOptions;
         const operands = given.slice(0, operandCount);
         return isWrite(code)
           ? this.calls.write(code, options, ...operands)
@@ -56,7 +56,7 @@ export class Handle {
       const { code, takes = 'none' } = reads[readName] as Method;
       const { length: operandCount } = SHAPES[takes];
       defineMethod(name, operandCount + 2, function subscribe(listener, ...given) {
-        const options = (IN_PAGE ? given[operandCount] : optionsAt(given, operandCount)) as CallOptions;
+        const options = optionsAt(given, operandCount) as CallOptions;
         return this.calls.subscribe(code, listener as () => void, options, ...given.slice(0, operandCount));
       });
     }

@@ -37,21 +37,20 @@ import {
 import type { Calls, Unsubscribe } from './calls.js';
 import { Handle, type HandleClass } from './handle.js';
 import type { Target } from './target.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { refuseSecondOptions } from './second-options.js';
 
 export class CounterHandle extends Handle {
   /** Adds a safe integer, or with a `scale` a number with at most that many decimal places. */
-  increment(n = 1, options?: KeyWriteOptions): Promise<void> {
-    return this.#add(n, 1, options);
+  increment(n?: number, options?: KeyWriteOptions): Promise<void> {
+    return this.#add(1, n, options);
   }
 
   /** Subtracts a safe integer, or with a `scale` a number with at most that many decimal places. */
-  decrement(n = 1, options?: KeyWriteOptions): Promise<void> {
-    return this.#add(n, -1, options);
+  decrement(n?: number, options?: KeyWriteOptions): Promise<void> {
+    return this.#add(-1, n, options);
   }
 
-  #add(n: number, sign: 1 | -1, options: KeyWriteOptions | undefined): Promise<void> {
+  #add(sign: 1 | -1, n = 1, options?: KeyWriteOptions): Promise<void> {
     return this.calls.promised(() => {
       const { scale = 0 } = this.calls.target.options as { readonly scale?: number };
       const units = scale === 0 ? checkSafeInteger('n', n) : unitsOf(n, scale);
@@ -127,10 +126,10 @@ export class LogHandle<T> extends Handle {
 
 export class WindowHandle extends Handle {
   /** Adds a safe integer to the bucket of `at`; now by default. */
-  add(n = 1, options?: WriteAtOptions): Promise<void> {
+  add(n?: number, options?: WriteAtOptions): Promise<void> {
     return this.calls.promised(() => {
       const checked = checkWriteOptions(options, WRITE_AT_OPTIONS);
-      return this.calls.send(Op.window.add, checked, n, checked?.at);
+      return this.calls.send(Op.window.add, checked, n === undefined ? 1 : n, checked?.at);
     });
   }
 }
@@ -150,7 +149,7 @@ export class PresenceHandle extends Handle {
   declare readonly leave: (member: string, options?: WriteOptions) => Promise<void>;
 
   /** Members that are present, sorted by name. */
-  members(options: MembersOptions = {}): Promise<Member[]> {
+  members(options?: MembersOptions): Promise<Member[]> {
     return this.calls.promised(() => {
       const { limit, after, call } = pageOptions(options);
       return this.calls.read(Op.presence.members, call, after, finiteLimit(limit));
@@ -158,7 +157,7 @@ export class PresenceHandle extends Handle {
   }
 
   /** Delivers a page of members after every change. */
-  subscribe(listener: (members: Member[]) => void, options: MembersOptions = {}): Unsubscribe {
+  subscribe(listener: (members: Member[]) => void, options?: MembersOptions): Unsubscribe {
     const { limit, after, call } = pageOptions(options);
     return this.calls.subscribe(Op.presence.members, listener, call, after, finiteLimit(limit));
   }
@@ -189,7 +188,7 @@ const MEMBERS_OPTIONS = { limit: true, after: true, timeout: true, signal: true 
 const DEFAULT_MEMBERS = 1000;
 
 /** Separates the options of a page from those of the call. Errors: BAD_ARGUMENT. */
-export function pageOptions(options: MembersOptions, defaultLimit: number = DEFAULT_MEMBERS): Page {
+export function pageOptions(options: MembersOptions = {}, defaultLimit: number = DEFAULT_MEMBERS): Page {
   const { limit = defaultLimit, after, ...call } = checkKnown(options, MEMBERS_OPTIONS);
   return { limit, after, call };
 }
@@ -218,15 +217,7 @@ const HANDWRITTEN_CLASSES: {
   presence: PresenceHandle,
 };
 
-// Each number is the position of the method's options, from 0. The build for web pages omits this check.
-if (!IN_PAGE) {
-  refuseSecondOptions(CounterHandle.prototype, { increment: 1, decrement: 1 });
-  refuseSecondOptions(BoundedHandle.prototype, { increment: 1, decrement: 1 });
-  refuseSecondOptions(LogHandle.prototype, { append: 1, subscribeSince: 2 });
-  refuseSecondOptions(WindowHandle.prototype, { add: 1 });
-  refuseSecondOptions(PresenceHandle.prototype, { members: 0, subscribe: 1 });
-  refuseSecondOptions(MapHandle.prototype, { fields: 0, entries: 0, value: 0, subscribe: 1 });
-}
+for (const Class of Object.values(HANDWRITTEN_CLASSES)) refuseSecondOptions(Class);
 
 /** A cache of the results of `Handle.for`, by type. */
 const CLASSES = new Map<TypeName, HandleClass>();

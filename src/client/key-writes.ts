@@ -5,7 +5,6 @@ import { checkWriteOptions, type WriteOptions } from './call-options.js';
 import { type Calls, whetherExisted } from './calls.js';
 import { HandleSource } from './handle-source.js';
 import { anyTypeTarget } from './target.js';
-import { IN_PAGE } from '../base/in-page.js';
 import { refuseSecondOptions } from './second-options.js';
 
 export abstract class KeyWrites extends HandleSource {
@@ -49,4 +48,4 @@ export abstract class KeyWrites extends HandleSource {
   }
 }
 
-if (!IN_PAGE) refuseSecondOptions(KeyWrites.prototype, { delete: 1, expire: 2, expireAt: 2, persist: 1 });
+refuseSecondOptions(KeyWrites);

@@ -16,7 +16,7 @@ export interface KeysOptions extends CallOptions {
 const PAGE_KEYS = 2000;
 
 /** Reads page after page, until there are no more keys or the limit is reached. Rejects with BAD_ARGUMENT. */
-export async function listKeys(calls: Calls, prefix: string, options: KeysOptions): Promise<string[]> {
+export async function listKeys(calls: Calls, prefix = '', options: KeysOptions = {}): Promise<string[]> {
   const {
     limit,
     after = '',

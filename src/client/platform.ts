@@ -1,9 +1,10 @@
 /**
  * The platform's WebSocket. Node.js uses the `ws` package, which is loaded with the first connection. The client for
- * web pages has browser-platform.ts in place of this module (scripts/browser.config.ts).
+ * web pages does not use this module (base/in-page.ts).
  */
 import type { HandshakeError, HandshakeFailure } from '../base/handshake-failure.js';
 import { MAX_ANSWER_BYTES } from '../base/limits.js';
+import type { Lookup } from '../base/name-lookup.js';
 import type { ConnectOptions } from './connect-options.js';
 
 /** The part of the WebSocket interface that the classes of browsers and of `ws` share. */
@@ -26,6 +27,8 @@ export interface Platform {
   /** Undefined unless the class is that of `ws`. */
   readonly ws?: {
     readonly options: object;
+    /** Undefined if the runtime has no `process.getBuiltinModule`. An import would break bundlers for browsers. */
+    readonly dns: { readonly lookup: Lookup } | undefined;
     /** Explains why a connection failed. Browsers hide the cause. */
     readonly explain: (error: HandshakeError) => HandshakeFailure;
   };
@@ -45,7 +48,11 @@ const NO_BUFFER_UTIL = 'WS_NO_BUFFER_UTIL';
  */
 export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform> {
   const { process, WebSocket } = globalThis as Partial<Platform> & {
-    process?: { versions?: { node?: string }; env?: Record<string, string | undefined> };
+    process?: {
+      versions?: { node?: string };
+      env?: Record<string, string | undefined>;
+      getBuiltinModule?(name: 'dns'): { lookup: Lookup };
+    };
   };
   if (process?.versions?.node === undefined && WebSocket !== undefined) return { WebSocket };
   // Bundlers for servers can replace `bufferutil` by an empty package, with which `ws` fails to send. So the variable
@@ -68,6 +75,10 @@ export async function loadPlatform(ca?: ConnectOptions['ca']): Promise<Platform>
   };
   return {
     WebSocket: NodeSocket,
-    ws: { options, explain: (await import('../base/handshake-failure.js')).handshakeFailure },
+    ws: {
+      options,
+      dns: process?.getBuiltinModule?.('dns'),
+      explain: (await import('../base/handshake-failure.js')).handshakeFailure,
+    },
   };
 }

@@ -3,8 +3,7 @@
  * subscriptions are refused.
  */
 import { MerganserError } from '../base/error.js';
-import { IN_PAGE } from '../base/in-page.js';
-import { checkKnown, type NoOptions } from '../base/known-options.js';
+import { checkKnown, NO_OPTIONS, type NoOptions } from '../base/known-options.js';
 import type { AnyDocument } from '../store/collections/collection.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { Op } from '../protocol/methods.js';
@@ -69,13 +68,14 @@ export class Snapshot extends HandleSource {
   }
 
   /** The keys that begin with `prefix` and existed then, in order. Rejects with SNAPSHOT_CLOSED. */
-  keys(prefix = '', options: KeysOptions = {}): Promise<string[]> {
+  keys(prefix?: string, options?: KeysOptions): Promise<string[]> {
     return listKeys(this.#reads, prefix, options);
   }
 
   /** A collection as it was. Its methods reject with SNAPSHOT_CLOSED after the end of the snapshot. */
-  collection<T extends object = AnyDocument>(name: string, options: NoOptions = {}): SnapshotCollection<T> {
-    return new Collection<T>(this.#reads, name, checkKnown(options, {}));
+  collection<T extends object = AnyDocument>(name: string, options?: NoOptions): SnapshotCollection<T> {
+    if (options !== undefined) checkKnown(options, NO_OPTIONS);
+    return new Collection<T>(this.#reads, name, NO_OPTIONS);
   }
 
   /** The version that a key had, as a condition for `Database.transaction`. Rejects with SNAPSHOT_CLOSED. */
@@ -101,4 +101,4 @@ export class Snapshot extends HandleSource {
   }
 }
 
-if (!IN_PAGE) refuseSecondOptions(Snapshot.prototype, { keys: 1, collection: 1, version: 1, ttl: 1, close: 0 });
+refuseSecondOptions(Snapshot);

@@ -22,10 +22,13 @@ export class Socket {
   readonly #socket: AnySocket;
   events: SocketEvents;
 
-  /** Throws an error of the platform for an invalid address. */
-  constructor({ WebSocket, ws }: Platform, address: string, events: SocketEvents) {
+  /** Throws an error of the platform for an invalid address. @param platform not needed in a page */
+  constructor(address: string, events: SocketEvents, platform?: Platform) {
     this.events = events;
-    const socket = IN_PAGE ? new WebSocket(address) : new WebSocket(address, [], ws?.options);
+    const socket =
+      IN_PAGE || platform === undefined
+        ? (new WebSocket(address) as AnySocket)
+        : new platform.WebSocket(address, [], platform.ws?.options);
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
     let firstFailure: HandshakeFailure = { reason: '', code: 'CONNECT_FAILED' };
@@ -35,7 +38,7 @@ export class Socket {
     };
     if (!IN_PAGE)
       socket.onerror = (event) => {
-        if (firstFailure.reason === '') firstFailure = ws?.explain(event.error ?? event) ?? firstFailure;
+        if (firstFailure.reason === '') firstFailure = platform?.ws?.explain(event.error ?? event) ?? firstFailure;
       };
     socket.onclose = ({ code, reason }) =>
       IN_PAGE

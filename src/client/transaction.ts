@@ -10,6 +10,7 @@
 import { checkFunction } from '../base/argument.js';
 import { MerganserError } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
+import { checkKnown, NO_OPTIONS } from '../base/known-options.js';
 import { checkVersions, type VersionCondition, type Versions } from '../base/transaction-conditions.js';
 import type { AnyDocument } from '../store/collections/collection.js';
 import type { TypeName } from '../crdt/crdt.js';
@@ -144,7 +145,8 @@ class CollectingHandles extends KeyWrites {
   }
 
   collection<T extends object>(name: string, ...surplus: unknown[]): CollectionWrites<T> {
-    if (!IN_PAGE && surplus[0] !== undefined)
+    if (IN_PAGE) checkKnown(surplus[0] ?? NO_OPTIONS, NO_OPTIONS);
+    else if (surplus[0] !== undefined)
       throw new MerganserError(
         'BAD_ARGUMENT',
         'a transaction cannot declare a policy or a schema; call tx.collection(name)',

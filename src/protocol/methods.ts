@@ -154,7 +154,7 @@ const BY_TYPE = new Map<TypeName, Methods>();
 function addToTables(type: TypeName | undefined, { writes = {}, reads = {}, writesShares = false }: Methods): void {
   const add = (methods: Readonly<Record<string, Method>>, kind: number): void => {
     for (const [name, method] of Object.entries(methods)) {
-      ENTRIES[method.code] = { type, name, method };
+      ENTRIES[method.code] = IN_PAGE ? ({ method } as Entry) : { type, name, method };
       KINDS[method.code] = kind;
     }
   };

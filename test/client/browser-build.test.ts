@@ -69,6 +69,34 @@ it('has every method and option of the database and its handles', async () => {
   expect(inPage).toEqual(inNode);
 });
 
+it('refuses a second object of options, and options for a collection in a transaction', async () => {
+  const [inPage, inNode] = await withBoth(async (db) => {
+    const [calls, snapshot] = [db.collection('calls'), await db.snapshot()];
+    const call = (subject: object, name: string, ...operands: unknown[]): unknown =>
+      (subject as Methods)[name]!(...operands, { timeout: Infinity }, { durable: 1 });
+    const mistakes = [
+      () => call(calls, 'set', 'c1', { state: 'up' }),
+      () => call(calls, 'delete', 'c1'),
+      () => call(db.counter('c'), 'increment', 1),
+      () => call(db.register('r'), 'set', 1),
+      () => call(db.register('r'), 'subscribe', () => undefined),
+      () => call(db, 'log', 'l'),
+      () => call(db, 'delete', 'c'),
+      () => call(db, 'transaction', () => undefined),
+      () => call(snapshot, 'keys', ''),
+      () => db.transaction((tx) => void call(tx, 'collection', 'calls')),
+    ];
+    const codes = mistakes.map((mistake) =>
+      Promise.resolve()
+        .then(mistake)
+        .catch((error: forNode.MerganserError) => error.code),
+    );
+    return [new Set(await Promise.all(codes)), await db.keys()];
+  });
+  expect(inNode).toEqual([new Set(['BAD_ARGUMENT']), []]);
+  expect(inPage).toEqual(inNode);
+});
+
 it('has the same results for collections, transactions and snapshots', async () => {
   const [inPage, inNode] = await withBoth(async (db) => {
     const calls = db.collection('calls', { indexes: ['state'], ttl: 60_000 });

@@ -2,12 +2,15 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { WebSocketServer } from 'ws';
+import { WebSocket as NodeSocket, WebSocketServer } from 'ws';
 import { backoffMs } from '../../src/client/backoff.js';
+import type { Settings } from '../../src/client/connect-options.js';
+import { Dial } from '../../src/client/dial.js';
 import { Heartbeat } from '../../src/client/heartbeat.js';
 import { connect } from '../../src/client/index.js';
 import { joinBytes } from '../../src/base/byte-array.js';
 import { AnswerWriter } from '../../src/protocol/answer.js';
+import { behindAnother } from '../common-name.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { RawClient } from '../node/raw-client.js';
 import { aClientAt, Wire } from './wire.js';
@@ -83,6 +86,47 @@ describe('a client with several addresses', () => {
     await db.register('r').set('answered');
     expect(db.status().connected?.region).toBe('eu');
     expect(eu!.store.register('r').get()).toBe('answered');
+  });
+});
+
+it.each([
+  ['is frozen', undefined],
+  ['is starting', 'HTTP/1.1 503 Service Unavailable\r\n\r\n'],
+])('a client reaches the second node behind a name if the first one %s', async (_, answer) => {
+  const { url, sockets } = await behindAnother(urlOf(await aNode()), answer);
+  const db = await aClient(url);
+  expect(db.status().connected?.url).toBe(`${url.replace('http', 'ws')}/client`);
+  await vi.waitFor(() => expect(sockets[0]?.closed).toBe(true));
+});
+
+describe('a node that does not answer', () => {
+  afterEach(() => void vi.useRealTimers());
+
+  it('gets 30 seconds for an attempt, even without a connectTimeout', async () => {
+    const url = await aHangingAddress();
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const events = { found: vi.fn(), failed: vi.fn() };
+    const dial = new Dial([url], { connectTimeout: Number.POSITIVE_INFINITY } as Settings, undefined, events);
+    atTheEnd(() => dial.stop());
+    vi.advanceTimersByTime(29_999);
+    expect(events.failed).not.toHaveBeenCalled();
+    vi.advanceTimersByTime(1);
+    expect(events.failed.mock.calls).toMatchObject([[[{ message: `${url}: no answer within 30000 ms` }]]]);
+  });
+
+  it('gets two seconds to confirm a close', async () => {
+    const wire = await Wire.to(urlOf(await aNode()));
+    const db = await aClient(wire.url);
+    wire.deaf = true;
+    const close = vi.spyOn(NodeSocket.prototype, 'close');
+    atTheEnd(() => close.mockRestore());
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    await db.close();
+    const { _socket: socket } = close.mock.contexts[0] as { _socket: Socket };
+    vi.advanceTimersByTime(1_999);
+    expect(socket.destroyed).toBe(false);
+    vi.advanceTimersByTime(1);
+    expect(socket.destroyed).toBe(true);
   });
 });
 
