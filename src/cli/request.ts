@@ -25,6 +25,7 @@ import { ClusterSecret, secretsOfFile, splitSecrets } from '../node/access/secre
 import { DEFAULT_HOST } from '../node/config.js';
 import { isLoopback } from '../node/reachability.js';
 import type { NodeStatus } from '../node/status.js';
+import { chooseNode, forgetNode } from './node-choice.js';
 import { readPrivateFile } from './settings/settings-file.js';
 import { NoAnswer, SilenceLimit, timeoutMs } from './silence.js';
 
@@ -126,7 +127,9 @@ function postContent<T>(node: string, path: string, body: NodeRequest['body'], w
 export async function acceptInvitation(node: string, invitation: string): Promise<string> {
   const url = address(node, `/v1/join/${invitation}`);
   const { response, answer } = await receiveWithin(url, timeoutMs(), (signal) =>
-    requestNode(url, { method: 'POST', signal, authorise: () => undefined }, () => ({ rejectUnauthorized: false })),
+    requestNode(url, { method: 'POST', signal, lookup: chooseNode(url, signal), authorise: () => undefined }, () => ({
+      rejectUnauthorized: false,
+    })),
   );
   return answerOrThrow<{ answer: string }>(url, response, answer).answer;
 }
@@ -252,15 +255,27 @@ async function send(url: URL, { isLive, ...request }: Content, workMs: number): 
   const limit = new SilenceLimit(url, workMs, (signal) => askForSignOfLife(url, signal));
   const signal = AbortSignal.any([limit.signal, ...(request.signal === undefined ? [] : [request.signal])]);
   const onSocket = (socket: Socket): void => limit.watch(socket);
-  const response = await requestNode(url, { ...request, authorise, signal, onSocket }, () => trustedAuthorities(url));
-  if (isLive === true && response.ok) limit.end();
-  return response;
+  const lookup = chooseNode(url, signal);
+  try {
+    const response = await requestNode(url, { ...request, authorise, signal, onSocket, lookup }, () =>
+      trustedAuthorities(url),
+    );
+    if (isLive === true && response.ok) limit.end();
+    return response;
+  } catch (error) {
+    forgetNode(url);
+    throw error;
+  }
 }
 
 /** Resolves once the node has answered a request that needs neither work nor credentials. */
 async function askForSignOfLife(node: URL, signal: AbortSignal): Promise<void> {
   const url = new URL('/livez', node);
-  (await sendToNode(url, { signal, authorise: () => undefined }, () => trustedAuthorities(url))).destroy();
+  (
+    await sendToNode(url, { signal, lookup: chooseNode(url, signal), authorise: () => undefined }, () =>
+      trustedAuthorities(url),
+    )
+  ).destroy();
 }
 
 /** Which certificates of a node are accepted; by default, those that Node.js accepts. Errors: BAD_CONFIG. */

@@ -1,10 +1,14 @@
 import { once } from 'node:events';
 import { createServer, type RequestListener, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createSocketServer } from 'node:net';
+import { Redis } from 'ioredis';
 import { describe, expect, it, vi } from 'vitest';
 import { keysAfter } from '../../src/cli/data/data.js';
-import { requestStream } from '../../src/cli/request.js';
-import { atTheEnd } from '../node/nodes.js';
+import { copyFromRedis } from '../../src/cli/redis/copy.js';
+import { KeyCopier } from '../../src/cli/redis/key-copier.js';
+import { post, requestStream } from '../../src/cli/request.js';
+import { behindAnother } from '../common-name.js';
+import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { run } from './run.js';
 
 const NO_ANSWER = { code: 'CONNECT_FAILED', message: expect.stringContaining('within 5000 ms') as string };
@@ -44,6 +48,18 @@ describe('a request', () => {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
+  it('goes to the node that answers if the first one behind its name is frozen, and so does the next one', async () => {
+    const paths: unknown[] = [];
+    const { url, sockets } = await behindAnother(
+      await aServer((request, response) => {
+        paths.push(request.url);
+        response.end('{}');
+      }),
+    );
+    for (const path of ['/first', '/second']) await post(url, path, {}, 60_000);
+    expect([paths, sockets.length]).toEqual([['/livez', '/first', '/second'], 1]);
+  });
+
   it('continues while its answer arrives, and ends when that stalls', async () => {
     let answer: ServerResponse | undefined;
     const at = await aServer((request, response) => {
@@ -80,4 +96,37 @@ describe('a request', () => {
     else answer?.end('["key"]');
     expect(await keys.catch((error: unknown) => error)).toMatchObject(isHanging ? NO_ANSWER : ['key']);
   });
+});
+
+it.each(['source', 'target'])('import --once gives up when its %s has been away for a minute', async (side) => {
+  const at = urlOf(await aNode());
+  const { title } = process;
+  atTheEnd(() => {
+    vi.useRealTimers();
+    vi.restoreAllMocks();
+    Object.assign(process, { title, exitCode: undefined });
+  });
+  const connect = vi.spyOn(Redis.prototype, 'connect');
+  const copyAll = vi.spyOn(KeyCopier.prototype, 'copyAll').mockReturnValue(new Promise(() => undefined));
+  vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const errors = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const copy = copyFromRedis(at.replace('http', 'redis'), { at, once: true });
+  const copier = (await vi.waitUntil(() => copyAll.mock.contexts[0], { interval: 0 })) as KeyCopier;
+  const abandon = vi.spyOn(copier, 'abandon');
+  const redis = connect.mock.contexts[side === 'source' ? 0 : 1] as Redis;
+  vi.useFakeTimers({ toFake: ['performance'] });
+  const failAfter = (ms: number): void => {
+    vi.advanceTimersByTime(ms);
+    redis.emit('reconnecting');
+  };
+  // Each outage has the whole time.
+  for (let outage = 0; outage < 2; outage++) {
+    redis.emit('ready');
+    for (const ms of [1, 500, 59_500]) failAfter(ms);
+  }
+  expect(abandon).not.toHaveBeenCalled();
+  failAfter(1);
+  expect(abandon).toHaveBeenCalled();
+  await copy;
+  expect([process.exitCode, errors.mock.lastCall]).toEqual([1, [expect.stringContaining('the copy is incomplete')]]);
 });

@@ -8,7 +8,7 @@
  */
 import { type Agent, type IncomingMessage, type OutgoingMessage, request as sendPlain } from 'node:http';
 import { request as sendEncrypted } from 'node:https';
-import type { Socket } from 'node:net';
+import type { LookupFunction, Socket } from 'node:net';
 import { pipeline, Readable } from 'node:stream';
 import type { ConnectionOptions } from 'node:tls';
 import { channelId } from '../access/channel.js';
@@ -31,6 +31,8 @@ export interface NodeRequest {
   readonly signal?: AbortSignal;
   /** Keeps connections for further requests. Without it, each request has its own. */
   readonly agent?: Agent;
+  /** Finds the IP addresses of the name in the URL. */
+  readonly lookup?: LookupFunction;
   /** Receives the connection of the request, before it is open. */
   readonly onSocket?: (socket: Socket) => void;
   /** Called for each interim answer, such as `102 Processing`. */
