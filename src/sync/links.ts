@@ -16,11 +16,11 @@ import { noTraffic, type Traffic } from './traffic.js';
 import { type Compression, type Packer, pack, unpack } from './wire/compressed-message.js';
 import { type Goodbye, writeGoodbye } from './wire/message.js';
 
-/** The numbers that a refused process must exceed with its next incarnation. */
-type KnownIncarnations = Pick<Goodbye, 'newestIncarnation' | 'excludedUpTo'>;
+/** The numbers that a refused process must exceed with its next incarnation, and the signature of the refusal. */
+export type RefusalDetails = Omit<Goodbye, 'code' | 'message'>;
 
-/** For all refusals except STALE_INCARNATION. */
-const NO_INCARNATIONS: KnownIncarnations = { newestIncarnation: 0 };
+/** For all refusals except STALE_INCARNATION and EVICTED. */
+const NO_DETAILS: RefusalDetails = { newestIncarnation: 0 };
 
 interface ClosedLink {
   readonly link: Link;
@@ -84,11 +84,11 @@ export class Links {
 
   /**
    * Closes a link and sends the peer the reason.
-   * @param known with STALE_INCARNATION: what the peer needs to choose a later incarnation
+   * @param details what a refused peer needs to believe the refusal, and to choose a later incarnation
    */
-  close(link: Link, code: ErrorCode, message: string, now: number, known: KnownIncarnations = NO_INCARNATIONS): void {
+  close(link: Link, code: ErrorCode, message: string, now: number, details: RefusalDetails = NO_DETAILS): void {
     if (!this.#open.has(link.id)) return;
-    this.send(link, writeGoodbye({ code, message, ...known }));
+    this.send(link, writeGoodbye({ code, message, ...details }));
     this.closeSilently(link, code, message, now);
   }
 

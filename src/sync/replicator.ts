@@ -498,7 +498,7 @@ export class Replicator {
    */
   #handleError(link: Link, error: MerganserError, now: number): void {
     const { code, message } = error;
-    const { member, process } = link;
+    const { member } = link;
     if (code === 'OUT_OF_MEMORY' && member !== undefined) return this.receiver.postpone(link, now);
     if (error instanceof DivergedWrites) {
       // `holder` is the node that has the diverged writes.
@@ -506,9 +506,7 @@ export class Replicator {
       if (holder === this.#store.replica.node) this.membership.divergence = message;
       this.#links.report('diverged', holder, message);
     }
-    // A process that is refused as outdated learns the known incarnations of its node, so that it can take a later one.
-    const isStale = code === 'STALE_INCARNATION' && process !== undefined;
-    const known = isStale ? this.membership.nameOwnership.knownIncarnations(process.node) : undefined;
-    this.#links.close(link, code, member === undefined ? message : `${member.node}: ${message}`, now, known);
+    const details = this.membership.refusalDetails(link, code);
+    this.#links.close(link, code, member === undefined ? message : `${member.node}: ${message}`, now, details);
   }
 }

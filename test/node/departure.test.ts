@@ -5,6 +5,7 @@ import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '.
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
 import { engineOf } from '../../src/store/engine.js';
+import { Rejection } from '../../src/sync/membership/rejection.js';
 import { Sender } from '../../src/sync/replication/sender.js';
 import { writeGoodbye } from '../../src/sync/wire/message.js';
 import { aFolder, aNode, atTheEnd, urlOf } from './nodes.js';
@@ -195,6 +196,9 @@ describe('a stopping node whose only other member has stopped before', () => {
   });
 
   it('waits for that member although a stranger has refused it as evicted', async () => {
+    // As if this node had dialled the stranger.
+    const credible = vi.spyOn(Rejection.prototype, 'isCredible').mockReturnValue(true);
+    atTheEnd(() => credible.mockRestore());
     const skip = controlClock();
     const us = await lastNode();
     const stranger = new WebSocket(`${urlOf(us)}/peer`).on('error', () => undefined);

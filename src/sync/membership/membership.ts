@@ -27,14 +27,14 @@
  *     the table is full, further rows are skipped, and the link stays open;
  *   - no message evicts a node. Only an operator does, or this node if a temporary member stays down (evictions.ts);
  *   - a peer that refuses this process as evicted or replaced is not believed while another peer stays connected to
- *     this process (rejection.ts).
+ *     this process. Nor is a stranger that has just connected to it (rejection.ts).
  */
 import { INITIAL_ACTOR } from '../../base/actor.js';
 import type { ReusedActor } from '../../base/node-states.js';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS } from '../../base/limits.js';
 import type { Engine } from '../../store/engine.js';
-import type { Links } from '../links.js';
+import type { Links, RefusalDetails } from '../links.js';
 import type { Link } from '../link.js';
 import { sumOf } from '../traffic.js';
 import type { Goodbye } from '../wire/message.js';
@@ -109,7 +109,7 @@ export class Membership {
     this.savedMembers = new SavedMembers(table, members, ownRow, options);
     this.#ownRow = ownRow;
     this.#forgetting = new Forgetting(table, members, ownRow, options);
-    this.#rejection = new Rejection(store, members, links, options.downAfterMs);
+    this.#rejection = new Rejection(store, members, links, options);
     table.onChange = (row, before, now) => this.#onChange(row, before, now);
   }
 
@@ -310,16 +310,29 @@ export class Membership {
         break;
       case 'STALE_INCARNATION':
         if (this.ownIncarnation.receiveRefusal(link, goodbye, now) === 'stands')
-          this.#rejection.noteRefusal(code, message, now);
+          this.#noteRefusal(link, code, goodbye, now);
         break;
       case 'EVICTED':
         this.evictions.fetchOrders(link);
-        this.#rejection.noteRefusal(code, message, now);
+        this.#noteRefusal(link, code, goodbye, now);
         break;
       case 'PEER_LEFT':
         this.#noteStopped(link.member, message, now);
         break;
     }
+  }
+
+  #noteRefusal(link: Link, code: ErrorCode, goodbye: Goodbye, now: number): void {
+    if (this.#rejection.isCredible(link, goodbye, now)) this.#rejection.noteRefusal(code, goodbye.message, now);
+  }
+
+  /** The further fields of a GOODBYE that refuses the peer as outdated or evicted; undefined for other codes. */
+  refusalDetails({ process }: Link, code: ErrorCode): RefusalDetails | undefined {
+    if (process === undefined || (code !== 'STALE_INCARNATION' && code !== 'EVICTED')) return undefined;
+    const signature = this.#rejection.sign(process);
+    if (code === 'EVICTED') return { newestIncarnation: 0, signature };
+    // An outdated process learns the known incarnations of its node, so that it can take a later one.
+    return { ...this.nameOwnership.knownIncarnations(process.node), signature };
   }
 
   /** Detects silent members, and sends changed rows. */

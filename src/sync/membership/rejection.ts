@@ -5,13 +5,28 @@
  * One refusal is not sufficient, since a peer can be wrong. Writes stop only after this node was without any link for
  * `downAfterMs`, and continue when a member connects again.
  *
+ * Any process can connect to the port of a node, so a refusal counts only if this node has dialled the peer, or if the
+ * peer is a member and no newcomer. A member that refuses a handshake sends no PROOF, so it signs the refusal instead.
+ *
  * Example: `eu-1` was evicted by mistake while it was disconnected. When it returns, all members refuse it. Its clients
  * then receive errors, instead of confirmations for writes that no other node will ever have.
  */
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import type { Engine } from '../../store/engine.js';
 import type { Links } from '../links.js';
+import type { Link } from '../link.js';
+import type { Identity } from '../wire/identity.js';
+import type { Goodbye } from '../wire/message.js';
+import { isSameProcess, type ProcessId } from './member-table.js';
+import { isNewcomer } from './member.js';
 import type { Members } from './members.js';
+
+/** As in options.ts. */
+interface RejectionOptions {
+  readonly identity: Identity;
+  readonly downAfterMs: number;
+  readonly newcomerMs: number;
+}
 
 /** The first refusal since the last link. */
 interface Refusal {
@@ -26,14 +41,33 @@ export class Rejection {
   readonly #store: Engine;
   readonly #members: Members;
   readonly #links: Links;
-  readonly #downAfterMs: number;
+  readonly #options: RejectionOptions;
   #refusal: Refusal | undefined;
 
-  constructor(store: Engine, members: Members, links: Links, downAfterMs: number) {
+  constructor(store: Engine, members: Members, links: Links, options: RejectionOptions) {
     this.#store = store;
     this.#members = members;
     this.#links = links;
-    this.#downAfterMs = downAfterMs;
+    this.#options = options;
+  }
+
+  /** Signs that another process is no member here; undefined if it is one. */
+  sign(refused: ProcessId): string | undefined {
+    const member = this.#members.get(refused.node);
+    if (member !== undefined && isSameProcess(member, refused)) return undefined;
+    return this.#options.identity.sign(refusalText(refused));
+  }
+
+  /** Whether a refusal of this process counts. */
+  isCredible(link: Link, { signature }: Goodbye, now: number): boolean {
+    if (link.dialled) return true;
+    const { identity, newcomerMs } = this.#options;
+    const member = link.process && this.#members.get(link.process.node);
+    if (member === undefined || isNewcomer(member, now, newcomerMs)) return false;
+    if (link.isCurrent) return true;
+    const { node, incarnation } = this.#store.replica;
+    const text = refusalText({ node, incarnation, key: identity.key });
+    return signature !== undefined && identity.verify(member.key, text, signature);
   }
 
   /** Records that a peer refused this process. */
@@ -46,7 +80,7 @@ export class Rejection {
     if (this.#refusal === undefined) return;
     const isCutOff = !this.#members.isEmpty && !this.#members.isAnyLinked;
     if (!isCutOff) return this.#acceptWrites();
-    const hasLasted = now - this.#refusal.at >= this.#downAfterMs;
+    const hasLasted = now - this.#refusal.at >= this.#options.downAfterMs;
     if (hasLasted && this.reason === undefined) this.#refuseWrites(this.#refusal);
   }
 
@@ -67,4 +101,9 @@ export class Rejection {
     this.#store.removeTemporaryFence();
     this.#links.report('accepted', node, `${node} is connected again and accepts writes`);
   }
+}
+
+/** The text that the signature of a refusal covers. */
+function refusalText({ node, incarnation, key }: ProcessId): string {
+  return JSON.stringify(['refusal', node, incarnation, key]);
 }

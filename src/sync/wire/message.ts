@@ -192,6 +192,8 @@ export interface Goodbye {
   readonly newestIncarnation: number;
   /** With STALE_INCARNATION: unknown processes that started up to this time are refused. */
   readonly excludedUpTo?: number;
+  /** Proves the sender of a refusal that comes instead of its PROOF (membership/rejection.ts). */
+  readonly signature?: string | undefined;
 }
 
 export function writeGoodbye(goodbye: Goodbye): Uint8Array {
@@ -201,10 +203,13 @@ export function writeGoodbye(goodbye: Goodbye): Uint8Array {
   w.string(goodbye.message.slice(0, MAX_MESSAGE_CHARACTERS));
   w.uint(goodbye.newestIncarnation);
   w.uint(goodbye.excludedUpTo ?? 0);
+  if (goodbye.signature !== undefined) w.string(goodbye.signature);
   return w.finish();
 }
 
 export function readGoodbye(r: Reader): Goodbye {
   const [code, message] = [r.string(MAX_CODE_BYTES), r.string(MAX_MESSAGE_BYTES)];
-  return { code: printable(code), message: printable(message), newestIncarnation: r.uint(), excludedUpTo: r.uint() };
+  const [newestIncarnation, excludedUpTo] = [r.uint(), r.uint()];
+  const signature = r.left > 0 ? r.string(MAX_NAME_BYTES) : undefined;
+  return { code: printable(code), message: printable(message), newestIncarnation, excludedUpTo, signature };
 }

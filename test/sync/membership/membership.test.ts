@@ -395,7 +395,7 @@ describe('a node that a peer refuses because it was replaced', () => {
 
   it('continues as long as another peer is connected to it', () => {
     const { lab, a, b } = pair();
-    connect(lab, a, 99);
+    a.replicator.open(99, true, lab.now);
     a.replicator.receive(99, refused, lab.now);
     lab.run(10_000);
     a.store.increment('calls');
@@ -406,7 +406,7 @@ describe('a node that a peer refuses because it was replaced', () => {
   it('accepts writes again after a peer has connected', () => {
     const { lab, a, b } = pair();
     lab.cut(a, b);
-    connect(lab, a, 99);
+    a.replicator.open(99, true, lab.now);
     a.replicator.receive(99, refused, lab.now);
     lab.run(4000);
     expect(() => a.store.increment('calls')).toThrow(expect.objectContaining({ code: 'STALE_INCARNATION' }));
@@ -422,7 +422,7 @@ it.each(['before', 'after'])('a node that closes %s all peers refuse it accepts 
   const { lab, a, b } = pair();
   const close = (): void => a.store.fence(new MerganserError('SHUTTING_DOWN', 'the node is closed'));
   lab.cut(a, b);
-  connect(lab, a, 99);
+  a.replicator.open(99, true, lab.now);
   a.replicator.receive(99, writeGoodbye({ code: 'EVICTED', message: 'evicted', newestIncarnation: 0 }), lab.now);
   if (when === 'before') close();
   lab.run(4000);
