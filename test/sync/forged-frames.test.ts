@@ -87,6 +87,15 @@ describe('a frame of a peer that no other member confirms', () => {
   });
 });
 
+it('an old member cannot remove writes that a linked member has not made yet', () => {
+  const scene = new Scene({ newcomerMs: 0 });
+  const before = scene.state;
+  scene.receive(hello(), removesAll([HONEST, 3]));
+  scene.lab.run(100);
+  expect([scene.codes, scene.state]).toEqual([[MALFORMED], before]);
+  scene.checkReplication();
+});
+
 it('a huge dot of an earlier process of a joining node does not keep that node from writing', () => {
   const { lab, victim, honest } = new Scene();
   lab.kill(victim);

@@ -9,7 +9,8 @@
  *    requests the member's own version vector. Example: a faulty peer sends a frame that covers a million writes of
  *    `eu`, and contains none. `eu` answers that it has made ten writes, so the frame is refused. A newcomer (see
  *    below) needs this confirmation even for a single write, but such a frame waits only briefly for it: the peer may
- *    forward the write because the link to its writer is broken.
+ *    forward the write because the link to its writer is broken. The same holds for any peer whose ghost floor (see
+ *    below) covers writes that this node lacks.
  *
  * 2. Removals. A *full* frame has all cells of its sender. It removes a cell that it omits, if the sender claims to
  *    have dropped the cell's tombstone. The claim is the sender's *ghost floor*, a version vector that covers all
@@ -37,7 +38,7 @@ import { isNewcomer } from '../membership/member.js';
 import type { Barriers } from './barrier.js';
 import type { ParkedFrame } from './parked-frames.js';
 
-/** A newcomer's claim within `maxAhead` waits this share of `lateAfterMs` for its confirmation. */
+/** A claim within `maxAhead` waits this share of `lateAfterMs` for its confirmation. */
 const BRIEF_WAIT_SHARE = 1 / 4;
 
 export interface FrameClaimsOptions {
@@ -77,7 +78,8 @@ export class FrameClaims {
     for (const { actor, base, top } of frame.entries) {
       // Known writes need no confirmation, and neither do the sender's own writes.
       if (top <= vv.get(actor) || actors.get(actor).node === link.member?.node) continue;
-      if (!this.#verifyWrite(frame, actor, top, isFromNewcomer && top > base, now)) isConfirmed = false;
+      const isStrict = (isFromNewcomer && top > base) || frame.ghostFloor.get(actor) > vv.get(actor);
+      if (!this.#verifyWrite(frame, actor, top, isStrict, now)) isConfirmed = false;
     }
     if (!isConfirmed) return false;
     const claimsUnseenRemovals = frame.full && !vv.covers(frame.ghostFloor);
