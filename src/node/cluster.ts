@@ -112,8 +112,10 @@ export class ClusterAdmin {
       return `EVICTED: incarnation ${own.incarnation} takes no more writes${loss}. Restart the node`;
     }
     if (ownIncarnation.duplicate !== undefined) return `DUPLICATE_NODE: ${ownIncarnation.duplicate}`;
-    if (rejection !== undefined) return `${rejection}. All other nodes refuse this process, so it takes no writes`;
-    return undefined;
+    if (rejection === undefined) return undefined;
+    const { unsynced } = this.#membership;
+    const rescue = unsynced === 0 ? '' : `. They may lack ${unsynced} of its writes: take a backup before you stop it`;
+    return `${rejection}. All other nodes refuse this process, so it takes no writes${rescue}`;
   }
 
   /** The reasons why other nodes do not accept this process or its writes. */

@@ -468,19 +468,26 @@ describe('a node that has been ready', () => {
     await vi.waitFor(() => expect(empty.isReady).toBe(true));
   });
 
-  it('is not ready while all others refuse it', async () => {
+  it('is not ready while all others refuse it, and offers its last writes as a backup', async () => {
     const us = await aNode({ node: 'us', advertise: [] });
     const link = new DelayedLink({ oneWayMs: 0 });
     atTheEnd(() => link.close());
     const replaced = await aNode({ node: 'eu', advertise: [], join: [await link.urlTo(urlOf(us))] });
     link.cut();
-    await aNode({ node: 'eu', advertise: [], join: [urlOf(us)] });
+    replaced.store.increment('calls');
+    const successor = await aNode({ node: 'eu', advertise: [], join: [urlOf(us)], eager: true });
+    // A process that writes before it is ready does not continue the actor of the earlier one.
+    successor.store.increment('other');
+    await successor.ready();
     link.heal();
     await vi.waitFor(() =>
       expect(replaced.status().problems).toContainEqual(expect.stringContaining('All other nodes')),
     );
     const text = expect.stringMatching(/^refused: STALE_INCARNATION/) as string;
     expect(await ask(`${urlOf(replaced)}/readyz`)).toEqual({ status: 503, body: { text } });
+    expect(replaced.status().refused).toMatch(/may lack \d+ of its writes: take a backup/);
+    await us.restore(replaced.backup());
+    expect(us.store.counter('calls').value()).toBe(1);
   });
 
   it('is not ready once it has redirected its clients in order to leave', async () => {
