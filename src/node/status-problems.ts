@@ -1,7 +1,7 @@
 /** The problems that `status` reports to the operator, with their remedies. A node without any is healthy. */
 import { describeValue } from '../base/argument.js';
 import type { ObjectsStatus } from '../objects/status.js';
-import type { MemberTable } from '../sync/membership/member-table.js';
+import type { Membership } from '../sync/membership/membership.js';
 import { listNames } from '../sync/scrub/name-list.js';
 import type { MemberStatus } from './cluster.js';
 import type { NodeParts } from './node-parts.js';
@@ -172,12 +172,20 @@ function withoutScheme(url: string): string {
   return url.replace(/^wss?:/, '');
 }
 
-/** A node with a full member table ignores the nodes that it does not know yet. */
-function memberTableProblems({ room, size }: Pick<MemberTable, 'room' | 'size'>): string[] {
-  if (room > 0) return [];
-  return [
-    `TOO_MANY_MEMBERS: this node knows ${size} nodes, and ignores further ones: evict those that will not return`,
-  ];
+/**
+ * A node with a full member table ignores the nodes that it does not know yet. Ended nodes stay in the table while a
+ * member is away, so that is reported once they take more rows than are free.
+ */
+export function memberTableProblems({ table, members }: Membership): string[] {
+  const { room, size, endedCount } = table;
+  const away = [...members.others()].filter(({ down }) => down).map(({ node }) => node);
+  const isFilling = away.length > 0 && endedCount > room;
+  if (room > 0 && !isFilling) return [];
+  const effect = room === 0 ? 'ignores further ones' : `has room for ${room} more`;
+  const remedy = isFilling
+    ? `start or evict ${away.join(', ')}, so that it can drop the ${endedCount} that have ended`
+    : 'evict those that will not return';
+  return [`TOO_MANY_MEMBERS: this node knows ${size} nodes, and ${effect}: ${remedy}`];
 }
 
 /** Problems that the parts of a node report themselves. */
@@ -189,7 +197,7 @@ export function partProblems(parts: NodeParts): string[] {
     ...connectionMemory.problems(driver.now()),
     ...parts.transferMemory.problems(driver.now()),
     ...admin.problems(),
-    ...memberTableProblems(parts.replicator.membership.table),
+    ...memberTableProblems(parts.replicator.membership),
     ...parts.reachabilityProblems(),
     ...engine.problems(),
     ...internalErrors.problems(),
