@@ -492,7 +492,7 @@ it('a node with a disk sends the objects that the other node lacks when it is dr
 });
 
 describe('a member without the backing store', () => {
-  const KEYS = [...'abcdefghijkl'];
+  const KEYS = 'abcdefghijkl'.split('');
 
   it('is not chosen to save documents', async () => {
     const [options, stored] = await aFolderStore();
