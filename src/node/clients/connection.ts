@@ -426,7 +426,9 @@ export class ClientConnection implements RequestConnection {
   release(error: MerganserError, isReachable: boolean): void {
     const { session } = this.#requests;
     if (isReachable) this.fail(error);
-    else session?.noteCloseReason(error);
+    // A client that has connected again knows the reason.
+    else if (session !== undefined && (session.connection ?? this.#requests) === this.#requests)
+      session.noteCloseReason(error);
   }
 
   /** Closes the socket without an error message, because the client does not answer. */

@@ -51,7 +51,8 @@ export interface Owner {
   usedBytes(): number;
   /**
    * Closes the WebSocket with the reason; by default with close code 1013.
-   * @param isReachable false if the client cannot receive the reason, because the connection is terminated
+   * @param isReachable false if the connection is terminated, so that the client may not receive the reason. Such a
+   * call can follow one with true
    */
   release?(reason: MerganserError, isReachable: boolean): void;
 }
@@ -418,12 +419,17 @@ function unfinishedBytes(socket: WebSocket, tcp: TcpConnection): () => number {
 
 /** Closes a WebSocket to free its memory. */
 export function closeToFreeMemory(socket: WebSocket, reason: MerganserError, owner?: Owner): void {
+  const terminate = (): void => {
+    if (socket.readyState === socket.CLOSED) return;
+    owner?.release?.(reason, false);
+    socket.terminate();
+  };
   // The reason would not arrive in time behind megabytes of unread data.
-  const isReachable = socket.bufferedAmount <= REACHABLE_BYTES;
-  if (owner?.release !== undefined) owner.release(reason, isReachable);
-  else if (isReachable) socket.close(TRY_AGAIN, reason.code);
-  if (isReachable) setTimeout(() => socket.terminate(), CLOSE_MS).unref();
-  else socket.terminate();
+  if (socket.bufferedAmount > REACHABLE_BYTES) return terminate();
+  if (owner?.release === undefined) socket.close(TRY_AGAIN, reason.code);
+  else owner.release(reason, true);
+  // Without an answer, the reason may still be in the kernel's buffers, which a reset of the connection drops.
+  setTimeout(terminate, CLOSE_MS).unref();
 }
 
 function megabytes(bytes: number): string {

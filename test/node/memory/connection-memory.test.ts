@@ -10,7 +10,7 @@ import { connect as connectTls } from 'node:tls';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import * as Y from 'yjs';
-import type { MerganserError } from '../../../src/base/error.js';
+import { MerganserError } from '../../../src/base/error.js';
 import { ClusterSecret } from '../../../src/node/access/secret.js';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import { readBody } from '../../../src/node/http/data/request-body.js';
@@ -186,25 +186,32 @@ it('a client that does not read its answers is disconnected, and learns the reas
   const writer = await aClient(url);
   const text = 'x'.repeat(900_000);
   for (let i = 0; i < 30; i++) await writer.list('large').append(i + text);
-  // If the node finds the excess before the answer is complete, the reason still arrives. The client then tries again.
-  for (let attempt = 1, isInformed = true; isInformed; attempt++) {
-    const client = await RawClient.to(url);
-    const closed = once(client.socket, 'close');
-    client.socket.pause();
-    client.send(1, (batch) => {
-      batch.define(0, 'list', 'large', {});
-      batch.read(1, operation(Op.list.values, 0, {}));
-    });
-    await vi.waitFor(async () => expect((await status()).memory.connections.released).toBe(attempt));
-    client.socket.resume();
-    await closed;
-    isInformed = client.of('closingError').length > 0;
-  }
+  const client = await RawClient.to(url);
+  client.socket.pause();
+  client.send(1, (batch) => {
+    batch.define(0, 'list', 'large', {});
+    batch.read(1, operation(Op.list.values, 0, {}));
+  });
+  const released = { memory: { connections: { released: 1 } }, clients: { connections: 1 } };
+  await vi.waitFor(async () => expect(await status()).toMatchObject(released));
   const again = await RawClient.returns(url);
   await again.hears('closingError');
   expect(again.of('closingError')).toMatchObject([
     ['closingError', 'OVER_BUDGET', expect.stringContaining('MB') as string],
   ]);
+});
+
+it('a client that has not confirmed the close learns the reason when it returns', async () => {
+  const node = await aNode();
+  const add = vi.spyOn(ConnectionMemory.prototype, 'add');
+  atTheEnd(() => add.mockRestore());
+  const client = await RawClient.to(urlOf(node));
+  client.socket.pause();
+  add.mock.lastCall?.[0].release(new MerganserError('OVER_BUDGET', 'too large'));
+  await vi.waitUntil(() => node.status().clients.connections === 0);
+  const again = await RawClient.returns(urlOf(node));
+  await again.hears('closingError');
+  expect(again.of('closingError')).toEqual([['closingError', 'OVER_BUDGET', expect.stringContaining('too large')]]);
 });
 
 it('an HTTP answer counts while it is encoded, and is refused with the reason if it exceeds the budget', async () => {
