@@ -328,7 +328,7 @@ export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
 
 /**
  * One update in base64url, or a list of two if operations wait for missing ones. If Yjs fails on the document, a list of
- * its stored updates, so that the export continues.
+ * its stored updates, so that the export continues. These can contain deleted text, so lack of memory is an error instead.
  */
 export const docFormat: KeyFormat<Doc> = {
   *read(doc, access) {
@@ -336,7 +336,8 @@ export const docFormat: KeyFormat<Doc> = {
       const update = toBase64url(yield* doc.updateInSteps());
       const waiting = yield* doc.waitingUpdateInSteps();
       return { value: waiting === undefined ? update : [update, toBase64url(waiting)] };
-    } catch {
+    } catch (error) {
+      if (isLackOfMemory(error)) throw error;
       const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, doc.key));
       return { value: [...stored.values()].flat().map(({ bytes }) => toBase64url(bytes)) };
     }
@@ -345,6 +346,12 @@ export const docFormat: KeyFormat<Doc> = {
     for (const update of Array.isArray(value) ? value : [value]) doc.apply(bytesIn(update));
   },
 };
+
+/** Whether the node has refused the memory, or V8, whose error has no code. */
+function isLackOfMemory(error: unknown): boolean {
+  if (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY') return true;
+  return error instanceof Error && error.message.includes('allocation failed');
+}
 
 /** The registers of the HyperLogLog sketch, in base64url. */
 export const uniqueFormat: KeyFormat<Unique> = {

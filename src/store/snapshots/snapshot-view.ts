@@ -253,6 +253,8 @@ export class SnapshotView {
     const recordMemory = ArrayBuffer;
     const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors, recordMemory });
     Object.assign(replica, { cluster, self });
+    // A doc that is built from the copy takes far more memory than `ownBytesOf` shows.
+    if (!this.#images.isPinned) replica.checkRoomForCommand = this.present.replica.checkRoomForCommand;
     replica.slots.mayExpire = slots.mayExpire;
     replica.slots.cachesReads = this.#cachesValues;
     replica.expiryIndex.unadoptedTime = this.#unadoptedTime;

@@ -905,6 +905,23 @@ it('a doc on which Yjs fails is exported as its stored updates, and the export c
   expect([copy.doc('a').toJSON(), copy.counter('b').value()]).toEqual([{ t: 'ba' }, 1]);
 });
 
+it.each([new MerganserError('OUT_OF_MEMORY', 'the heap is full'), new RangeError('Array buffer allocation failed')])(
+  'an export ends without the stored updates of a doc that does not fit: $message',
+  async (error) => {
+    const db = store();
+    db.doc('k').transact((page) => page.getText('t').insert(0, 'secret'.repeat(20_000)));
+    db.replica.checkRoomForCommand = () => {
+      throw error;
+    };
+    await expect(exported(db)).rejects.toThrow(error.message);
+    // A failed replacement must still get the old content back.
+    const view = db.snapshotView();
+    view.pin();
+    expect([...readPlainKey(view.accessTo('k'), 'k')].at(-1)).toMatchObject([{ value: expect.any(String) as string }]);
+    view.close();
+  },
+);
+
 it('an export writes a large nested value without decoding it', async () => {
   const db = store();
   const value = { list: Array.from({ length: 50_000 }, () => ({})), zero: -0, bytes: Uint8Array.of(1), text: 'ä"\n' };
