@@ -269,16 +269,22 @@ export class DataRequests {
   /** Executes a write, and again while other nodes may still hand over the rights that it needs. */
   #beginWrite(exchange: Exchange, body: Buffer): void {
     const deadline = performance.now() + RIGHTS_MS;
+    let stopCounting: (() => void) | undefined;
     const retry = ({ code }: MerganserError): boolean => {
       const mayReceiveRights = code === 'INSUFFICIENT_RIGHTS' && performance.now() < deadline;
-      if (mayReceiveRights) this.#host.gateway.access.timers.after(RIGHTS_RETRY_MS, execute);
-      return mayReceiveRights;
+      if (!mayReceiveRights) return false;
+      stopCounting = this.#host.connectionMemory.countStream(exchange.request.socket, () => WAIT_BYTES + body.length);
+      this.#host.gateway.access.timers.after(RIGHTS_RETRY_MS, execute);
+      return true;
     };
     const write = (): Steps<void> | undefined => this.#write(exchange, body);
     const writeLong = (): Steps<void> =>
       this.#longBodies.execute(`a request of ${exchange.request.socket.remoteAddress}`, body.length, write);
     const execute = (): void =>
-      this.#execute({ ...exchange, retry }, body.length > SHORT_BODY_BYTES ? writeLong : write);
+      this.#execute({ ...exchange, retry }, () => {
+        stopCounting?.();
+        return body.length > SHORT_BODY_BYTES ? writeLong() : write();
+      });
     execute();
   }
 

@@ -1,8 +1,11 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { MerganserError } from '../../../../src/base/error.js';
+import { WriteRequest } from '../../../../src/node/http/data/write-request.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
+import { ConnectionMemory } from '../../../../src/node/memory/connection-memory.js';
 import { Waits } from '../../../../src/node/waits.js';
 import { aClosedNode, administer, aToken } from '../../access/credentials.js';
-import { aCluster, urlOf, withoutOwnWrites } from '../../nodes.js';
+import { aCluster, aNode, urlOf, withoutOwnWrites } from '../../nodes.js';
 import { type Http, httpTo } from './http.js';
 
 async function twoRegions(): Promise<readonly [us: MerganserNode, eu: MerganserNode, us: Http, eu: Http]> {
@@ -148,6 +151,20 @@ it('a write waits for rights of other regions', async () => {
   const path = '/v1/bounded/seats?min=0&initial=10';
   expect((await toUs(`POST ${path}`, '{"decrement": 9}')).status).toBe(204);
   expect(us.store.bounded('seats', { min: 0, initial: 10 }).value()).toBe(1);
+});
+
+it('the body of a write counts as memory of its connection while it waits for rights', async () => {
+  const http = httpTo(urlOf(await aNode()));
+  const counted: number[] = [];
+  const growth = vi.spyOn(ConnectionMemory.prototype, 'noteGrowth');
+  growth.mockImplementation((consumer) => void counted.push(consumer.usedBytes()));
+  const execute = vi.spyOn(WriteRequest.prototype, 'execute').mockImplementationOnce(() => {
+    throw new MerganserError('INSUFFICIENT_RIGHTS', 'not yet');
+  });
+  onTestFinished(() => [growth, execute].forEach((spy) => spy.mockRestore()));
+  expect((await http('PUT /v1/registers/a', `"${'x'.repeat(100_000)}"`)).status).toBe(204);
+  expect(counted.at(-1)).toBeGreaterThan(100_000);
+  expect(growth.mock.lastCall?.[0].usedBytes()).toBeLessThan(9000);
 });
 
 it('a document is handed out to one caller, and changed or deleted', async () => {
