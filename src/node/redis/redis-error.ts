@@ -13,9 +13,13 @@ export class RedisError extends Error {
 /** The error for a reply that exceeds its limit. */
 export class LongReplyError extends RedisError {}
 
+/** The error of a script that has exceeded a limit for its memory. */
+export class ScriptMemoryError extends RedisError {}
+
 /** Whether a command has failed for lack of memory, or of room in its reply. */
 export function isLackOfRoom(error: unknown): boolean {
-  return error instanceof LongReplyError || (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY');
+  if (error instanceof MerganserError) return error.code === 'OUT_OF_MEMORY';
+  return error instanceof LongReplyError || error instanceof ScriptMemoryError;
 }
 
 export const SYNTAX = 'ERR syntax error';

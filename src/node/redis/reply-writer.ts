@@ -42,6 +42,7 @@ export class ReplyWriter {
   /** Bytes that were cut out since the last reset of this counter (large-reads.ts). */
   cutBytes = 0;
   #hasLimit = true;
+  #maxBytes = MAX_REPLY_BYTES;
   #block: Buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
   /** The replies that were not taken yet are the bytes of `#block` in [#start, #end). */
   #start = 0;
@@ -287,8 +288,19 @@ export class ReplyWriter {
 
   /** Errors: ERR if the reply would become too large with this many further bytes. */
   checkRoom(bytes: number): void {
-    if (this.keptBytes + this.size + bytes > MAX_REPLY_BYTES && this.#hasLimit)
-      throw new LongReplyError(`ERR the reply would have more than ${MAX_REPLY_BYTES} bytes; request less at once`);
+    if (this.keptBytes + this.size + bytes > this.#maxBytes && this.#hasLimit)
+      throw new LongReplyError(`ERR the reply would have more than ${this.#maxBytes} bytes; request less at once`);
+  }
+
+  /** Calls `write` with a lower limit, so that it can add at most this many bytes. */
+  withLimit(bytes: number, write: () => void): void {
+    const before = this.#maxBytes;
+    this.#maxBytes = Math.min(before, this.keptBytes + this.size + bytes);
+    try {
+      write();
+    } finally {
+      this.#maxBytes = before;
+    }
   }
 
   /** Calls `write`, which may exceed the limit. For data that a command has already taken, in an amount that it limits. */

@@ -3,6 +3,7 @@ import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { TurnShare } from '../../../src/node/clients/turn-share.js';
 import type { MerganserNode } from '../../../src/node/index.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
+import { Scripts } from '../../../src/node/redis/scripts/scripts.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { aNode, urlOf } from '../nodes.js';
 import { RawClient, requestOf } from './raw-client.js';
@@ -71,6 +72,28 @@ it('a transaction removes nothing that it cannot return, even if it was interrup
   await once(client.socket, 'data');
   expect([store.set('set').size(), store.sorted('scores').size()]).toEqual([600, 600]);
   expect(store.register('text').get()).toBe(text);
+});
+
+it('a script pops nothing that is too long for its memory', async () => {
+  const limit = vi.spyOn(Scripts.prototype, 'maxReplyBytes', 'get').mockReturnValue(10_000);
+  onTestFinished(() => limit.mockRestore());
+  await client.call('RPUSH', 'list', ...Array.from({ length: 21 }, () => 'x'.repeat(1000)));
+  const pop = 'return #redis.call("lpop", "list", ARGV[1])';
+  expect(await client.call('EVAL', pop, '0', '1')).toBe(1);
+  expect(String(await client.call('EVAL', pop, '0', '20'))).toMatch('more than 10000 bytes');
+  expect(await client.call('LPOP', 'list', '20')).toHaveLength(20);
+});
+
+it.each([
+  ['values', 'return ("x"):rep(2^31)'],
+  ['copies', 'local s, t = ("x"):rep(1e6), {}; for i = 1, 70 do t[i] = s end; return cmsgpack.pack(t)'],
+])('a transaction keeps the keys of a script that had no memory for its %s', async (_, script) => {
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+  onTestFinished(() => clock.mockRestore());
+  for (const command of [['SET', 'a', 'b'], ['MULTI'], ['EVAL', script, '1', 'a'], ['DEL', 'a']])
+    await client.call(...command);
+  expect(String(await client.call('EXEC'))).toMatch('OOM not executed');
+  expect(await client.call('GET', 'a')).toBe('b');
 });
 
 it('a set that is named many times in a request is read once', async () => {

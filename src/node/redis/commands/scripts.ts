@@ -172,7 +172,7 @@ export function whenReady(execute: (context: Context, request: Request) => void)
 
 /** Returns the function with which a script executes commands for a client. */
 function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['execute'] {
-  const { store, reply, client, commands, call } = context;
+  const { store, server, reply, client, commands, call } = context;
   const writes = new ScriptWrites(store);
   return (request, scriptVersion, checkTime) => {
     const { respVersion, size, errorCounts } = reply;
@@ -182,12 +182,14 @@ function commandCallerFor(context: Context, isReadOnly: boolean): ScriptCall['ex
     client.isInScript = true;
     try {
       checkCommand(commands, request, isReadOnly);
-      writes.run(request.word(0), () => {
+      const run = (): void => {
         const rest = call(request);
         // A script cannot wait: steps run without pauses, and a blocked command times out at once.
         if (isSteps(rest)) for (const _ of rest) checkTime();
         else rest?.replyTimeout();
-      });
+      };
+      // A command must not pop more than the script can receive.
+      reply.withLimit(server.scripts.maxReplyBytes, () => writes.run(request.word(0), run));
     } catch (error) {
       if (!(error instanceof RedisError)) throw error;
       reply.error(error.message);

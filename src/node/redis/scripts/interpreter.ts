@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { NodeLog } from '../../log.js';
-import { RedisError } from '../redis-error.js';
+import { RedisError, ScriptMemoryError } from '../redis-error.js';
 import { type ReplyWriter, textOfFloat } from '../reply-writer.js';
 import { Request } from '../request.js';
 import { BIT_OPERATIONS } from './bits.js';
@@ -40,6 +40,8 @@ const LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
 /** A text of `redis.log` is cut to this length, as in Redis. */
 const MAX_LOGGED_BYTES = 1024;
 const MAX_INT32 = 2 ** 31 - 1;
+/** The errors of Lua's allocator and of `CopyBudget`. They pass through the script as texts. */
+const LACK_OF_MEMORY = /not enough memory|pass less at once/;
 
 /** A script with its arguments. */
 export interface ScriptCall {
@@ -129,7 +131,7 @@ export class Interpreter {
     stack.pushCopy(COMPILED);
     stack.pushText(hash);
     if (!this.#lua.compile(withoutLanguage(source), 'user_script'))
-      throw new RedisError(`ERR Error compiling script (new function): ${lineAtTop(stack)}`);
+      throw errorOf(`ERR Error compiling script (new function): ${lineAtTop(stack)}`);
     stack.setField();
     stack.pop();
   }
@@ -313,5 +315,9 @@ function scriptError(stack: LuaStack, hash: string): RedisError {
   const type = stack.type(TOP);
   const message = type === STRING ? lineAtTop(stack) : '';
   const text = type === TABLE ? textField(stack, 'err') : `ERR ${message}`;
-  return new RedisError(`${text ?? 'ERR unknown error'} script: ${hash}`);
+  return errorOf(`${text ?? 'ERR unknown error'} script: ${hash}`);
+}
+
+function errorOf(text: string): RedisError {
+  return LACK_OF_MEMORY.test(text) ? new ScriptMemoryError(text) : new RedisError(text);
 }

@@ -102,6 +102,11 @@ export class Scripts {
     this.#timeLimit.isKilled = true;
   }
 
+  /** The longest reply that a script receives. Garbage may fill the other half of its memory (`Lua.isCrowded`). */
+  get maxReplyBytes(): number {
+    return Math.floor(this.#maxBytes / 2);
+  }
+
   /** Number of scripts that are kept. */
   get size(): number {
     return this.#sources.size;
