@@ -31,7 +31,7 @@
  * `update` evaluates this list from the top, after each step of the driver and after each timer. Steps 1 to 4 are the
  * *search* for data (`#searchBlocker`); steps 5 to 7 are in `#blockerAfterSearch`. Each node publishes whether it
  * still searches, for step 5 of the others. A search does not depend on the searches of other nodes, so nodes never
- * wait for each other in a circle.
+ * wait for each other in a circle. A supplied node counts as searching until it is ready, but skips step 5 itself.
  *
  * Examples: `eu` starts with the seed `us`, which serves clients. It waits for all data of `us`, builds its indexes,
  * and is ready. If `us` cannot be reached, `eu` gives up after three attempts, waits briefly for members that may dial
@@ -40,8 +40,7 @@
  * Exceptions: a supplied node skips steps 3 to 5. After `joinMs` in which no data has arrived, a supplied node skips
  * steps 1 and 2 as well. Any other node then stops waiting for seeds that it cannot reach (step 2), and for the members
  * that its disk names (step 4). A node with own data then skips step 5 too: the others may wait for a member that never
- * returns, and this node can supply them once it serves. It also stops waiting for a seed that has left a whole attempt
- * unanswered, as during a partition. If that seed recovers, it secures its data before it stops (departure.ts).
+ * returns, and this node can supply them once it serves.
  *
  * Invariants: a node is not ready before `begin`, because until then not all seeds are known. A node that has become
  * ready serves clients until it stops, even if it loses all links. If it has taken itself for the first node by
@@ -296,11 +295,6 @@ export class Readiness {
     });
   }
 
-  /** Whether the node has own data, and has waited in vain for newer data. */
-  get #reliesOnOwnData(): boolean {
-    return this.#options.hasOwnData() && this.#hasReceivedNothingForJoinMs;
-  }
-
   get #arrivedBytes(): number {
     return this.#options.peers().reduce((sum, { arriving }) => sum + (arriving?.bytes ?? 0), 0);
   }
@@ -382,8 +376,7 @@ export class Readiness {
         return `waiting for the data of ${url}${earlier}`;
       }
       case 'unanswered':
-        // Each attempt passes through this phase, so the result of the previous one decides: a refusal still counts.
-        if (this.#reliesOnOwnData && failures > 0) return this.#seedBlocker({ ...seed, isSilent: false });
+        // Also with own data: the seed may have the only copy of newer writes, and an orchestrator would stop it next.
         return `${url} accepts connections and has not answered yet`;
       case 'starting':
         return this.#isSupplied || this.#options.hasOwnData() ? undefined : `waiting for ${url}, which is starting`;
@@ -404,9 +397,10 @@ export class Readiness {
 
   /** What must still happen after the search for data. */
   #blockerAfterSearch(): string | undefined {
-    const { buildsIndexes, searching, awaitsActorReuse } = this.#options;
+    const { buildsIndexes, hasOwnData, searching, awaitsActorReuse } = this.#options;
     // Step 5: other joining nodes.
-    const joining = this.#isSupplied || this.#reliesOnOwnData ? [] : searching();
+    const reliesOnOwnData = hasOwnData() && this.#hasReceivedNothingForJoinMs;
+    const joining = this.#isSupplied || reliesOnOwnData ? [] : searching();
     if (joining.length > 0) return `waiting for ${joining.join(', ')}, which may still find a member that has data`;
     // Step 6: the preparations of this node.
     if (awaitsActorReuse()) return 'waiting for the other nodes to confirm the end of an earlier incarnation';

@@ -524,16 +524,22 @@ describe('a joining node', () => {
     },
   );
 
-  it.each([
-    ['serves after the timeout if its seed is frozen', {}, true],
-    ['waits for the end of its first attempt', { failures: 0 }, false],
-    ['waits during a further attempt at a seed that has refused it', { code: 'CLOCK_SKEW' }, false],
-  ])('with own data %s', (_, seed, isReady) => {
-    const { readiness, pass } = joining({ seeds: [{ ...SEED, isSilent: true, ...seed }], hasOwnData: true });
+  it('with own data waits for a frozen seed, which may have the only copy of newer writes, until it has ended', () => {
+    const { around, readiness, pass } = joining({
+      seeds: [{ ...SEED, isSilent: true, failures: 9 }],
+      hasOwnData: true,
+    });
     pass(RETURN_MS);
-    expect(readiness.isReady).toBe(false);
     pass(JOIN_MS);
-    expect(readiness.isReady).toBe(isReady);
+    expect(readiness.isReady).toBe(false);
+    around.seeds = [SEED];
+    readiness.update();
+    expect(readiness.isReady).toBe(true);
+  });
+
+  it('with the data of a member does not wait for the nodes that wait for it', () => {
+    const { readiness } = joining({ peers: live, members: [{ node: 'us', state: 'suspect' }], searching: ['ap'] });
+    expect(readiness.isReady).toBe(true);
   });
 
   it.each(['alive', 'suspect', 'down'] as const)('with the data of a member lets others wait for it: %s', (state) => {
