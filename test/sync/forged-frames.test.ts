@@ -96,6 +96,22 @@ it('an old member cannot remove writes that a linked member has not made yet', (
   scene.checkReplication();
 });
 
+it('a full frame waits only briefly for a member that keeps writing and does not answer', () => {
+  const scene = new Scene({ newcomerMs: 0 });
+  const { lab, victim, honest } = scene;
+  lab.hold(honest, victim, true);
+  honest.store.increment('calls');
+  const before = scene.state;
+  scene.receive(hello(), removesAll([HONEST, 3]));
+  expect(scene.state).toEqual(before);
+  for (let i = 0; i < 6; i++) {
+    honest.store.increment('calls');
+    lab.run(50);
+  }
+  expect(scene.codes).toEqual([]);
+  expect(scene.state).not.toEqual(before);
+});
+
 it('a huge dot of an earlier process of a joining node does not keep that node from writing', () => {
   const { lab, victim, honest } = new Scene();
   lab.kill(victim);
