@@ -253,6 +253,7 @@ export class NodeParts {
       buckets: storage.backed.map(({ bucket }) => hashOfBucket(bucket)),
       isFirst: () => this.isBootstrapped,
       isAlone: () => this.isAlone,
+      hasSecret: credentials.secret !== undefined,
       wall: Date.now,
       compression: new Deflation(compress),
       memory: this.memory.limit,

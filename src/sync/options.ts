@@ -53,6 +53,8 @@ export interface ReplicatorOptions {
   readonly isFirst?: () => boolean;
   /** Whether no other node can connect to this one. It then needs to meet no member either. */
   readonly isAlone?: () => boolean;
+  /** Whether every peer has proved the secret of the cluster before its link opens. */
+  readonly hasSecret?: boolean;
   readonly memory?: MemoryPort;
   readonly disk?: DiskPort;
   /** Without it, messages are neither sent nor accepted in compressed form. */
@@ -128,6 +130,7 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   },
   isFirst: () => true,
   isAlone: () => false,
+  hasSecret: false,
   memory: UNLIMITED_MEMORY,
   disk: NO_DISK,
   compression: undefined,

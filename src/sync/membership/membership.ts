@@ -58,11 +58,11 @@ import { type NameOwnershipOptions, NameOwnership } from './name-ownership.js';
 import { OwnIncarnation, type OwnIncarnationOptions } from './own-incarnation.js';
 import { OwnRow, type OwnRowOptions } from './own-row.js';
 import { SavedMembers } from './saved-members.js';
-import { Rejection } from './rejection.js';
+import { Rejection, type RejectionOptions } from './rejection.js';
 import type { TableMessage } from './table-message.js';
 
 export interface MembershipOptions
-  extends OwnRowOptions, NameOwnershipOptions, OwnIncarnationOptions, ForgettingOptions {
+  extends OwnRowOptions, NameOwnershipOptions, OwnIncarnationOptions, ForgettingOptions, RejectionOptions {
   /** A temporary member, one with a new name at each start, is evicted when it has been down for this long. */
   readonly temporaryMs: number;
   /** A member that has left has this long to close its link. */
@@ -310,20 +310,16 @@ export class Membership {
         break;
       case 'STALE_INCARNATION':
         if (this.ownIncarnation.receiveRefusal(link, goodbye, now) === 'stands')
-          this.#noteRefusal(link, code, goodbye, now);
+          this.#rejection.noteRefusal(link, code, goodbye, now);
         break;
       case 'EVICTED':
         this.evictions.fetchOrders(link);
-        this.#noteRefusal(link, code, goodbye, now);
+        this.#rejection.noteRefusal(link, code, goodbye, now);
         break;
       case 'PEER_LEFT':
         this.#noteStopped(link.member, message, now);
         break;
     }
-  }
-
-  #noteRefusal(link: Link, code: ErrorCode, goodbye: Goodbye, now: number): void {
-    if (this.#rejection.isCredible(link, goodbye, now)) this.#rejection.noteRefusal(code, goodbye.message, now);
   }
 
   /** The further fields of a GOODBYE that refuses the peer as outdated or evicted; undefined for other codes. */

@@ -5,8 +5,10 @@
  * One refusal is not sufficient, since a peer can be wrong. Writes stop only after this node was without any link for
  * `downAfterMs`, and continue when a member connects again.
  *
- * Any process can connect to the port of a node, so a refusal counts only if this node has dialled the peer, or if the
- * peer is a member and no newcomer. A member that refuses a handshake sends no PROOF, so it signs the refusal instead.
+ * Without a secret, any process can connect to a node. A refusal then counts at once only if this node has dialled the
+ * peer, or if the peer is a member and no newcomer. A member that refuses a handshake sends no PROOF, so it signs the
+ * refusal instead. Any other refusal counts if it is repeated after `newcomerMs`: a member that has restarted or joined
+ * since the last link looks like a stranger, and this node may be unable to dial it.
  *
  * Example: `eu-1` was evicted by mistake while it was disconnected. When it returns, all members refuse it. Its clients
  * then receive errors, instead of confirmations for writes that no other node will ever have.
@@ -22,13 +24,14 @@ import { isNewcomer } from './member.js';
 import type { Members } from './members.js';
 
 /** As in options.ts. */
-interface RejectionOptions {
+export interface RejectionOptions {
+  readonly hasSecret: boolean;
   readonly identity: Identity;
   readonly downAfterMs: number;
   readonly newcomerMs: number;
 }
 
-/** The first refusal since the last link. */
+/** The first refusal that counts since the last link. */
 interface Refusal {
   readonly code: ErrorCode;
   readonly message: string;
@@ -43,6 +46,8 @@ export class Rejection {
   readonly #links: Links;
   readonly #options: RejectionOptions;
   #refusal: Refusal | undefined;
+  /** When any peer, credible or not, first refused this process since the last link. */
+  #refusedSince: number | undefined;
 
   constructor(store: Engine, members: Members, links: Links, options: RejectionOptions) {
     this.#store = store;
@@ -58,10 +63,10 @@ export class Rejection {
     return this.#options.identity.sign(refusalText(refused));
   }
 
-  /** Whether a refusal of this process counts. */
+  /** Whether a refusal of this process counts at once. */
   isCredible(link: Link, { signature }: Goodbye, now: number): boolean {
-    if (link.dialled) return true;
-    const { identity, newcomerMs } = this.#options;
+    const { hasSecret, identity, newcomerMs } = this.#options;
+    if (hasSecret || link.dialled) return true;
     const member = link.process && this.#members.get(link.process.node);
     if (member === undefined || isNewcomer(member, now, newcomerMs)) return false;
     if (link.isCurrent) return true;
@@ -71,15 +76,19 @@ export class Rejection {
   }
 
   /** Records that a peer refused this process. */
-  noteRefusal(code: ErrorCode, message: string, now: number): void {
-    this.#refusal ??= { code, message, at: now };
+  noteRefusal(link: Link, code: ErrorCode, goodbye: Goodbye, now: number): void {
+    this.#refusedSince ??= now;
+    const isPersistent = now - this.#refusedSince > this.#options.newcomerMs;
+    if (isPersistent || this.isCredible(link, goodbye, now))
+      this.#refusal ??= { code, message: goodbye.message, at: now };
   }
 
   /** Stops writes once a refusal has lasted for `downAfterMs` without any link, and allows them again after a link. */
   tick(now: number): void {
-    if (this.#refusal === undefined) return;
+    if (this.#refusedSince === undefined) return;
     const isCutOff = !this.#members.isEmpty && !this.#members.isAnyLinked;
     if (!isCutOff) return this.#acceptWrites();
+    if (this.#refusal === undefined) return;
     const hasLasted = now - this.#refusal.at >= this.#options.downAfterMs;
     if (hasLasted && this.reason === undefined) this.#refuseWrites(this.#refusal);
   }
@@ -96,6 +105,7 @@ export class Rejection {
   #acceptWrites(): void {
     const { node } = this.#store.replica;
     this.#refusal = undefined;
+    this.#refusedSince = undefined;
     if (this.reason === undefined) return;
     this.reason = undefined;
     this.#store.removeTemporaryFence();

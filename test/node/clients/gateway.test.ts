@@ -13,6 +13,7 @@ import { ReadPace } from '../../../src/node/memory/read-pace.js';
 import { type NodeMessageHandler, readNodeMessage } from '../../../src/protocol/answer.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { Engine } from '../../../src/store/engine.js';
+import type { Link } from '../../../src/sync/link.js';
 import { Members } from '../../../src/sync/membership/members.js';
 import { Rejection } from '../../../src/sync/membership/rejection.js';
 import { Wire } from '../../client/wire.js';
@@ -87,7 +88,8 @@ it('a node disconnects its clients while all peers refuse it, and serves them ag
   const links = vi.spyOn(Members.prototype, 'isAnyLinked', 'get').mockReturnValue(false);
   atTheEnd(() => links.mockRestore());
   const longAgo = Number.NEGATIVE_INFINITY;
-  (ticks.mock.contexts[0] as Rejection).noteRefusal('STALE_INCARNATION', 'a later one is known', longAgo);
+  const goodbye = { code: 'STALE_INCARNATION', message: 'a later one is known', newestIncarnation: 0 } as const;
+  (ticks.mock.contexts[0] as Rejection).noteRefusal({ dialled: true } as Link, goodbye.code, goodbye, longAgo);
   await disconnected;
   links.mockRestore();
   await db.counter('calls').increment();

@@ -5,10 +5,12 @@ import { readGoodbye, writeGoodbye } from '../../../src/sync/wire/message.js';
 import { Lab, type LabNode } from '../lab.js';
 import { connect, hello, LINK } from '../liar.js';
 
+const NEWCOMER_MS = 2000;
+
 /** Two members that have lost their link, and are no newcomers to each other. `b` is still joining. */
-function apart(): { lab: Lab; a: LabNode; b: LabNode } {
+function apart(hasSecret = false): { lab: Lab; a: LabNode; b: LabNode } {
   const lab = new Lab();
-  const [a, b] = [lab.start('a'), lab.start('b', { joining: true })];
+  const [a, b] = [lab.start('a', { hasSecret, newcomerMs: NEWCOMER_MS }), lab.start('b', { joining: true })];
   lab.link(a, b);
   lab.run(100);
   lab.cut(a, b);
@@ -58,6 +60,36 @@ describe.each(['EVICTED', 'STALE_INCARNATION'])('a refusal with %s', (code) => {
     const real = readGoodbye(new Reader((lab.takeMessages(b).at(-1) as Uint8Array).subarray(1)));
     expect(real.code).toBe('STALE_INCARNATION');
     send(lab, a, helloOf(b), writeGoodbye({ ...real, ...goodbye }));
+    expect(stopsWrites(lab, a)).toBe(false);
+  });
+
+  /** `a` cannot tell the new process of `b` from a stranger. */
+  const ofRestartedMember = [hello({ node: 'b', incarnation: 2 }), writeGoodbye(goodbye)];
+
+  it('stops the writes if a restarted member with the secret sends it', () => {
+    const { lab, a } = apart(true);
+    send(lab, a, ...ofRestartedMember);
+    expect(stopsWrites(lab, a)).toBe(true);
+  });
+
+  it('stops the writes if a restarted member keeps repeating it', () => {
+    const { lab, a } = apart();
+    send(lab, a, ...ofRestartedMember);
+    lab.wait(NEWCOMER_MS / 2);
+    send(lab, a, ...ofRestartedMember);
+    lab.wait(NEWCOMER_MS / 2);
+    expect(stopsWrites(lab, a)).toBe(false);
+    send(lab, a, ...ofRestartedMember);
+    expect(stopsWrites(lab, a)).toBe(true);
+  });
+
+  it('stops no writes if the node had a link before a stranger repeats it', () => {
+    const { lab, a, b } = apart();
+    send(lab, a, writeGoodbye(goodbye));
+    lab.link(a, b);
+    lab.wait(NEWCOMER_MS);
+    lab.cut(a, b);
+    send(lab, a, writeGoodbye(goodbye));
     expect(stopsWrites(lab, a)).toBe(false);
   });
 
