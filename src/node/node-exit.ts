@@ -241,17 +241,19 @@ export class NodeExit {
    * @param onLeft called once the node has handed over everything, while its listener is still open
    */
   async leave(timeoutMs: number, force: boolean, onLeft?: () => void): Promise<void> {
-    const { admin, driver, engine, replicator, waits } = this.#parts;
+    const { admin, driver, engine, objects, replicator, waits } = this.#parts;
     this.checkOpen();
     admin.announceLeave();
     this.#leaves++;
     this.#lateFailure = undefined;
     await this.#handOverForGood(timeoutMs, force, 'copyToOthers');
+    if (!force && objects.bucketsWithoutSuccessor.length > 0) await this.#uploadForGood(timeoutMs, force);
     await this.#findReceiverOfRights(force);
     // The node has accepted further writes meanwhile, and will never send them after it has left.
     this.#parts.endpoints.liftBandwidthLimit();
     await this.#redirectClients();
-    await this.#finishUploads(driver.now() + timeoutMs);
+    await this.#uploadForGood(timeoutMs, force);
+    driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
     engine.rights.handOver();
     engine.fence(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
     this.#step();
@@ -280,6 +282,16 @@ export class NodeExit {
       missing = await copy();
     }
     if (missing > 0) this.#failLeave(`${describeMissing(missing)}, or give the objects up with --force`);
+  }
+
+  /** Finishes the uploads. Errors: TIMEOUT if some are left that no other node can make, unless with `force`. */
+  async #uploadForGood(timeoutMs: number, force: boolean): Promise<void> {
+    const { driver, objects } = this.#parts;
+    await this.#finishUploads(driver.now() + timeoutMs);
+    const buckets = objects.bucketsWithoutSuccessor.join(', ');
+    if (force || buckets === '') return;
+    const remedy = 'see merganser failed-uploads, start another node with the same --objects, or use --force';
+    this.#failLeave(`no other node can upload the changes that the backing store of ${buckets} lacks: ${remedy}`);
   }
 
   /** Copies the objects for as long as that makes progress. Returns the number of slices left. Errors: SHUTTING_DOWN. */

@@ -295,10 +295,12 @@ export class NodeParts {
           name: other.node,
           incarnation: other.incarnation,
           isNear: other.region === region,
+          isJoining: !this.replicator.membership.hasServed(other.node),
           mayEnd: this.#mayEnd(other),
         })),
       addressesOf: (name) => this.#addressesOf(name),
       canUpload: (name, bucket) =>
+        this.replicator.membership.hasServed(name) &&
         this.replicator.membership.table.get(name)?.buckets?.includes(hashOfBucket(bucket)) === true,
       access: this.access,
       onSilence: (address) =>
@@ -364,8 +366,9 @@ export class NodeParts {
     const isSaved = (): boolean =>
       linked().some(({ acknowledged }) => acknowledged.get(replica.self) >= dot) ||
       this.driver.isOnDisk?.(dot) === true;
-    // The driver has `isOnDisk` only if the node has a data folder.
-    const hasNowhereToSave = (): boolean => this.driver.isOnDisk === undefined && linked().length === 0;
+    // The driver has `isOnDisk` only if the node has a data folder. A joining node confirms nothing until it has all data.
+    const hasNowhereToSave = (): boolean =>
+      this.driver.isOnDisk === undefined && !linked().some(({ node }) => this.replicator.membership.hasServed(node));
     const isOver = (): boolean => isSaved() || hasNowhereToSave();
     const nearest = linked().find(({ region }) => region === this.#options.region) ?? linked()[0];
     if (isBackground || nearest === undefined) this.driver.wake();

@@ -93,7 +93,7 @@ export class MerganserNode {
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);
     this.#parts.access.watch();
-    this.#exit.stopObjects = runObjectStorage(this.#parts.objects, this.#parts.internalErrors, () => this.#isServing);
+    this.#exit.stopObjects = runObjectStorage(this.#parts.objects, this.#parts.internalErrors, () => this.#canWork);
     readiness.begin();
     this.#parts.history.start();
     // A node that is alone becomes ready in its first step.
@@ -112,6 +112,12 @@ export class MerganserNode {
    */
   get isReady(): boolean {
     return this.#isServing && this.#parts.readiness.lateTransfer === undefined;
+  }
+
+  /** Whether the node can do its share of the background work. Other nodes also leave a share to a drained one. */
+  get #canWork(): boolean {
+    const { admin, engine, readiness } = this.#parts;
+    return readiness.isReady && admin.refusal === undefined && !engine.isFenced;
   }
 
   get #isServing(): boolean {

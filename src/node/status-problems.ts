@@ -47,9 +47,9 @@ export function scaleProblems(disputed: ReadonlyMap<string, readonly number[]>):
 /** Changes of objects that a backing store lacks for so long are reported. */
 const LATE_UPLOAD_MS = 60_000;
 
-/** Problems with the backing stores of objects. @param now in milliseconds since 1970 */
-function backingProblems({ uploads }: ObjectsStatus, now: number): string[] {
-  return Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, failedKey, problem }]) => {
+/** Problems with the copies and the backing stores of objects. @param now in milliseconds since 1970 */
+function objectProblems({ uploads, copyProblem }: ObjectsStatus, now: number): string[] {
+  const problems = Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, failedKey, problem }]) => {
     if (problem === undefined && now - oldest < LATE_UPLOAD_MS) return [];
     const reason =
       problem === undefined
@@ -57,6 +57,11 @@ function backingProblems({ uploads }: ObjectsStatus, now: number): string[] {
         : `, among them ${JSON.stringify(failedKey)}: ${problem}; see merganser failed-uploads`;
     return `BACKING_STORE_FAILED: ${waiting} changes of the bucket ${bucket} since ${timeOfDay(oldest)} are not in its backing store yet${reason}`;
   });
+  if (copyProblem !== undefined)
+    problems.push(
+      `NO_SECOND_COPY: this node cannot keep its share of the objects, so some may have too few copies: ${copyProblem}`,
+    );
+  return problems;
 }
 
 /** A linked peer that is further behind than this is reported. */
@@ -203,6 +208,6 @@ export function partProblems(parts: NodeParts): string[] {
     ...internalErrors.problems(),
     ...access.credentials.problems(),
     ...access.expiring.problems(),
-    ...backingProblems(parts.objects.status, Date.now()),
+    ...objectProblems(parts.objects.status, Date.now()),
   ];
 }

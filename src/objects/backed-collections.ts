@@ -34,7 +34,7 @@ import { POLICY_PREFIX } from '../store/collections/policy.js';
 import type { Engine } from '../store/engine.js';
 import type { BackedBucket } from './backed-bucket.js';
 import type { StoredObject } from './backing/whole-object.js';
-import { type Cluster, chooseNode, listProcesses, otherUploaders } from './copies.js';
+import { type Cluster, chooseNode, describeUploaders, otherUploaders } from './copies.js';
 import { Deliveries, type Replication } from './deliveries.js';
 import {
   documentKeyOf,
@@ -300,7 +300,7 @@ export class BackedCollections {
     const { store, cluster } = this.#storage;
     const hasNewBuckets = this.#hasNewPolicy && (await this.#readPolicies());
     if (this.#changes === undefined && !hasNewBuckets) return;
-    if (hasNewBuckets || listProcesses(cluster) !== this.#processes) {
+    if (hasNewBuckets || describeUploaders(cluster, this.#buckets.values()) !== this.#processes) {
       this.#readNodes();
       await this.#examineAll();
     }
@@ -313,7 +313,7 @@ export class BackedCollections {
 
   #readNodes(): void {
     const { backed, cluster } = this.#storage;
-    this.#processes = listProcesses(cluster);
+    this.#processes = describeUploaders(cluster, this.#buckets.values());
     this.#nodes = [cluster.self, ...cluster.others().map(({ name }) => name)];
     this.#uploaders.clear();
     for (const bucket of this.#buckets.values()) {

@@ -22,6 +22,8 @@ export interface OtherNode {
   readonly incarnation?: number;
   /** Whether it is in the region of this node. */
   readonly isNear: boolean;
+  /** Whether it still receives the data of the cluster, and so may lack the records of objects. */
+  readonly isJoining?: boolean;
   /** Whether it is drained, stopping or leaving. */
   readonly mayEnd?: boolean;
 }
@@ -34,7 +36,7 @@ export interface Cluster {
   others(): readonly OtherNode[];
   /** Whether slices can be sent to a node. An embedded node may have no listener. */
   hasAddress(node: string): boolean;
-  /** Whether another node was started with the backing store of a bucket. An embedded node often has none. */
+  /** Whether another node has the backing store of a bucket, has joined, and accepts writes. */
   canUpload(node: string, bucket: string): boolean;
   /** Whether requests to a node time out, although it is up. Such a node is tried last. */
   isSilent(node: string): boolean;
@@ -102,7 +104,10 @@ export class Copies {
 
   /** Whether this node must keep a blob. The copy of a node without an address does not count: no node can read it. */
   isOwner(blob: Blob): boolean {
-    const names = [this.#cluster.self, ...namesInRegion(this.#reachable())];
+    const names = [
+      this.#cluster.self,
+      ...namesInRegion(this.#reachable().filter(({ isJoining }) => isJoining !== true)),
+    ];
     return ranked(blob, names).slice(0, this.#ownerCount).includes(this.#cluster.self);
   }
 
@@ -112,7 +117,7 @@ export class Copies {
    */
   async send(blob: Blob, name: string, bytes: Buffer): Promise<number> {
     const wanted = this.#ownerCount - 1;
-    const others = this.#cluster.others();
+    const others = this.#reachable();
     const inRegion = namesInRegion(others);
     return this.#sendTo(ranked(blob, inRegion.length > 0 ? inRegion : namesElsewhere(others)), name, bytes, wanted);
   }
@@ -122,8 +127,8 @@ export class Copies {
    * or no other node is up that could take one. Errors: NO_SECOND_COPY.
    */
   async sendFurther(blob: Blob, name: string, bytes: Buffer): Promise<void> {
-    const others = this.#cluster.others();
-    if (this.#ownerCount === 1 || !others.some((node) => this.#cluster.hasAddress(node.name))) return;
+    const others = this.#reachable();
+    if (this.#ownerCount === 1 || others.length === 0) return;
     const untried = namesInRegion(others).length > 0 ? namesElsewhere(others) : [];
     if ((await this.#sendTo(ranked(blob, untried), name, bytes, 1)) > 0) return;
     const names = others.map((node) => node.name).join(', ');
@@ -181,7 +186,7 @@ export class Copies {
   }
 
   #nodesToAsk(blob: Blob, search: Search): string[] {
-    const others = this.#cluster.others();
+    const others = this.#reachable();
     const inRegion = ranked(blob, namesInRegion(others));
     if (search === 'owners in this region') return inRegion.slice(0, this.#ownerCount);
     return [...inRegion, ...ranked(blob, namesElsewhere(others))];
@@ -212,9 +217,10 @@ export function otherUploaders(cluster: Cluster, bucket: string): string[] {
   return cluster.others().flatMap(({ name }) => (cluster.canUpload(name, bucket) ? [name] : []));
 }
 
-/** A text that changes when another node comes, goes or restarts. */
-export function listProcesses(cluster: Cluster): string {
-  return JSON.stringify(cluster.others().map(({ name, incarnation }) => [name, incarnation]));
+/** A text that changes when another node comes, goes or restarts, or begins or ends to upload for one of the buckets. */
+export function describeUploaders(cluster: Cluster, buckets: Iterable<string>): string {
+  const processes = cluster.others().map(({ name, incarnation }) => [name, incarnation]);
+  return JSON.stringify([processes, ...[...new Set(buckets)].map((bucket) => otherUploaders(cluster, bucket))]);
 }
 
 /** Chooses one of several nodes for a text. All nodes with the same list make the same choice. */

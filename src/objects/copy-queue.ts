@@ -20,6 +20,8 @@ export class CopyQueue {
   #added: Blob[] = [];
   readonly #running = new Set<Promise<void>>();
   #runningBytes = 0;
+  /** The last failed copy. The caller clears it once all blobs have had an attempt without one. */
+  failure: { readonly message: string } | undefined;
 
   /** @param copy fetches the missing slices of a blob. After an error, the blob must be added again */
   constructor(copy: (blob: Blob) => Promise<void>) {
@@ -62,7 +64,10 @@ export class CopyQueue {
         this.#ids.delete(blob.id);
         this.#startCopies();
       };
-      const copied = this.#copy(blob).then(end, end);
+      const copied = this.#copy(blob).then(end, (error: unknown) => {
+        this.failure = { message: (error as Error).message };
+        end();
+      });
       this.#running.add(copied);
     }
   }

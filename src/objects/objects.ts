@@ -20,7 +20,7 @@ import { BackedCollections } from './backed-collections.js';
 import type { StoredObject } from './backing/whole-object.js';
 import { BlobChecks, type BlobOrigin } from './blob-checks.js';
 import { CHUNK_BYTES, joinSlices, storeBody } from './body.js';
-import { ALONE, type Cluster, Copies, listProcesses } from './copies.js';
+import { ALONE, type Cluster, Copies, describeUploaders } from './copies.js';
 import { CopyQueue } from './copy-queue.js';
 import { checkCondition } from './condition.js';
 import { type BlobSource, Fetches } from './fetches.js';
@@ -137,7 +137,7 @@ export class Objects implements ObjectStore {
   readonly #listings = new WorkQueue(MAX_LISTINGS);
   readonly #stopped = new AbortController();
   /** The other nodes that were up at the last call of `follow`. */
-  #processes = '[]';
+  #processes = '';
   readonly #readers = new SliceReaders((name, bytes) => this.#slices.isInMemory(name, bytes));
   /** Whether this node passes its slices on, and so takes no further ones. */
   #isHandingOver = false;
@@ -292,7 +292,7 @@ export class Objects implements ObjectStore {
    */
   async follow(): Promise<void> {
     await endSlowUploads(this.#arriving, this.#slices.roomBytes);
-    const processes = listProcesses(this.#cluster);
+    const processes = describeUploaders(this.#cluster, this.#backed.keys());
     // A new node also changes who succeeds a lost one.
     const haveNodesChanged = processes !== this.#processes;
     this.#processes = processes;
@@ -339,13 +339,24 @@ export class Objects implements ObjectStore {
   }
 
   get status(): ObjectsStatus {
+    const { failure } = this.#copyQueue;
     return {
       bytesInMemory: this.#slices.bytesInMemory,
       bytesOnDisk: this.#slices.bytesOnDisk,
       hits: this.#hits,
       misses: this.#misses,
       uploads: joinQueues(this.#queues.map(([bucket, { status }]) => [bucket, status])),
+      // The copies of a node without an address do not count.
+      ...(failure !== undefined && this.#cluster.hasAddress(this.#cluster.self) && { copyProblem: failure.message }),
     };
+  }
+
+  /** The buckets with waiting changes that no node which stays could upload in place of this one. */
+  get bucketsWithoutSuccessor(): string[] {
+    const staying = this.#cluster.others().filter(({ mayEnd }) => mayEnd !== true);
+    const hasSuccessor = (bucket: string): boolean => staying.some(({ name }) => this.#cluster.canUpload(name, bucket));
+    const { uploads } = this.status;
+    return [...this.#backed.keys()].filter((bucket) => uploads[bucket]?.waiting !== 0 && !hasSuccessor(bucket));
   }
 
   get #queues(): (readonly [bucket: string, queue: QueueState])[] {
@@ -374,6 +385,7 @@ export class Objects implements ObjectStore {
    * @param now milliseconds of a monotonic clock
    */
   async maintain(now: number): Promise<void> {
+    const earlierFailure = this.#copyQueue.failure;
     const search = (note: (blob: Blob) => void): Promise<void> =>
       this.#records.eachBlobAndReport((blob, isBacked) => {
         note(blob);
@@ -386,6 +398,7 @@ export class Objects implements ObjectStore {
     for (const { name } of await this.#listBuckets()) await this.uploads.abortAbandoned(name);
     await this.uploads.deleteStrayParts();
     await this.#copyQueue.attempted();
+    if (this.#copyQueue.failure === earlierFailure) this.#copyQueue.failure = undefined;
   }
 
   // Other nodes.

@@ -16,6 +16,8 @@ export interface ObjectsStatus {
   readonly misses: number;
   /** The upload queue of each bucket with a backing store, by the name of the bucket. */
   readonly uploads: Readonly<Record<string, QueueStatus>>;
+  /** Why the node fails to store objects of which it should keep a copy. */
+  readonly copyProblem?: string;
 }
 
 /** An upload queue: the writes and deletions that this node must still send to a backing store. */

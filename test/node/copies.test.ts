@@ -5,6 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { describe, expect, it, vi } from 'vitest';
 import type { AccessControl } from '../../src/node/access/access-control.js';
 import { ClusterSecret } from '../../src/node/access/secret.js';
+import { Departure } from '../../src/node/departure.js';
 import { Driver } from '../../src/node/driver.js';
 import { createNode, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { silentLog } from '../../src/node/log.js';
@@ -16,6 +17,7 @@ import { FolderBacking } from '../../src/objects/backing/folder.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
 import { Slices } from '../../src/objects/slices/slices.js';
+import { Membership } from '../../src/sync/membership/membership.js';
 import { bytesOf, inChunks, never, plain, readAll, testFolder } from '../objects/an-object-store.js';
 import { aToken, SECRET } from './access/credentials.js';
 import { aCluster, aNode, atTheEnd, holdMessages, urlOf, withoutFailureDetection } from './nodes.js';
@@ -33,6 +35,11 @@ async function read({ objects }: MerganserNode, key: string): Promise<Buffer> {
 /** Resolves once a node has everything that another one has written. */
 async function follow(node: MerganserNode, writer: MerganserNode): Promise<void> {
   await node.waitFor(writer.store.token(), { timeoutMs: 60_000 });
+}
+
+/** Resolves once a node knows that all members have joined. */
+function allServe(node: MerganserNode): Promise<boolean> {
+  return vi.waitUntil(() => node.members().every(({ state }) => state === 'alive'));
 }
 
 /** Runs the maintenance until a node has as many bytes of objects in memory. */
@@ -395,9 +402,6 @@ it('a signal ends a write whose body has stalled', async () => {
 });
 
 describe.each(['leave', 'drain'] as const)('a %s', (command) => {
-  const allServe = (node: MerganserNode): Promise<boolean> =>
-    vi.waitUntil(() => node.members().every(({ state }) => state === 'alive'));
-
   it('fails while the other node has no room for the only copy of an object, and then uses another region', async () => {
     const [first] = await withFullPeer({ copies: 1, secret: SECRET });
     const bytes = bytesOf(1000);
@@ -485,15 +489,15 @@ it('a node with a disk sends the objects that the other node lacks when it is dr
   const bytes = bytesOf(1000);
   await put(first, 'a', bytes);
   const second = await aNode({ node: 'b', join: [urlOf(first)] });
-  await vi.waitUntil(() => first.members().every(({ state }) => state === 'alive'));
+  await allServe(first);
   await first.drain();
   await first.close();
   expect(await read(second, 'a')).toEqual(bytes);
 });
 
-describe('a member without the backing store', () => {
-  const KEYS = 'abcdefghijkl'.split('');
+const KEYS = 'abcdefghijkl'.split('');
 
+describe('a member without the backing store', () => {
   it('is not chosen to save documents', async () => {
     const [options, stored] = await aFolderStore();
     const server = await aNode({ ...options, node: 'a' });
@@ -503,6 +507,20 @@ describe('a member without the backing store', () => {
     await (server.objects as Objects).hastenUploads();
     await vi.waitUntil(() => server.status().objects.uploads['box']?.waiting === 0);
     expect(await Promise.all(KEYS.map((key) => stored(`calls/${key}.json`)))).not.toContain(undefined);
+  });
+
+  it('does not let the only uploader leave while its uploads fail', async () => {
+    const [options] = await aFolderStore();
+    const server = await aNode({ ...options, node: 'a' });
+    await aNode({ node: 'b', join: [urlOf(server)] });
+    await allServe(server);
+    const write = vi.spyOn(FolderBacking.prototype, 'write').mockRejectedValue(new Error('the store is down'));
+    atTheEnd(() => write.mockRestore());
+    const wait = vi.spyOn(Departure.prototype, 'finishUploads').mockResolvedValue();
+    atTheEnd(() => wait.mockRestore());
+    await put(server, 'a', bytesOf(10));
+    await expect(server.leave()).rejects.toThrow('no other node can upload');
+    expect(server.isReady).toBe(true);
   });
 
   it('does not inherit the uploads of a stopped node', async () => {
@@ -520,4 +538,50 @@ describe('a member without the backing store', () => {
       expect(await Promise.all(KEYS.map(stored))).not.toContain(undefined);
     });
   });
+});
+
+it('all documents are saved while a node is drained', async () => {
+  const [options, stored] = await aFolderStore();
+  const first = await aNode({ ...options, node: 'a' });
+  await (await aNode({ ...options, node: 'b', join: [urlOf(first)] })).drain();
+  const calls = first.store.collection('calls', { backing: 'box' });
+  for (const key of KEYS) calls.set(key, { open: true });
+  for (const key of KEYS) await vi.waitUntil(() => stored(`calls/${key}.json`));
+});
+
+it('a node that still joins is relied on neither for writes nor for documents', async () => {
+  const [options, stored] = await aFolderStore();
+  withoutFailureDetection();
+  const first = await aNode({ ...options, node: 'a', stopMs: 0 });
+  const serving = vi.spyOn(Membership.prototype, 'announceServing').mockReturnValue();
+  atTheEnd(() => serving.mockRestore());
+  await aNode({ ...options, node: 'b', join: [urlOf(first)], stopMs: 0 });
+  const received = vi.spyOn(Driver.prototype, 'received').mockReturnValue();
+  atTheEnd(() => received.mockRestore());
+  await put(first, 'a', bytesOf(10));
+  const calls = first.store.collection('calls', { backing: 'box' });
+  for (const key of KEYS) calls.set(key, { open: true });
+  for (const key of KEYS) await vi.waitUntil(() => stored(`calls/${key}.json`));
+});
+
+it('an embedded node without an address does not take the place of the second copy', async () => {
+  const add = vi.spyOn(CopyQueue.prototype, 'add').mockReturnValue();
+  atTheEnd(() => add.mockRestore());
+  const us = await aNode({ node: 'a', region: 'us', data: await testFolder() });
+  const eu = await aNode({ node: 'b', region: 'eu', join: [urlOf(us)] });
+  const embedded = await createNode({ region: 'us', join: [urlOf(us)], settleMs: 0 });
+  atTheEnd(() => embedded.close());
+  await put(us, 'a', bytesOf(1000));
+  expect(eu.status().objects.bytesInMemory).toBe(1000);
+});
+
+it('a node reports that it has no room for its copies, until the objects are deleted', async () => {
+  const first = await aNode({ node: 'a' });
+  await put(first, 'a', bytesOf(1000));
+  const full = await aNode({ node: 'b', join: [urlOf(first)], objectsMemory: 100 });
+  await (full.objects as Objects).maintain(performance.now());
+  expect(full.status().problems.join()).toContain('NO_SECOND_COPY');
+  await full.objects.delete('box', 'a');
+  await (full.objects as Objects).maintain(performance.now());
+  expect(full.status().problems.join()).not.toContain('NO_SECOND_COPY');
 });

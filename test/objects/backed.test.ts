@@ -641,6 +641,7 @@ describe('a wrong byte from S3', () => {
     const cluster = {
       ...ALONE,
       others: () => [{ name: 'b', isNear: true }],
+      hasAddress: () => true,
       read: async (_: string, name: string) => Buffer.concat(seal(name, bytesOf(10, 2))),
     };
     const reader = (await (await backed({ cluster })).open(bucket, 'a', 'describe'))!;

@@ -30,7 +30,7 @@ import {
 } from './an-object-store.js';
 
 const EVERYTHING = { prefix: '', delimiter: '', after: '', limit: 100 };
-const WITH_B = { ...ALONE, self: 'a', others: () => [{ name: 'b', isNear: true }] };
+const WITH_B = { ...ALONE, self: 'a', others: () => [{ name: 'b', isNear: true }], hasAddress: () => true };
 
 /** A folder as the backing store of `box`. */
 class Store extends FolderBacking {

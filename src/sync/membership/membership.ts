@@ -168,6 +168,11 @@ export class Membership {
     else this.#ownRow.announce({ announced: 'joining', searching: this.#isSearching }, now);
   }
 
+  /** Announces that this process writes to no backing store any more. */
+  withdrawBuckets(now: number): void {
+    if (this.own.buckets !== undefined) this.#ownRow.announce({ buckets: undefined }, now);
+  }
+
   /** Announces that this node has left the cluster. */
   announceClosed(now: number): void {
     this.#ownRow.announce({ announced: 'closed' }, now);
