@@ -61,7 +61,7 @@ class World {
     return node;
   }
 
-  run(): void {
+  run(hasDrains: boolean): void {
     const random = this.#random;
     for (let i = 0; i < 150; i++) {
       const node = random.pick(this.#serving());
@@ -71,6 +71,7 @@ class World {
       else if (what < 85) this.#cut();
       else if (what < 88) this.#connect();
       else if (what < 90) this.#kill();
+      else if (hasDrains) this.#drainOrStay(node);
       this.#holdMessages(30);
       this.#lab.run(random.pick([10, 10, 50, 300]));
       this.#beginServing();
@@ -83,6 +84,7 @@ class World {
 
   /** Connects everything, and takes what is left. */
   #finish(): void {
+    this.#serving()[0]?.replicator.membership.announceStaying(this.#lab.now);
     this.#connect();
     this.#lab.run(3000);
     this.#beginServing();
@@ -99,7 +101,13 @@ class World {
   }
 
   #serving(): LabNode[] {
-    return this.#running().filter(({ store }) => store.replica.cluster.isServing());
+    return this.#running().filter(({ store }) => store.replica.cluster.isServing() || store.replica.cluster.isEnding());
+  }
+
+  #drainOrStay({ store, replicator: { membership } }: LabNode): void {
+    store.returnRequestedDocuments();
+    if (store.replica.cluster.isEnding()) membership.announceStaying(this.#lab.now);
+    else membership.announceStopping(this.#lab.now);
   }
 
   /** Lets restarted nodes serve as soon as they know whether they continue with their earlier actor. */
@@ -210,12 +218,15 @@ function nameOf(a: LabNode, b: LabNode): string {
 }
 
 /** Returns the failure of the first failing world, and the number of documents that were taken. */
-function run(worlds: readonly number[]): { readonly failure: string | undefined; readonly taken: number } {
+function run(
+  worlds: readonly number[],
+  hasDrains = false,
+): { readonly failure: string | undefined; readonly taken: number } {
   let taken = 0;
   for (const seed of worlds) {
     const world = new World(Random.seeded(seed));
     try {
-      world.run();
+      world.run(hasDrains);
     } catch (error) {
       return { failure: `seed ${seed}: ${(error as Error).message}`, taken };
     }
@@ -230,6 +241,10 @@ describe('take', () => {
     const { failure, taken } = run(seeds(25, 240));
     expect(failure).toBeUndefined();
     expect(taken).toBeGreaterThan(500);
+  });
+
+  it('does so also while nodes are drained, and stay after all', () => {
+    expect(run(seeds(4), true).failure).toBeUndefined();
   });
 
   it.each([

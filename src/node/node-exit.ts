@@ -161,6 +161,7 @@ export class NodeExit {
     digests.stop();
     if (this.#isTemporary) engine.rights.handOver();
     else engine.rights.prepareForStop();
+    engine.returnRequestedDocuments();
     engine.fence(error);
     this.#step();
     await waits.waitForPeers(LAST_WRITES_MS);
@@ -314,7 +315,7 @@ export class NodeExit {
     // Collects the rights of earlier incarnations first, so that they are passed on as well.
     await waits.waitUntil(() => !engine.rights.isTakingOver, TAKE_OVER_MS);
     const { cluster } = engine.replica;
-    const hasReceiver = (): boolean => cluster.receiversOfRights().length > 0;
+    const hasReceiver = (): boolean => cluster.receiversOfRights('lasting').length > 0;
     if (hasReceiver() || !engine.rights.hasUnused()) return;
     // A new member can receive rights only after its first write, which it makes when it learns of the leave.
     await waits.waitUntil(hasReceiver, TAKE_OVER_MS);

@@ -30,22 +30,28 @@ export interface ClusterView {
   isLinkedToAll(): boolean;
   /** The members that are connected to no node. While there are any, `isKnownToAll` cannot become true anywhere. */
   unreachable(): readonly string[];
+  /** The other members that have not finished joining. */
+  joining(): readonly string[];
   /**
    * The actors that may receive the rights of this node when it leaves: those of the members that are most likely to
    * stay. A member that has never written is left out.
+   * @param only `lasting`: a permanent node leaves out the temporary members that can end at any time, or have ended
    */
-  receiversOfRights(): readonly number[];
+  receiversOfRights(only?: 'lasting'): readonly number[];
   /** Whether another member may be about to leave, and this node could receive its rights. */
   mayInheritRights(): boolean;
   /** The name of a member, or of this node, that does not know the registered data type; undefined if all know it. */
   memberWithoutType(tag: number): string | undefined;
   /** Whether this node has joined its cluster. Before that, a write would prevent the reuse of an earlier actor. */
   isServing(): boolean;
+  /** Whether this node has served, and now stops, is drained or leaves. That can take hours, and can be withdrawn. */
+  isEnding(): boolean;
   /**
    * The actors under which the other running members write, or will write. Temporary members are included only if
    * this node is temporary too.
+   * @param also `ending`: includes the members that are about to stop or leave
    */
-  servers(): readonly Actor[];
+  servers(also?: 'ending'): readonly Actor[];
   /**
    * Whether this node must remove the given node's expired keys and ended presences: because it is that node, or
    * because that node does not run and this one is the member that takes over its work (its heir).
@@ -101,10 +107,12 @@ export const NO_CLUSTER: ClusterView = {
   acknowledged: (vv) => vv,
   isLinkedToAll: () => true,
   unreachable: () => [],
+  joining: () => [],
   receiversOfRights: () => [],
   mayInheritRights: () => false,
   memberWithoutType: () => undefined,
   isServing: () => true,
+  isEnding: () => false,
   servers: () => [],
   isSelfOrHeirOf: () => true,
   confirmsTime: () => false,

@@ -580,6 +580,14 @@ export class Engine extends Store {
     catalogOf(this.#access).run();
   }
 
+  /** Before a stop: lets other nodes hand out the documents that this one has requested for `take`, and not taken. */
+  returnRequestedDocuments(): void {
+    if (this.isFenced) return;
+    this.replica.finishMerging();
+    this.updateIndexes();
+    catalogOf(this.#access).homes.returnAll();
+  }
+
   // Notifications.
 
   /** Calls the watchers of keys and queries that changed since the last call. Errors: one that a watcher threw. */

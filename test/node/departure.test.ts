@@ -347,6 +347,16 @@ describe('a leaving node', () => {
     expect(replacement.store.bounded('stock').value()).toBe(0);
   });
 
+  it('does not rely on an embedded node without a name to keep its rights', async () => {
+    const old = await aNode({ node: 'old' });
+    const embedded = await createNode({ join: [urlOf(old)] });
+    atTheEnd(() => embedded.close());
+    embedded.store.increment('calls');
+    const { cluster } = engineOf(old.store).replica;
+    await vi.waitUntil(() => cluster.receiversOfRights().length > 0);
+    expect(cluster.receiversOfRights('lasting')).toEqual([]);
+  });
+
   it('stays while no member can receive its rights', async () => {
     const old = await aNode({ node: 'old' });
     await old.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));

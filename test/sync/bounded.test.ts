@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import * as type from '../../src/crdt/bounded.js';
 import { PARTS } from '../../src/crdt/escrow-parts.js';
 import type { Bounded } from '../../src/store/handles/bounded.js';
+import { isAppliedFor, isFree, readOwnerships } from '../../src/store/escrow/ownership-register.js';
 import { Lab, type LabNode } from './lab.js';
 import { code } from '../error-code.js';
 import { mesh, most, trunkAt } from './trunk.js';
@@ -561,3 +562,53 @@ it.each(['announceLeaving', 'announceStopping'] as const)(
     expect(most(() => fresh.store.bounded('stock', { min: 0 }).decrement())).toBeGreaterThan(0);
   },
 );
+
+describe('a node that is about to end', () => {
+  it('passes its parts on, and receives parts again if it stays', () => {
+    const { lab, nodes } = mesh(['us', 'eu']);
+    const [us, eu] = nodes as [LabNode, LabNode];
+    lab.run(500);
+    us.replicator.membership.announceStopping(lab.now);
+    lab.run(500);
+    expect(most(() => trunkAt(eu).increment())).toBe(480 / 4);
+    us.replicator.membership.announceStaying(lab.now);
+    lab.run(500);
+    expect(most(() => us.store.bounded('other', { max: 480 }).increment())).toBe(240 / 4);
+  });
+
+  it('does not pass on parts for which it has only applied', () => {
+    const lab = new Lab();
+    const [us, eu] = [lab.start('us'), lab.start('eu')];
+    lab.link(us, eu);
+    lab.run(100);
+    lab.hold(us, eu, true);
+    us.store.rights.assignInitialRights();
+    lab.run(100);
+    expect(readOwnerships(us.store.replica).every(isAppliedFor)).toBe(true);
+    us.store.rights.prepareForStop();
+    expect(readOwnerships(us.store.replica).every(isFree)).toBe(true);
+  });
+});
+
+it.each(['has the data', 'is evicted'])('errors and status name a joining second node until it %s', (end) => {
+  const { lab, nodes } = mesh(['us']);
+  const [us] = nodes as [LabNode];
+  const eu = lab.start('eu', { joining: true });
+  lab.link(us, eu);
+  lab.deliver();
+  lab.hold(us, eu, true);
+  lab.run(200);
+  const jobs = us.store.collection('jobs');
+  jobs.add({ n: 1 });
+  expect(us.store.rights.problem).toBeUndefined();
+  expect(() => jobs.take({})).toThrow('wait for eu to join');
+  expect(us.store.rights.problem).toContain('wait for eu to join');
+  expect(() => trunkAt(us).increment()).toThrow('wait for eu to join');
+  if (end === 'is evicted') {
+    lab.kill(eu);
+    us.replicator.membership.evict('eu', true, lab.now);
+  } else lab.hold(us, eu, false);
+  lab.run(500);
+  expect(jobs.take({})).toBeDefined();
+  expect(us.store.rights.problem).toBeUndefined();
+});

@@ -112,7 +112,7 @@ export class Homes {
     const owner = (part: number): OtherHome => {
       const { node, incarnation } = readOwnerships(replica)[part] as Actor;
       const isOwner = (server: Actor): boolean => server.node === node && server.incarnation === incarnation;
-      return otherHome(node, cluster.servers().some(isOwner));
+      return otherHome(node, cluster.servers('ending').some(isOwner));
     };
     const owners: OtherHome[] = [];
     return (key) => {
@@ -164,11 +164,20 @@ export class Homes {
     this.waiters.advance(now);
     this.vainSearches.advance(now);
     const { isFenced, replica } = this.#access;
-    if (isFenced || replica.overlay !== undefined || !replica.cluster.isServing()) return;
+    const hasJoined = replica.cluster.isServing() || replica.cluster.isEnding();
+    if (isFenced || replica.overlay !== undefined || !hasJoined) return;
     this.#sendRequest();
     for (const node of this.#requesters) this.#answer(node);
     this.#requesters.clear();
     this.#returnUnusedDocuments();
+  }
+
+  /** Returns the documents that were passed to this node to their first homes. */
+  returnAll(): void {
+    for (const register of this.#homeRegisters.keys()) {
+      const home = this.#homeIn(register);
+      if (home !== undefined && this.#isSelf(home)) this.#open(register).delete();
+    }
   }
 
   #sendRequest(): void {

@@ -11,7 +11,7 @@ import { MerganserError } from '../../base/error.js';
 import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
 import type { Access } from '../access.js';
 import { NO_CELL } from '../cells.js';
-import { type ClusterView, MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
+import { MEET_OR_BOOTSTRAP, startOrEvict } from '../cluster-view.js';
 import { catalogOf } from './catalog.js';
 import type { CheckedQuery } from './query.js';
 import type { Waiter } from './waiters.js';
@@ -131,7 +131,7 @@ function* shortlistOf(
  */
 export function chooseToTake(access: Access, taking: Taking, candidates: readonly number[]): number {
   const { collection, query, atLeastOnce, waiter } = taking;
-  const { cells, cluster } = access.replica;
+  const { cells } = access.replica;
   const { homes } = catalogOf(access);
   const { waiters } = homes;
   const hasTime = waiters.hasTime(waiter);
@@ -168,19 +168,23 @@ export function chooseToTake(access: Access, taking: Taking, candidates: readonl
     const later = keys[Math.min(keys.length, 2 ** Math.floor(waiters.waitedMs(waiter) / DOUBLING_MS)) - 1];
     if (later !== undefined) homes.request(later);
   }
-  throw refusal(cluster, collection, otherHomes);
+  throw refusal(access, collection, otherHomes);
 }
 
 /**
  * Creates the error for candidates that this node may not hand out.
  * @param homes the names of their homes; the empty name stands for a document without a home
  */
-function refusal(cluster: ClusterView, collection: string, homes: ReadonlySet<string>): MerganserError {
-  const nodes = [...homes].filter((node) => node !== '');
+function refusal(access: Access, collection: string, homes: ReadonlySet<string>): MerganserError {
+  const { cluster } = access.replica;
+  const waitForJoin = access.rights.noteWaitForJoin();
+  // This node is listed if it has only applied to be the home.
+  const nodes = [...homes].filter((node) => node !== '' && node !== access.replica.node);
   const unreachable = cluster.unreachable().filter((node) => nodes.includes(node));
   const where = nodes.length === 0 ? 'no node may hand them out yet' : `only ${nodes.join(', ')} can hand them out now`;
   let message = `documents of ${collection} fulfil the query, but ${where}`;
   if (!cluster.knowsAllNodes()) message += `. ${MEET_OR_BOOTSTRAP}`;
   else if (unreachable.length > 0) message += `. ${startOrEvict(unreachable)}, or use atLeastOnce`;
+  else if (waitForJoin !== undefined) message += `: ${waitForJoin}`;
   return new MerganserError('INSUFFICIENT_RIGHTS', message);
 }

@@ -37,7 +37,8 @@ export class Handover {
   /** Gives the unused rights of each counter to a node that stays, preferably the one that has the most. */
   giveAllRights(): void {
     const replica = this.#replica;
-    const receivers = replica.cluster.receiversOfRights();
+    const lasting = replica.cluster.receiversOfRights('lasting');
+    const receivers = lasting.length > 0 ? lasting : replica.cluster.receiversOfRights();
     this.#changeAllCounters((change) => {
       for (const side of change.sides) {
         const [richest] = possibleGivers(replica, change.head, side, replica.self)

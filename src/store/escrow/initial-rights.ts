@@ -9,7 +9,8 @@
  * Each node regularly reads the list of owners (ownership-register.ts), applies for parts without an owner
  * (part-transitions.ts), and passes parts to members that have too few (part-distribution.ts). Only the owner passes a
  * part on, because the next owner must know in which counters the part is already taken. Replicas see writes in causal
- * order, so the next owner has those counters before it has the part.
+ * order, so the next owner has those counters before it has the part. A node that is about to stop or leave passes on
+ * all its parts, also those that arrive later, as soon as another member serves.
  *
  * Usually a node spends rights only up to a limit that another node has received. So that a new counter is usable at
  * once, an owner may spend a quarter of its rights, the *reserve*, before another node knows that the counter exists.
@@ -34,18 +35,18 @@ import type { CellWriter } from '../cell-writer.js';
 import { isOnlyNode } from '../cluster-view.js';
 import type { Replica } from '../replica.js';
 import {
-  isHeldBy,
+  isAppliedFor,
+  isFree,
   isOwnedBy,
   NO_HOLDER,
   type Ownership,
   partsWhere,
-  passOn,
   readOwnerships,
   UNASSIGNED,
   writeOwnerships,
 } from './ownership-register.js';
 import { distributeParts } from './part-distribution.js';
-import { FORGOTTEN_MS, nextState, type PartCheck, stateAfterRestart } from './part-transitions.js';
+import { FORGOTTEN_MS, nextState, type PartCheck, stateAfterHandover, stateAfterRestart } from './part-transitions.js';
 
 const CHECK_MS = 50;
 
@@ -90,6 +91,13 @@ export class InitialRights {
     return this.#neverHadCluster ? ALL_PARTS : this.#ownedAtLastCheck;
   }
 
+  /** The joining members whose agreement is needed, because parts had no owner at the last check. */
+  get awaitedJoiners(): readonly string[] {
+    const { cluster } = this.#replica;
+    const lacksOwners = this.#ownerships.some((part) => isFree(part) || isAppliedFor(part));
+    return lacksOwners && cluster.knowsAllNodes() ? cluster.joining() : [];
+  }
+
   /** The parts of a counter that this node owns, and that are not `taken` yet. */
   partsToTake(key: string, taken: PartSet): PartSet {
     return withoutParts(partsInCounter(key, this.ownParts), taken);
@@ -132,13 +140,14 @@ export class InitialRights {
     this.#ownedAtLastCheck = NO_PARTS;
     const current = readOwnerships(this.#replica);
     this.#ownerships = current;
-    const isInCluster = !this.#neverHadCluster && cluster.knowsAllNodes() && cluster.isServing();
+    const isEnding = cluster.isEnding();
+    const isInCluster = !this.#neverHadCluster && cluster.knowsAllNodes() && (cluster.isServing() || isEnding);
     if (!isInCluster) return false;
     const next = this.#nextStates(current, now);
     this.#writeIfChanged(current, next);
     // Other nodes know the actor of this one, and can give rights to it, only after its first write.
     const hasWritten = this.#replica.vv.get(this.#replica.self) > 0;
-    if (!hasWritten && current !== UNASSIGNED && cluster.mayInheritRights()) this.#write(next);
+    if (!hasWritten && !isEnding && current !== UNASSIGNED && cluster.mayInheritRights()) this.#write(next);
     this.#ownedAtLastCheck = this.#ownPartsIn(next);
     this.#isLastWriteBackedUp = cluster.ensureBackedUp(this.#lastWriteDot);
     return withoutParts(this.#ownedAtLastCheck, previouslyOwned) !== NO_PARTS;
@@ -148,7 +157,7 @@ export class InitialRights {
   handOver(): void {
     const [receiver = NO_HOLDER] = this.#replica.cluster.servers();
     const current = readOwnerships(this.#replica);
-    const next = current.map((part) => (isHeldBy(part, this.#self) ? passOn(part, receiver) : part));
+    const next = current.map((part) => stateAfterHandover(part, this.#self, receiver));
     this.#writeIfChanged(current, next);
     this.#ownedAtLastCheck = NO_PARTS;
   }
@@ -165,18 +174,22 @@ export class InitialRights {
   #nextStates(current: readonly Ownership[], now: number): readonly Ownership[] {
     const replica = this.#replica;
     const otherMembers = replica.cluster.servers();
+    const isEnding = replica.cluster.isEnding();
     const check: PartCheck = {
       replica,
       self: this.#self,
       time: replica.clock.next(),
       oldCrashes: this.#findOldCrashes(current, now),
-      needsOwners: this.#needsOwners,
+      needsOwners: this.#needsOwners && !isEnding,
       lastWriteDot: this.#lastWriteDot,
     };
     const restarted = this.#isRestartHandled ? current : current.map((part) => stateAfterRestart(part, check));
     this.#isRestartHandled = true;
     const advanced = restarted.map((part) => nextState(part, check));
-    return distributeParts(advanced, check.self, otherMembers);
+    if (!isEnding) return distributeParts(advanced, check.self, otherMembers);
+    const unreachable = replica.cluster.unreachable();
+    const receiver = otherMembers.find(({ node }) => !unreachable.includes(node));
+    return receiver === undefined ? advanced : advanced.map((part) => stateAfterHandover(part, check.self, receiver));
   }
 
   #writeIfChanged(current: readonly Ownership[], next: readonly Ownership[]): void {

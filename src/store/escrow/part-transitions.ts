@@ -59,6 +59,13 @@ export function stateAfterRestart(part: Ownership, { self, time }: PartCheck): O
   return { ...part, version: part.version + 1, usesReserve: false, crashedAt: crashTime(part, time) };
 }
 
+/** The state of a part after `self` has given up all that it holds. */
+export function stateAfterHandover(part: Ownership, self: Actor, receiver: Actor): Ownership {
+  if (!isHeldBy(part, self)) return part;
+  // An application is withdrawn. If two applicants passed the part on, it would have two owners.
+  return passOn(part, isAppliedFor(part) ? NO_HOLDER : receiver);
+}
+
 function mayApplyFor(part: Ownership, { replica, needsOwners }: PartCheck): boolean {
   if (!needsOwners || !replica.cluster.isLinkedToAll()) return false;
   return isFree(part) || confirmEnd(replica, part);

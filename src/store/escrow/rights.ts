@@ -50,6 +50,8 @@ const CELLS_PER_STEP = 100_000;
 const FIRST_CELL = 1;
 /** A counter that is not settled is checked again after this time, and then after twice the previous interval. */
 const MIN_CHECK_MS = 50;
+/** How long a refusal because of a joining member counts as a problem, if the join lasts. */
+const JOIN_PROBLEM_MS = 60_000;
 
 /** A counter that needs attention: this node has used it recently, or a request for its rights is open. */
 interface ActiveCounter {
@@ -82,6 +84,8 @@ export class Rights {
   #self: number;
   /** The cell with which the search for all counters continues; undefined if there is no search. */
   #nextToSearch: number | undefined;
+  /** When an operation was last refused because of a joining member. */
+  #refusedForJoinAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica, writer: CellWriter) {
     this.#replica = replica;
@@ -117,6 +121,19 @@ export class Rights {
     counter.demands[side].noteRefused(n, this.#now);
     this.rebalanceSoon(cell);
     this.#replica.changes.requestStep();
+  }
+
+  /** For a refused operation: if joining members are the cause, records that for `problem`, and returns the remedy. */
+  noteWaitForJoin(): string | undefined {
+    const remedy = this.#describeWaitForJoin();
+    if (remedy !== undefined) this.#refusedForJoinAt = this.#now;
+    return remedy;
+  }
+
+  #describeWaitForJoin(): string | undefined {
+    const nodes = this.#initialRights.awaitedJoiners;
+    if (nodes.length === 0) return undefined;
+    return `bounded counters and take wait for ${nodes.join(', ')} to join; if a join is stuck, stop that node and evict it (merganser evict NODE)`;
   }
 
   /** Rebalances a counter at once. For an operation that lacks rights which this node can get locally. */
@@ -266,8 +283,10 @@ export class Rights {
     this.#handover.giveAllRights();
   }
 
-  /** Describes counters that lack rights because a member cannot be reached; undefined if there are none. */
+  /** Describes counters that lack rights because a member joins or cannot be reached; undefined if there are none. */
   get problem(): string | undefined {
+    const waitForJoin = this.#now - this.#refusedForJoinAt < JOIN_PROBLEM_MS ? this.#describeWaitForJoin() : undefined;
+    if (waitForJoin !== undefined) return waitForJoin;
     const { cells, slots, cluster } = this.#replica;
     const unreachable = cluster.unreachable();
     if (unreachable.length === 0 || !cluster.knowsAllNodes()) return undefined;

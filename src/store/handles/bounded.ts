@@ -278,12 +278,16 @@ export class Bounded extends Handle {
     return this.#refusal(cell, 'INSUFFICIENT_RIGHTS', message);
   }
 
-  /** The end of the error message: a remedy if the rights are lacking because members cannot be reached, or nothing. */
+  /** The end of the error message: a remedy if the rights are lacking because of other members, or nothing. */
   #remedyText(cell: number, bounds: Bounds): string {
     const { cluster, slots } = this.access.replica;
     if (!cluster.knowsAllNodes()) return `. ${MEET_OR_BOOTSTRAP}`;
     const unreachable = cluster.unreachable();
-    if (unreachable.length === 0 || !hasFreeParts(slots, this.#headOf(cell), bounds)) return '';
+    if (unreachable.length === 0) {
+      const waitForJoin = this.access.rights.noteWaitForJoin();
+      return waitForJoin === undefined ? '' : `; ${waitForJoin}`;
+    }
+    if (!hasFreeParts(slots, this.#headOf(cell), bounds)) return '';
     return `. Other nodes may have more: ${startOrEvict(unreachable)}`;
   }
 

@@ -124,6 +124,16 @@ export class MemberClusterView implements ClusterView {
     return this.#membership.own.state === 'alive';
   }
 
+  isEnding(): boolean {
+    const { own } = this.#membership;
+    return isEnding(own) && this.#membership.hasServed(own.node);
+  }
+
+  joining(): string[] {
+    const { members, table } = this.#membership;
+    return [...members.others()].map(({ node }) => node).filter((node) => table.get(node)?.announced === 'joining');
+  }
+
   isLinkedToAll(): boolean {
     for (const member of this.#membership.members.others()) if (!isLinked(member)) return false;
     return true;
@@ -155,11 +165,13 @@ export class MemberClusterView implements ClusterView {
   }
 
   /** The actors of the other members that serve clients. A permanent node leaves out the temporary ones. */
-  servers(): Actor[] {
+  servers(also?: 'ending'): Actor[] {
     const { members, own, table } = this.#membership;
     const servers: Actor[] = [];
-    for (const { node, incarnation, state, temporary, reuses } of table.all()) {
-      const isServing = node !== own.node && state === 'alive' && members.get(node)?.down === false;
+    for (const row of table.all()) {
+      const { node, incarnation, state, temporary, reuses } = row;
+      const counts = state === 'alive' || (also === 'ending' && isEnding(row));
+      const isServing = node !== own.node && counts && members.get(node)?.down === false;
       if (!isServing || (temporary && !own.temporary)) continue;
       servers.push({ node, incarnation: reuses?.actorIncarnation ?? incarnation });
     }
@@ -179,14 +191,16 @@ export class MemberClusterView implements ClusterView {
     return !endsWithApplication(own) && [...table.all()].some(mayGive);
   }
 
-  receiversOfRights(): number[] {
+  receiversOfRights(only?: 'lasting'): number[] {
     const { actors, vv } = this.#replica;
-    const { members, table } = this.#membership;
+    const { members, own, table } = this.#membership;
     const [permanent, temporary, away, leaving]: [number[], number[], number[], number[]] = [[], [], [], []];
     for (const { node, incarnation, down } of members.others()) {
       const actor = actors.actorOfIncarnation(node, incarnation);
       const row = table.get(node) as MemberRow;
       if (actor === undefined || vv.get(actor) === 0) continue;
+      const mayVanish = endsWithApplication(row) || (row.temporary && (down || row.state === 'stopping'));
+      if (only === 'lasting' && mayVanish && !own.temporary) continue;
       if (!down && !isEnding(row)) (row.temporary ? temporary : permanent).push(actor);
       else (row.temporary || row.announced === 'leaving' ? leaving : away).push(actor);
     }

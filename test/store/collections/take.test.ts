@@ -189,3 +189,29 @@ it('a node hands out the documents that it has added while the other region is d
   expect(ids).toEqual(ids.toSorted());
   expect(upTo(40).map(() => jobs.take(QUERY)?.doc['at'])).toEqual(upTo(40));
 });
+
+describe.each(['announceStopping', 'announceLeaving'] as const)('after %s', (announce) => {
+  it.each(['us', 'eu'] as const)('of us, %s can take every document', (taker) => {
+    const { lab, ...nodes } = queue(10, 'set');
+    nodes.us.replicator.membership[announce](lab.now);
+    lab.run(200);
+    expect(upTo(10).map(() => takeWaiting(lab, nodes[taker]))).toEqual(upTo(10));
+  });
+
+  it('of all nodes, they still pass documents on', () => {
+    const { lab, us, eu } = queue(10, 'set');
+    for (const { replicator } of [us, eu]) replicator.membership[announce](lab.now);
+    lab.run(200);
+    expect(upTo(10).map(() => takeWaiting(lab, eu))).toEqual(upTo(10));
+  });
+});
+
+it('a node that stops returns the documents that it has requested', () => {
+  const { lab, us, eu } = queue(1, 'add');
+  expect(attempt(eu, aWaiter())).toBeUndefined();
+  lab.run(100);
+  eu.store.returnRequestedDocuments();
+  lab.run(100);
+  lab.kill(eu);
+  expect(attempt(us, aWaiter())).toBe(0);
+});
