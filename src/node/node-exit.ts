@@ -86,6 +86,11 @@ export class NodeExit {
     return (this.#closing ?? this.#draining) !== undefined || this.#refusesClients;
   }
 
+  /** Whether the node closes or leaves, and has sent its clients away. */
+  get isAboutToEnd(): boolean {
+    return this.#refusesClients && (this.isClosing || this.#leaves > 0);
+  }
+
   /** The reason why the node still waits while it closes, drains or leaves; undefined if it does none of these. */
   get waitReason(): string | undefined {
     const waitReason = this.#parts.departure.waitReason ?? this.#objectProgress;

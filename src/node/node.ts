@@ -117,6 +117,8 @@ export class MerganserNode {
   /** Whether the node can do its share of the background work. Other nodes also leave a share to a drained one. */
   get #canWork(): boolean {
     const { admin, engine, readiness } = this.#parts;
+    // The node waits for its last uploads. Documents that change at other nodes would keep adding further ones.
+    if (this.#exit.isAboutToEnd) return false;
     return readiness.isReady && admin.refusal === undefined && !engine.isFenced;
   }
 

@@ -13,6 +13,7 @@ import { SliceExchange } from '../../src/node/slice-exchange.js';
 import { BackedBucket } from '../../src/objects/backed-bucket.js';
 import { CopyQueue } from '../../src/objects/copy-queue.js';
 import type { ObjectReader } from '../../src/objects/object-store.js';
+import { realTimers } from '../../src/node/timers.js';
 import { FolderBacking } from '../../src/objects/backing/folder.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { seal, SLICE_BYTES } from '../../src/objects/slices/slice.js';
@@ -547,6 +548,25 @@ it('all documents are saved while a node is drained', async () => {
   const calls = first.store.collection('calls', { backing: 'box' });
   for (const key of KEYS) calls.set(key, { open: true });
   for (const key of KEYS) await vi.waitUntil(() => stored(`calls/${key}.json`));
+});
+
+it.each(['close', 'leave'] as const)('a %s looks for no further work during its last uploads', async (command) => {
+  const after = vi.spyOn(realTimers, 'after');
+  atTheEnd(() => after.mockRestore());
+  const node = await aNode({ node: 'a' });
+  const [, runBackgroundWork] = after.mock.calls.find(([ms, { name }]) => ms === 1000 && name === 'run')!;
+  await aNode({ node: 'b', join: [urlOf(node)] });
+  await allServe(node);
+  const followed = vi.spyOn(node.objects as Objects, 'follow');
+  runBackgroundWork();
+  expect(followed).toHaveBeenCalled();
+  const wait = vi.spyOn(Departure.prototype, 'finishUploads').mockImplementationOnce(() => {
+    followed.mockClear();
+    return Promise.resolve(runBackgroundWork());
+  });
+  atTheEnd(() => wait.mockRestore());
+  await node[command]();
+  expect(followed).not.toHaveBeenCalled();
 });
 
 it('a node that still joins is relied on neither for writes nor for documents', async () => {
