@@ -547,7 +547,8 @@ it('all documents are saved while a node is drained', async () => {
   await (await aNode({ ...options, node: 'b', join: [urlOf(first)] })).drain();
   const calls = first.store.collection('calls', { backing: 'box' });
   for (const key of KEYS) calls.set(key, { open: true });
-  for (const key of KEYS) await vi.waitUntil(() => stored(`calls/${key}.json`));
+  for (const key of KEYS)
+    expect(JSON.parse(String(await vi.waitUntil(() => stored(`calls/${key}.json`))))).toEqual({ open: true });
 });
 
 it.each(['close', 'leave'] as const)('a %s looks for no further work during its last uploads', async (command) => {
@@ -581,7 +582,8 @@ it('a node that still joins is relied on neither for writes nor for documents', 
   await put(first, 'a', bytesOf(10));
   const calls = first.store.collection('calls', { backing: 'box' });
   for (const key of KEYS) calls.set(key, { open: true });
-  for (const key of KEYS) await vi.waitUntil(() => stored(`calls/${key}.json`));
+  for (const key of KEYS)
+    expect(JSON.parse(String(await vi.waitUntil(() => stored(`calls/${key}.json`))))).toEqual({ open: true });
 });
 
 it('an embedded node without an address does not take the place of the second copy', async () => {
