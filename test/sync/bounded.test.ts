@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import * as type from '../../src/crdt/bounded.js';
 import { PARTS } from '../../src/crdt/escrow-parts.js';
 import type { Bounded } from '../../src/store/handles/bounded.js';
@@ -574,6 +574,23 @@ describe('a node that is about to end', () => {
     us.replicator.membership.announceStaying(lab.now);
     lab.run(500);
     expect(most(() => us.store.bounded('other', { max: 480 }).increment())).toBe(240 / 4);
+  });
+
+  it('records the crash of its previous process, even if it has never served', () => {
+    const { lab, nodes } = mesh(['us', 'eu']);
+    const [crashed, eu] = nodes as [LabNode, LabNode];
+    lab.run(500);
+    // Otherwise `eu` could apply for the parts first, and record the crash itself.
+    vi.spyOn(eu.store, 'runBackgroundWork').mockReturnValue();
+    lab.kill(crashed);
+    const us = lab.start('us', { incarnation: 2, joining: true });
+    lab.link(us, eu);
+    lab.run(50);
+    while (us.replicator.actorReuse.shouldWait(lab.now)) lab.run(10);
+    const { replica } = us.store;
+    expect(replica.actors.get(replica.self).incarnation).toBe(1);
+    us.store.rights.prepareForStop();
+    expect(readOwnerships(replica).filter(({ crashedAt }) => crashedAt !== undefined)).toHaveLength(PARTS / 2);
   });
 
   it('does not pass on parts for which it has only applied', () => {

@@ -157,9 +157,16 @@ export class InitialRights {
   handOver(): void {
     const [receiver = NO_HOLDER] = this.#replica.cluster.servers();
     const current = readOwnerships(this.#replica);
-    const next = current.map((part) => stateAfterHandover(part, this.#self, receiver));
+    const next = this.#recordRestart(current).map((part) => stateAfterHandover(part, this.#self, receiver));
     this.#writeIfChanged(current, next);
     this.#ownedAtLastCheck = NO_PARTS;
+  }
+
+  /** Records the crash of an earlier process with the same actor. Must precede this process's first change of a part. */
+  #recordRestart(current: readonly Ownership[], time = this.#replica.clock.next()): readonly Ownership[] {
+    if (this.#isRestartHandled) return current;
+    this.#isRestartHandled = true;
+    return current.map((part) => stateAfterRestart(part, this.#self, time));
   }
 
   /** Notes new crashes. Returns those that this process has known for FORGOTTEN_MS. */
@@ -183,9 +190,7 @@ export class InitialRights {
       needsOwners: this.#needsOwners && !isEnding,
       lastWriteDot: this.#lastWriteDot,
     };
-    const restarted = this.#isRestartHandled ? current : current.map((part) => stateAfterRestart(part, check));
-    this.#isRestartHandled = true;
-    const advanced = restarted.map((part) => nextState(part, check));
+    const advanced = this.#recordRestart(current, check.time).map((part) => nextState(part, check));
     if (!isEnding) return distributeParts(advanced, check.self, otherMembers);
     const unreachable = replica.cluster.unreachable();
     const receiver = otherMembers.find(({ node }) => !unreachable.includes(node));

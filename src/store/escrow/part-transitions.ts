@@ -50,7 +50,7 @@ export function nextState(part: Ownership, check: PartCheck): Ownership {
 }
 
 /** The state of a part when this process continues as the actor of an earlier process that has crashed. */
-export function stateAfterRestart(part: Ownership, { self, time }: PartCheck): Ownership {
+export function stateAfterRestart(part: Ownership, self: Actor, time: number): Ownership {
   if (!isHeldBy(part, self)) return part;
   // The application of the crashed process is withdrawn.
   if (isAppliedFor(part)) return passOn(part, NO_HOLDER);
