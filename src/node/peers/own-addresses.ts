@@ -4,6 +4,7 @@
  */
 import { lookup, type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
+import { answerLookup } from '../../base/name-lookup.js';
 
 export class OwnAddresses {
   readonly #own = new Set<string>();
@@ -32,8 +33,7 @@ export class OwnAddresses {
       const [first] = addresses;
       this.#tried = addresses.slice(1).flatMap(({ address }) => (this.#tried.includes(address) ? [address] : []));
       if (first !== undefined) this.#tried.push(first.address);
-      if (options.all === true || first === undefined) done(null, addresses);
-      else done(null, first.address, first.family);
+      answerLookup(addresses, name, options, done);
     });
   };
 }
