@@ -314,7 +314,7 @@ export class NodeExit {
     }
   }
 
-  /** Lets a member become able to receive the rights of bounded counters. Errors: TIMEOUT, unless with `force`. */
+  /** Waits until a member can receive the rights of bounded counters. Errors: TIMEOUT, unless with `force`. */
   async #findReceiverOfRights(force: boolean): Promise<void> {
     const { engine, waits } = this.#parts;
     // Collects the rights of earlier incarnations first, so that they are passed on as well.

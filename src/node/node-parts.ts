@@ -355,8 +355,8 @@ export class NodeParts {
   }
 
   /**
-   * Resolves once another node or the disk has everything that was written here. A node that has neither a link nor a
-   * disk has nothing to wait for, and returns false. Errors: TIMEOUT, SHUTTING_DOWN.
+   * Resolves once another node or the disk has everything that was written here. Returns false at once if this node
+   * has neither a disk nor a link to a member that has joined. Errors: TIMEOUT, SHUTTING_DOWN.
    * @param isBackground whether no client waits, so that the writes can leave with the next usual frame
    */
   async #waitUntilSaved(isBackground: boolean): Promise<boolean> {

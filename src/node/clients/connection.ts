@@ -426,7 +426,7 @@ export class ClientConnection implements RequestConnection {
   release(error: MerganserError, isReachable: boolean): void {
     const { session } = this.#requests;
     if (isReachable) this.fail(error);
-    // A client that has connected again knows the reason.
+    // If the client has already connected again, the reason would fail a later, unrelated connection.
     else if (session !== undefined && (session.connection ?? this.#requests) === this.#requests)
       session.noteCloseReason(error);
   }

@@ -128,7 +128,7 @@ export class DocIntegration {
   #onError!: OnError;
   /** Map → field → the value that was its first one at the last search. The next search begins there. */
   readonly #firstValues = new WeakMap<object, Map<string, Y.Item>>();
-  /** Those of the update that is being integrated. */
+  /** The starting points for searches, while one update is integrated (doc-landmarks.ts). */
   #landmarks: Landmarks | undefined;
   /** Number of operations and ranges that are not integrated yet. */
   remaining = 0;

@@ -47,7 +47,7 @@ export type LuaFunction = (stack: LuaStack) => number;
 export class LuaStack {
   /** For long work with the values of a script. Errors: `ScriptTimeout`. */
   readonly checkTime: () => void;
-  /** That of the interpreter. */
+  /** The memory limit of the interpreter. */
   readonly maxBytes: number;
   readonly #instance: LuaInstance;
   readonly #state: number;
