@@ -15,10 +15,9 @@
  * Each budget is a maximum for one purpose. memory-limit.ts limits the memory as a whole. Transfers from peers have
  * no budget of their own, because a joining node must receive as much as its peers can hold.
  */
-import { getHeapStatistics } from 'node:v8';
 import { MAX_EXACTLY_ONCE_SESSIONS } from '../../base/limits.js';
 import { clientLimit } from '../open-files.js';
-import { oldGenerationLimit } from './process-memory.js';
+import { heapLimit, oldGenerationLimit } from './heap-limit.js';
 import { systemMemory } from './system-memory.js';
 
 /** Memory of a process without data, and of the buffers of its first connections. */
@@ -100,20 +99,17 @@ export function notificationBudget(maxMemory: number): number {
  * copies of their values in the heap.
  */
 export function scriptBudget(maxMemory: number): number {
-  return Math.min(oldGenerationLimit(heapLimit()) / 4, processLimit(maxMemory) / 8, 128 << 20);
+  return Math.min(oldGenerationLimit() / 4, processLimit(maxMemory) / 8, 128 << 20);
 }
 
 /** The number of sessions with `exactlyOnce` that one access token may have (clients/session-quota.ts). */
 export function exactlyOnceLimit(): number {
-  return Math.min(
-    MAX_EXACTLY_ONCE_SESSIONS,
-    Math.floor(oldGenerationLimit(heapLimit()) / 16 / EXACTLY_ONCE_SESSION_BYTES),
-  );
+  return Math.min(MAX_EXACTLY_ONCE_SESSIONS, Math.floor(oldGenerationLimit() / 16 / EXACTLY_ONCE_SESSION_BYTES));
 }
 
 /** The number of reads and listings that may wait for backing stores (objects/backed-cache.ts). */
 export function backingRequestLimit(): number {
-  return Math.floor(oldGenerationLimit(heapLimit()) / 8 / BACKING_REQUEST_BYTES);
+  return Math.floor(oldGenerationLimit() / 8 / BACKING_REQUEST_BYTES);
 }
 
 /** The number of clients that a node accepts. */
@@ -129,7 +125,7 @@ export interface ConnectionLimit {
  * the node itself.
  */
 export function connectionLimit(maxMemory: number, isEncrypted: boolean): ConnectionLimit {
-  const byHeap = Math.floor(oldGenerationLimit(heapLimit()) / 4 / IDLE_CONNECTION_BYTES);
+  const byHeap = Math.floor(oldGenerationLimit() / 4 / IDLE_CONNECTION_BYTES);
   const byProcess = Math.floor(processLimit(maxMemory) / 4 / (isEncrypted ? IDLE_TLS_BYTES : IDLE_CONNECTION_BYTES));
   const limits = [
     { count: byHeap, cause: 'memory', remedy: 'give this one a larger heap' },
@@ -137,10 +133,6 @@ export function connectionLimit(maxMemory: number, isEncrypted: boolean): Connec
     { count: clientLimit(), cause: 'limit of open files', remedy: 'raise the limit of this one (ulimit -n)' },
   ];
   return limits.reduce((lowest, limit) => (limit.count < lowest.count ? limit : lowest));
-}
-
-function heapLimit(): number {
-  return getHeapStatistics().heap_size_limit;
 }
 
 function processLimit(maxMemory: number): number {

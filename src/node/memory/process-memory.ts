@@ -18,6 +18,7 @@
  */
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { oldGenerationLimit } from './heap-limit.js';
 import { systemMemory } from './system-memory.js';
 
 /** Memory use against the limit that is closest. */
@@ -39,8 +40,6 @@ export interface MemorySource {
   collectGarbage(): void;
 }
 
-/** V8 reserves this much of the heap's limit for the young generation: three semi-spaces. */
-const YOUNG_BYTES = 48 << 20;
 /** Code, stacks and native libraries. */
 const PROGRAM_BYTES = 40 << 20;
 
@@ -124,19 +123,14 @@ export class ProcessMemory implements MemorySource {
   }
 }
 
-/** The part of the heap that long-lived objects can take. @param heapLimit of the whole heap, in bytes */
-export function oldGenerationLimit(heapLimit: number): number {
-  return Math.max(heapLimit - YOUNG_BYTES, heapLimit / 2);
-}
-
 function heapUse(): MemoryUse {
-  const { heap_size_limit: limit, used_heap_size: used } = getHeapStatistics();
+  const { used_heap_size: used } = getHeapStatistics();
   // The young generation (`new_…`) counts neither here nor in the limit.
   let committed = 0;
   for (const { space_name: name, space_size: size } of getHeapSpaceStatistics()) {
     if (!name.startsWith('new_')) committed += size;
   }
-  const limitBytes = oldGenerationLimit(limit);
+  const limitBytes = oldGenerationLimit();
   const holes = Math.max(0, committed - used);
   const freePages = limitBytes - used - holes;
   return { kind: 'heap', usedBytes: used + holes / 2, limitBytes, roomBytes: freePages + holes / 4 };

@@ -34,7 +34,7 @@ export function systemMemory(): SystemMemory {
   try {
     // Called first, because it throws without a free file descriptor. The other functions would return wrong values.
     const processBytes = process.memoryUsage.rss();
-    const limit = limitBytes();
+    const limit = totalBytes();
     const available = Math.min(limit, processBytes + unusedBytes());
     last = { processBytes, limitBytes: withoutReserve(limit), availableBytes: withoutReserve(available) };
   } catch (error) {
@@ -53,7 +53,8 @@ function unusedBytes(): number {
   return platform() === 'darwin' ? totalmem() : freemem();
 }
 
-function limitBytes(): number {
+/** The memory limit of the container, or else the memory of the machine. */
+export function totalBytes(): number {
   const constrained = process.constrainedMemory();
   return constrained > 0 ? Math.min(constrained, totalmem()) : totalmem();
 }

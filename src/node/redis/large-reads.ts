@@ -18,14 +18,14 @@
  * therefore get the *last room*: they are refused only when the process has exceeded its limit. The end of the process
  * would cost more, and a write of their result would fail by then as well.
  */
-import { getHeapStatistics } from 'node:v8';
 import { MerganserError } from '../../base/error.js';
 import { type Batches, finish, LATER, type Steps } from '../../base/steps.js';
+import { heapLimit } from '../memory/heap-limit.js';
 import type { Client } from './client.js';
 import type { Context } from './command.js';
 
 /** The elements of the store that one command may hold, in bytes. */
-const MAX_BYTES = getHeapStatistics().heap_size_limit / 4;
+const MAX_BYTES = heapLimit() / 4;
 /** A command that holds more is large, however much memory is free. */
 const LARGE_BYTES = MAX_BYTES / 64;
 /** `countMemory` measures the memory again after this many bytes. */

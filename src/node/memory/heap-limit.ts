@@ -1,0 +1,74 @@
+/**
+ * Finds out how much of the JavaScript heap long-lived objects can take: the limit of V8's old generation. V8 ends the
+ * process when that is full.
+ *
+ * V8 reports only the sum of the old and the young generation. The young one consists of three semi-spaces, whose size
+ * is a power of two that depends on the machine and on the version. With `--max-old-space-size=128` on a large machine,
+ * the sum is 176 MB in Node.js 20 and 22, 320 MB in Node.js 24, and 224 MB in Node.js 26.
+ */
+import { getHeapStatistics } from 'node:v8';
+import { resourceLimits } from 'node:worker_threads';
+import { totalBytes } from './system-memory.js';
+
+const MB = 2 ** 20;
+const SEMI_SPACES = 3;
+/** The old generations that V8 chooses on large machines. */
+const DEFAULT_OLD_MB = [4096, 2048];
+/** The semi-space of Node.js 20 on a large machine. */
+const USUAL_SEMI_SPACE_MB = 16;
+/** No version chooses a semi-space above this size, or above this share of the machine before rounding. */
+const MAX_SEMI_SPACE_MB = 64;
+const MAX_SEMI_SPACE_SHARE = 1 / 64;
+
+/** The settings from which the limit follows. */
+export interface HeapSettings {
+  /** The limit of both generations together. */
+  readonly heapMb: number;
+  /** The memory of the machine or container. */
+  readonly machineMb: number;
+  /** The options of Node.js. A later one overrides an earlier one. */
+  readonly flags: string;
+  /** The limit of the old generation with which a worker thread was created. */
+  readonly workerMb?: number | undefined;
+}
+
+let limitBytes: number | undefined;
+
+/** The limit of this thread's old generation, in bytes. */
+export function oldGenerationLimit(): number {
+  limitBytes ??=
+    MB *
+    oldGenerationMb({
+      heapMb: getHeapStatistics().heap_size_limit / MB,
+      machineMb: totalBytes() / MB,
+      flags: [process.env['NODE_OPTIONS'], ...process.execArgv].join(' '),
+      workerMb: resourceLimits.maxOldGenerationSizeMb,
+    });
+  return limitBytes;
+}
+
+/** The size of the heap from which budgets are derived, in bytes. A larger young generation does not raise it. */
+export function heapLimit(): number {
+  return Math.min(getHeapStatistics().heap_size_limit, oldGenerationLimit() + SEMI_SPACES * USUAL_SEMI_SPACE_MB * MB);
+}
+
+/** The limit of the old generation; a low estimate if the settings do not show it. */
+export function oldGenerationMb({ heapMb, machineMb, flags, workerMb }: HeapSettings): number {
+  // A setting counts only if it explains the sum, because a program can change NODE_OPTIONS after its start.
+  const exact = [flagValue(flags, 'max-old-space-size'), workerMb, ...DEFAULT_OLD_MB].find(
+    (oldMb) => oldMb !== undefined && Number.isInteger(Math.log2((heapMb - oldMb) / SEMI_SPACES)),
+  );
+  if (exact !== undefined) return exact;
+  const largestMb = Math.min(Math.max(machineMb * MAX_SEMI_SPACE_SHARE, USUAL_SEMI_SPACE_MB), MAX_SEMI_SPACE_MB);
+  const semiSpaceMb = 2 ** Math.ceil(Math.log2(flagValue(flags, 'max-semi-space-size') ?? largestMb));
+  const estimate = heapMb - SEMI_SPACES * semiSpaceMb;
+  // With this option, V8 derives the young generation from the sum, of which it is then the smaller part.
+  const isDivided = flagValue(flags, 'max-heap-size') !== undefined;
+  return isDivided || estimate <= 0 ? Math.max(estimate, heapMb / 2) : estimate;
+}
+
+/** The last value of an option of V8; undefined if it is absent or 0, which selects the default. */
+function flagValue(flags: string, name: string): number | undefined {
+  const matches = [...flags.replaceAll('_', '-').matchAll(new RegExp(`-${name}="?(\\d+)`, 'g'))];
+  return Number(matches.at(-1)?.[1]) || undefined;
+}
