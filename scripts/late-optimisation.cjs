@@ -26,6 +26,8 @@ const timer = setInterval(() => {
   timer.close();
   codeCache?.save();
   const { setFlagsFromString } = require('node:v8');
-  setFlagsFromString('--interrupt-budget=1000000');
+  setFlagsFromString(
+    process.version.startsWith('v20.') ? '--interrupt-budget=1000000' : '--invocation-count-for-turbofan=45000',
+  );
   if (isServerWithoutLimit) setFlagsFromString('--heap-growing-percent=200');
 }, CHECK_MS).unref();

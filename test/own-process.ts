@@ -11,7 +11,9 @@ const MEASURES_ITS_PROCESS = /memoryUsage|cpuUsage\(|node:v8|executed-blocks/;
 if (!MEASURES_ITS_PROCESS.test(readFileSync(expect.getState().testPath as string, 'utf8'))) {
   // After the imports, because Node.js cannot use its precompiled modules with other flags.
   beforeAll(() => {
-    setFlagsFromString('--interrupt-budget=1000000');
+    setFlagsFromString(
+      process.version.startsWith('v20.') ? '--interrupt-budget=1000000' : '--invocation-count-for-turbofan=45000',
+    );
     setFlagsFromString('--heap-growing-percent=300');
   });
 }
