@@ -34,6 +34,7 @@ function readingCommands(program: Command): Command[] {
       .description('list the documents of a collection that fulfil all conditions')
       .argument('<collection>')
       .argument('[conditions...]', 'like state=queued or at:gte=5; order=FIELD and limit=N are options')
+      .option('--limit <n>', 'the maximum number of documents')
       .option('--unique', 'print the one document with these values in a unique index')
       .option('--count', 'print only their number')
       .option('--watch', 'print them again after every change')

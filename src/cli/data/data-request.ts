@@ -11,6 +11,7 @@
  * Where a method takes a value, a word that is valid JSON is that value, and any other word is a text: `2` is a
  * number, and `ann` a text.
  */
+import { readDocumentKey } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { nearestTo } from '../../base/known-options.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
@@ -57,6 +58,7 @@ export function deleteRequest(path: KeyPath): DataRequest {
 
 /** Sets a value. For a type with elements, the first word is the element: `name Ann`. Errors: BAD_ARGUMENT. */
 export function setRequest(type: BuiltIn, key: string, words: readonly string[]): DataRequest {
+  if (type === 'map' && words.length < 2) return documentRequest(key, words[0] ?? '');
   const resource: Resource = RESOURCES[type];
   const hasElements = resource.element?.PUT !== undefined;
   if (!hasElements && resource.key.PUT === undefined)
@@ -69,6 +71,17 @@ export function setRequest(type: BuiltIn, key: string, words: readonly string[])
     );
   const body = value === undefined ? undefined : jsonOf(value, 'value');
   return { method: 'PUT', path: pathOf({ type, key, element }), body };
+}
+
+/** Replaces a whole document of a collection. Errors: BAD_ARGUMENT. */
+function documentRequest(key: string, json: string): DataRequest {
+  const [collection = '', id = ''] = readDocumentKey(key) ?? [];
+  if (id !== '' && json.trimStart().startsWith('{'))
+    return { method: 'PUT', path: `/v1/collections/${encodeName(collection)}/${encodeName(id)}`, body: json };
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    `a word is missing; the form for a map is set KEY FIELD VALUE, or set COLLECTION:ID '{"field": …}' for a whole document`,
+  );
 }
 
 /** Calls a method by its name. Errors: BAD_ARGUMENT. */

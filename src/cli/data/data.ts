@@ -85,6 +85,8 @@ export async function keys(prefix: string, flags: DataFlags): Promise<void> {
   const pages: string[][] = [];
   for (let after = ''; remaining > 0;) {
     const page = await keysAfter(after, prefix, Math.min(remaining, PAGE_KEYS), flags);
+    if (after === '' && page.length === 0 && prefix.includes('*'))
+      process.stderr.write(`no key begins with "${prefix}"; the command takes a prefix, not a pattern\n`);
     if (flags.json === true) pages.push(page);
     else print(page, flags);
     remaining = page.length < PAGE_KEYS ? 0 : remaining - page.length;
@@ -111,6 +113,7 @@ export async function watch(key: string, element: string | undefined, flags: Dat
 export async function find(collection: string, conditions: readonly string[], flags: DataFlags): Promise<void> {
   const query = new URLSearchParams(flags.count === true ? { count: '' } : {});
   if (flags.unique === true) query.append('unique', '');
+  if (flags.limit !== undefined) query.append('limit', flags.limit);
   for (const condition of conditions) {
     const [name, value] = parameterIn(condition, 'a condition', 'state=queued');
     if (value.startsWith('='))

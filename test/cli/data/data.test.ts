@@ -41,6 +41,17 @@ async function aCommandLine(): Promise<(...args: readonly string[]) => Promise<F
 }
 
 describe('the commands for data', () => {
+  it('create and replace a whole document', async () => {
+    const merganser = await aCommandLine();
+    await merganser('set', 'calls:a/1', '{"state":"queued","at":1}', '--type', 'map');
+    await merganser('set', 'calls:b', '{"state":"waiting"}', '--type', 'map');
+    await merganser('set', 'calls:a/1', '{"state":"up"}');
+    const { out } = await merganser('find', 'calls', 'order=state', '--limit', '1', '--json');
+    expect(out).toBe('[{"id":"a/1","doc":{"state":"up"}}]\n');
+    expect((await merganser('set', 'calls:b', 'state')).err).toContain('set KEY FIELD VALUE');
+    expect((await merganser('keys', 'calls:*')).err).toContain('a prefix, not a pattern');
+  });
+
   it('find the one document of a unique index', async () => {
     const node = await aNode();
     node.store.collection('users', { unique: ['email'] }).set('u1', { email: 'ann' });
