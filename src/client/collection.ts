@@ -117,8 +117,8 @@ export class CollectionWrites<T extends object> {
   }
 }
 
-/** Use `database.collection(name)`. */
-export class Collection<T extends object = AnyDocument> extends CollectionWrites<T> {
+/** Use `database.collection(name)`. `Input` is a document before the schema has added defaults and converted it. */
+export class Collection<T extends object = AnyDocument, Input = never> extends CollectionWrites<T> {
   readonly #schema: StandardSchema<T> | undefined;
   /** The policy (indexes, expiry, backing store) in the options, as an operand; undefined if they contain none. */
   readonly #policy: unknown;
@@ -126,7 +126,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   #declared: Promise<void> | undefined;
 
   /** Errors: BAD_KEY, BAD_ARGUMENT. */
-  constructor(calls: Calls, name: string, options: CollectionOptions<T>) {
+  constructor(calls: Calls, name: string, options: CollectionOptions<T, Input>) {
     super(calls, name);
     const { schema, ...policy } = checkKnown(options, { ...POLICY_OPTIONS, schema: true });
     this.#schema = schema === undefined ? undefined : checkSchema(schema);
@@ -141,7 +141,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
     return documentOf(await this.#withPolicy(() => this.#fieldsOf(id).read<Fields>(Op.map.entries, options)));
   }
 
-  override set(id: string, doc: T, options?: KeyWriteOptions): Promise<void> {
+  override set(id: string, doc: T | Input, options?: KeyWriteOptions): Promise<void> {
     const schema = this.#schema;
     return this.promised(() => {
       const valid = schema === undefined ? doc : validate(schema, this.keyOf(id), doc);
@@ -163,7 +163,7 @@ export class Collection<T extends object = AnyDocument> extends CollectionWrites
   }
 
   /** Like `set`, under a new id, with which the promise resolves. Ids ascend with the time of their writers' clocks. */
-  async add(doc: T, options?: KeyWriteOptions): Promise<string> {
+  async add(doc: T | Input, options?: KeyWriteOptions): Promise<string> {
     // Recovers from a clock that was ahead. A web page does so when it is loaded again.
     if (!IN_PAGE && isFarAhead(lastTimestamp, toTimestamp(Date.now()))) lastTimestamp = 0;
     lastTimestamp = Math.max(lastTimestamp + 1, toTimestamp(Date.now()));
@@ -390,7 +390,7 @@ function documentOf<T>(fields: Fields): Readonly<T> | undefined {
 }
 
 /** The fields that have a value, as in JSON. Errors: BAD_ARGUMENT. */
-function definedFields(fields: object): Readonly<Record<string, unknown>> {
+function definedFields(fields: unknown): Readonly<Record<string, unknown>> {
   if (isPlainObject(fields)) return withoutUndefined(fields);
   throw wrongArgument('the fields must be a plain object', fields);
 }

@@ -201,11 +201,14 @@ export class Database extends KeyWrites {
    * Documents with indexes and queries. A policy is declared for all regions; calls reject with CONFIG_CONFLICT if the
    * documents have another expiry. Errors: BAD_KEY, BAD_ARGUMENT.
    */
-  collection<T extends object = AnyDocument>(name: string, options?: CollectionOptions<T>): Collection<T> {
-    if (options !== undefined) return new Collection<T>(this.calls, name, options);
+  collection<T extends object = AnyDocument, Input = never>(
+    name: string,
+    options?: CollectionOptions<T, Input>,
+  ): Collection<T, Input> {
+    if (options !== undefined) return new Collection(this.calls, name, options);
     const collection = this.#collections.get(name) ?? new Collection(this.calls, name, NO_OPTIONS);
     if (this.#collections.size < MAX_HANDLES) this.#collections.set(name, collection);
-    return collection as unknown as Collection<T>;
+    return collection as unknown as Collection<T, Input>;
   }
 
   /**

@@ -57,8 +57,11 @@ export class Store extends HandleSource {
    * BAD_KEY; BAD_ARGUMENT, also for a new policy within a transaction; CONFIG_CONFLICT if its documents have another
    * expiry.
    */
-  collection<T extends object = AnyDocument>(name: string, options: CollectionOptions<T> = NO_OPTIONS): Collection<T> {
-    return new Collection<T>(this.#access, name, options);
+  collection<T extends object = AnyDocument, Input = never>(
+    name: string,
+    options: CollectionOptions<T, Input> = NO_OPTIONS,
+  ): Collection<T, Input> {
+    return new Collection(this.#access, name, options);
   }
 
   /**

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
+import { z } from 'zod';
 import { finish } from '../../src/base/steps.js';
 import { type Change, type Collection, createClient, type Database } from '../../src/client/index.js';
 import { NO_PARTS, PARTS } from '../../src/crdt/escrow-parts.js';
@@ -691,4 +692,30 @@ it('a live query with swapped arguments names their order', async () => {
   const [query, listener] = [{ state: 'queued' } as never, (() => undefined) as never];
   expect(() => calls.subscribe(query, listener)).toThrow('the listener comes first: call subscribe(listener, query)');
   expect(() => calls.watch(listener, query)).toThrow('the query comes first: call watch(query, listener)');
+});
+
+it('accepts the input type of a schema with defaults, and returns its output type', async () => {
+  const schema = z.object({ at: z.number(), state: z.string().default('queued') });
+  const node = await aNode();
+  const db = await aClient(urlOf(node));
+  const embedded = node.store.collection('calls', { schema });
+  const remote = db.collection('calls', { schema });
+  embedded.set('c1', { at: 1 });
+  const id = await remote.add({ at: 2 });
+  // @ts-expect-error -- `at` has no default.
+  await expect(remote.set('c3', { state: 'up' })).rejects.toEqual(code('BAD_VALUE'));
+  const handles: Collection<z.output<typeof schema>>[] = [
+    remote,
+    db.collection<z.output<typeof schema>>('calls', { schema }),
+  ];
+  for (const handle of handles) expect((await handle.get('c1'))?.state.toUpperCase()).toBe('QUEUED');
+  expect(embedded.get(id)?.state.toUpperCase()).toBe('QUEUED');
+});
+
+it('explains an index with a direction, and a function in place of a query', async () => {
+  const node = await aNode();
+  for (const calls of [node.store.collection('calls'), (await aClient(urlOf(node))).collection('calls')]) {
+    await expect(async () => calls.configure({ indexes: [['state', '-at']] })).rejects.toThrow('both directions');
+    await expect(async () => calls.find((() => true) as never)).rejects.toThrow('a query must be a plain object');
+  }
 });

@@ -84,13 +84,13 @@ export interface Change<T> {
   readonly doc: Readonly<T> | undefined;
 }
 
-export interface CollectionOptions<T> extends CollectionPolicy {
+export interface CollectionOptions<T, Input = never> extends CollectionPolicy {
   /** A field, or several: `['state', ['state', 'at'], 'skills[]']`. */
   readonly indexes?: readonly NoInfer<FieldName<T> | readonly FieldName<T>[]>[];
   /** Further indexes, whose values no two documents may share: `['email', ['account', 'name']]`. */
   readonly unique?: readonly NoInfer<FieldName<T> | readonly FieldName<T>[]>[];
   /** Checks every document that this program writes: a validator of Zod, Valibot, ArkType or another library. */
-  readonly schema?: StandardSchema<T>;
+  readonly schema?: StandardSchema<T, Input>;
 }
 
 /** Options of `take`. */
@@ -120,8 +120,8 @@ const MAX_TRACKED_BY_COUNT = 500;
 const ID_SEED = 0x1d;
 const RADIX = 36;
 
-/** Use `store.collection(name)`. */
-export class Collection<T extends object = AnyDocument> {
+/** Use `store.collection(name)`. `Input` is a document before the schema has added defaults and converted it. */
+export class Collection<T extends object = AnyDocument, Input = never> {
   readonly name: string;
   readonly #access: Access;
   readonly #catalog: Catalog;
@@ -129,7 +129,7 @@ export class Collection<T extends object = AnyDocument> {
   readonly #schema: StandardSchema<T> | undefined;
 
   /** Errors: BAD_KEY, KEY_TOO_LONG, BAD_ARGUMENT, CONFIG_CONFLICT. */
-  constructor(access: Access, name: string, options: CollectionOptions<T>) {
+  constructor(access: Access, name: string, options: CollectionOptions<T, Input>) {
     this.name = checkCollectionName(name);
     this.#access = access;
     this.#catalog = catalogOf(access);
@@ -198,7 +198,7 @@ export class Collection<T extends object = AnyDocument> {
    * of the node. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT,
    * UNIQUE_VIOLATION, OUT_OF_MEMORY; then nothing has changed.
    */
-  set(id: string, doc: T, options: ExpiryOptions = NO_OPTIONS): void {
+  set(id: string, doc: T | Input, options: ExpiryOptions = NO_OPTIONS): void {
     const key = documentKey(this.#prefix, id);
     const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
     const { names, values } = listFields(fields);
@@ -253,7 +253,7 @@ export class Collection<T extends object = AnyDocument> {
   }
 
   /** Like `set`, under a new id, which it returns. Ids ascend with the time of their writers' clocks. */
-  add(doc: T, options: ExpiryOptions = NO_OPTIONS): string {
+  add(doc: T | Input, options: ExpiryOptions = NO_OPTIONS): string {
     const id = this.newId();
     this.set(id, doc, options);
     return id;
@@ -615,7 +615,7 @@ function checkValues(fields: Readonly<Record<string, unknown>>): void {
 }
 
 /** Errors: BAD_ARGUMENT. */
-function checkDocument(doc: object): Readonly<Record<string, unknown>> {
+function checkDocument(doc: unknown): Readonly<Record<string, unknown>> {
   if (isPlainObject(doc)) return doc;
   throw wrongArgument('a document must be a plain object', doc);
 }

@@ -97,6 +97,12 @@ function checkIndex(index: string | readonly string[]): readonly string[] {
       'BAD_ARGUMENT',
       `an index needs different fields, at most one of them a list: ${describeValue(names.join(', '))}`,
     );
+  const descending = names.find((name) => name.startsWith('-'));
+  if (descending !== undefined)
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `an index serves both directions of an order; omit the minus sign of ${describeValue(descending)}`,
+    );
   return names;
 }
 

@@ -12,12 +12,14 @@ interface Issue {
 
 type Result<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
-/** A validator that follows Standard Schema, version 1. */
-export interface StandardSchema<T> {
+/** A validator that follows Standard Schema, version 1. It returns a `T`, and also accepts an `Input`. */
+export interface StandardSchema<T, Input = never> {
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;
     readonly validate: (value: unknown) => Result<T> | PromiseLike<Result<T>>;
+    /** Only for inferring `Input`. Any other object fits too, because a caller that names `T` need not name `Input`. */
+    readonly types?: { readonly input: Input } | object | undefined;
   };
 }
 
