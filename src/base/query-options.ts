@@ -3,17 +3,14 @@
  * with an order selects the first page. A condition that is undefined is refused, because without it the query would
  * concern all documents: `take({ id: request.id })` would hand out any document if the request has no id.
  */
-import { checkOptions, isPlainObject, withoutUndefined, wrongArgument } from './argument.js';
+import { checkOptions, isPlainObject, withoutUndefined } from './argument.js';
 import { MerganserError } from './error.js';
-import { IN_PAGE } from './in-page.js';
 
 /** The names of the options in a query. Any other name is a field, with a condition as its value. */
 export const QUERY_OPTIONS: readonly string[] = ['where', 'order', 'limit', 'after', 'scan'];
 
 /** Returns the query without omitted options. Errors: BAD_ARGUMENT. */
 export function checkDefined(query: object = {}): Readonly<Record<string, unknown>> {
-  if (!IN_PAGE && !isPlainObject(query))
-    throw wrongArgument("a query must be a plain object with conditions, such as { state: 'up' }", query);
   const given = checkOptions(query) as Readonly<Record<string, unknown>>;
   for (const name of Object.keys(given)) if (!QUERY_OPTIONS.includes(name)) checkCondition(name, given[name]);
   const { where } = given;

@@ -712,10 +712,9 @@ it('accepts the input type of a schema with defaults, and returns its output typ
   expect(embedded.get(id)?.state.toUpperCase()).toBe('QUEUED');
 });
 
-it('explains an index with a direction, and a function in place of a query', async () => {
+it('refuses an index with a direction', async () => {
   const node = await aNode();
   for (const calls of [node.store.collection('calls'), (await aClient(urlOf(node))).collection('calls')]) {
     await expect(async () => calls.configure({ indexes: [['state', '-at']] })).rejects.toThrow('both directions');
-    await expect(async () => calls.find((() => true) as never)).rejects.toThrow('a query must be a plain object');
   }
 });
