@@ -70,7 +70,8 @@ function listenOn(path: string): Promise<Server | undefined> {
     server.once('error', (error: NodeJS.ErrnoException) =>
       error.code === 'EADDRINUSE' ? done(undefined) : fail(error),
     );
-    server.listen(path, () => done(server));
+    // Without `exclusive`, the workers of `node:cluster` would share the socket.
+    server.listen({ path, exclusive: true }, () => done(server));
   });
 }
 
