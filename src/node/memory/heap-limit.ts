@@ -16,7 +16,7 @@ const SEMI_SPACES = 3;
 const DEFAULT_OLD_MB = [4096, 2048];
 /** The semi-space of Node.js 20 on a large machine. */
 const USUAL_SEMI_SPACE_MB = 16;
-/** No version chooses a semi-space above this size, or above this share of the machine before rounding. */
+/** Node.js 20 to 26 choose no semi-space above this size, or above this share of the machine before rounding. */
 const MAX_SEMI_SPACE_MB = 64;
 const MAX_SEMI_SPACE_SHARE = 1 / 64;
 
