@@ -103,7 +103,7 @@ export class RedisConnection implements ClientConnection {
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
   readonly #output: Output;
-  readonly #reader = new RequestReader();
+  #reader = new RequestReader();
   readonly #context: Context;
   readonly #turnShare: TurnShare;
   /** The remaining steps of a long command that has begun. */
@@ -663,12 +663,14 @@ export class RedisConnection implements ClientConnection {
     this.#unblock?.();
     this.#host.server.channels.remove(this.client);
     this.#host.server.monitors.remove(this.client);
-    this.client.unwatch();
     this.client.streamReaders.end();
     this.client.shares.drop();
     // The generator cleans up in its `finally` blocks.
     this.#steps?.return(undefined);
     this.#steps = undefined;
+    // The budget no longer counts the requests, and the cleanup of subscriptions can keep this object for a while.
+    this.client.endTransaction();
+    this.#reader = new RequestReader();
   }
 }
 

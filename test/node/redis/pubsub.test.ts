@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { connect } from 'node:net';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame, replicate } from '../../../property-tests/store/exchange.js';
@@ -466,6 +467,18 @@ it('many subscriptions end at once, and are freed later, except those that were 
   expect([...finish(channels.names('channel')).keys()]).toEqual(['c0']);
   channels.unsubscribe(client, 'channel', 'c0');
   expect(client.usedBytes()).toBe(0);
+});
+
+it('a closed subscriber keeps no requests while its subscriptions are freed', async () => {
+  const node = await aNode();
+  const subscribe = vi.spyOn(Channels.prototype, 'subscribe');
+  onTestFinished(() => subscribe.mockRestore());
+  const socket = connect(Number(new URL(urlOf(node)).port), '127.0.0.1').resume();
+  socket.end('*2\r\n$5\r\nHELLO\r\n$1\r\n3\r\nSUBSCRIBE news\r\nMULTI\r\nSET a b\r\nSET unfinished');
+  await once(socket, 'close');
+  const [client] = subscribe.mock.calls[0]!;
+  await vi.waitFor(() => expect(client.isSubscribed).toBe(false));
+  expect([client.connection.state.inputBytes, client.usedBytes()]).toEqual([0, 0]);
 });
 
 it('a node with little memory keeps fewer notifications that it cannot deliver yet', () => {
