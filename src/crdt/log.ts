@@ -155,6 +155,11 @@ export function hasMissedEntries(slots: Slots, head: number, covered: VersionVec
   return dropped.some((dot, actor) => dot > covered.get(actor) && dot > markOf(slots, head, actor));
 }
 
+/** By actor: the last dot among its entries that the cap has dropped. Returns a copy. */
+export function lastDropped(slots: Slots, head: number): readonly number[] {
+  return cellObject<LogState>(slots, head)?.droppedByCap.dots.slice() ?? [];
+}
+
 function merge(local: Side, other: Side): number {
   const { slots } = local;
   let mine = cellObject<LogState>(slots, local.head);

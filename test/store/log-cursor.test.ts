@@ -147,3 +147,29 @@ it.each([1, 300])('pages of %i bytes deliver each entry once, whatever its time 
   }
   expect([pages.length, pages.flat().length, new Set(pages.flat()).size]).toEqual([maxBytes === 1 ? 18 : 6, 18, 18]);
 });
+
+describe('pages of a log whose cap has dropped a later append than the unread ones', () => {
+  /** `missed` of each page. Two nodes answer in turn. @param later the times of appends after the first page */
+  function missedByPage(hasCursor: boolean, ...later: readonly number[]): boolean[] {
+    const { lab, a, b } = pair();
+    let cursor = hasCursor ? since(a.store).cursor : undefined;
+    append(a.store, 7, 5, 6, 1, 8);
+    const missed: boolean[] = [];
+    for (let more = true; more;) {
+      lab.run(100);
+      const page = finish((missed.length % 2 === 0 ? a : b).store.log(KEY).sinceInSteps(cursor, 1));
+      if (missed.push(page.missed) === 1) append(a.store, ...later);
+      [cursor, more] = [page.cursor, page.more === true];
+    }
+    expect(cursor).toBe(since(a.store).cursor);
+    return missed;
+  }
+
+  it('report no loss from before the first call', () => expect(missedByPage(false)).toEqual([false, false, false]));
+
+  it('report a loss once', () => expect(missedByPage(true)).toEqual([true, false, false]));
+
+  it.each([2, 9])('report the loss by an append with the time %i between them', (at) =>
+    expect(missedByPage(false, at)).toEqual([false, true, false]),
+  );
+});

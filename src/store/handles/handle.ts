@@ -60,9 +60,14 @@ export class Handle {
     else writeExpiring(this.access, this.key, this.tag, time, write);
   }
 
-  /** The error for a write after which the key would be too large (`Replica.maxCellBytes`). */
+  /** The size limit of a log or top. */
+  protected get maxCellBytes(): number {
+    return this.access.replica.maxCellBytes;
+  }
+
+  /** The error for a write after which the key would exceed `maxCellBytes`. */
   protected tooLarge(remedy: string): MerganserError {
-    const limit = `${Math.round(this.access.replica.maxCellBytes / 1e6)} MB`;
+    const limit = `${Math.round(this.maxCellBytes / 1e6)} MB`;
     const message = `${describeValue(this.key)} would take more than ${limit}; ${remedy}, or give the node more memory`;
     return new MerganserError('VALUE_TOO_LARGE', message);
   }

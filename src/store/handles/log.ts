@@ -1,7 +1,9 @@
 /** Capped log: the N entries with the latest times, identical on every replica (crdt/log.ts). */
+import type { ActorTable } from '../../base/actor.js';
 import { checkAhead, checkWhole, describeValue } from '../../base/argument.js';
 import { checkName } from '../../base/element.js';
 import { MerganserError } from '../../base/error.js';
+import { hashText, mix } from '../../base/hash.js';
 import { MAX_LEAD_MS } from '../../base/hlc.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { DEFAULT_LOG_CAP, MAX_AHEAD_MS } from '../../base/limits.js';
@@ -84,7 +86,7 @@ export class Log<T = unknown> extends Handle {
     const storable = toStorable(value);
     const copy = toLazyValue(storable);
     const cell = this.writableCell();
-    const { slots, self, cells, maxCellBytes } = this.access.replica;
+    const { slots, self, cells } = this.access.replica;
     const existing = type.capOf(slots, cells.head(cell));
     if (existing !== undefined && this.#cap !== undefined && existing !== this.#cap) {
       throw new MerganserError(
@@ -94,7 +96,7 @@ export class Log<T = unknown> extends Handle {
     }
     const bytes = entryBytes(storable);
     const cap = existing ?? this.#cap ?? DEFAULT_LOG_CAP;
-    if (type.wouldExceed(slots, cells.head(cell), bytes, cap, maxCellBytes))
+    if (type.wouldExceed(slots, cells.head(cell), bytes, cap, this.maxCellBytes))
       throw this.tooLarge('clear it, use several logs or a stream');
     const time = at ?? this.access.now();
     this.access.mutate(cell, (head, dot) => {
@@ -193,9 +195,10 @@ function* pageSince<E>(
 ): Steps<PageInBatches<E>> {
   const { slots, actors } = access.replica;
   // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
-  const { covered: received, foreign } = readCursor(cursor, key, actors);
+  const { covered: received, foreign, knownLoss } = readCursor(cursor, key, actors);
   const parts = type.since(slots, head, received);
-  const missed = cursor !== undefined && cursor !== '' && type.hasMissedEntries(slots, head, received);
+  const dropped = type.lastDropped(slots, head);
+  const hasLoss = cursor !== undefined && cursor !== '' && type.hasMissedEntries(slots, head, received);
   // The next cursor covers what the reader had, and every write that this log has now.
   const covered = received.clone();
   joinDotsInto(slots, head, covered);
@@ -211,16 +214,38 @@ function* pageSince<E>(
     yield;
   }
   yield* sortInSteps(entries, (a, b) => a.arrival - b.arrival);
+  const missed = hasLoss && knownLoss !== (yield* hashOfLoss(entries, received, dropped, actors));
   if (bytes <= maxBytes) return { entries: inBatches([entries], convert), missed, cursor: nextCursor };
   const end = yield* endOfPage(entries, covered, maxBytes);
   const page: type.Entry[] = [];
   yield* forEachInSteps(entries, (entry) => entry.n <= end.get(entry.actor) && page.push(entry));
+  const lossAtEnd = yield* hashOfLoss(entries, end, dropped, actors);
   return {
     entries: inBatches([page], convert),
     missed,
-    cursor: writeCursor({ covered: end, foreign }, key, actors),
+    cursor: writeCursor({ covered: end, foreign, knownLoss: lossAtEnd }, key, actors),
     ...(page.length < entries.length && { more: true }),
   };
+}
+
+/**
+ * Identifies the dropped entries beyond `covered`, equally at all nodes; undefined if there are none. The cap drops by
+ * time, so a page can end before the dot of an entry that was dropped long ago. The log knows only the last such dot of
+ * each actor. A further loss either raises it, or removes one of the unread entries before it.
+ */
+function* hashOfLoss(
+  entries: readonly type.Entry[],
+  covered: VersionVector,
+  dropped: readonly number[],
+  actors: ActorTable,
+): Steps<number | undefined> {
+  let hash: number | undefined;
+  const add = (actor: number, n: number): void => {
+    if (n > covered.get(actor)) hash = ((hash ?? 0) + mix(hashText(actors.get(actor).node) ^ mix(n))) >>> 0;
+  };
+  dropped.forEach((n, actor) => add(actor, n));
+  if (hash !== undefined) yield* forEachInSteps(entries, ({ actor, n }) => n < (dropped[actor] ?? 0) && add(actor, n));
+  return hash;
 }
 
 /**

@@ -39,9 +39,9 @@ export class Top extends Handle {
     if (!(Number.isSafeInteger(n) && n > 0)) throw wrongArgument('n must be a positive integer', n);
     // Checked here, so that a refused write creates no cell.
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
-    const { slots, self, cells, maxCellBytes } = this.access.replica;
+    const { slots, self, cells } = this.access.replica;
     const cell = this.writableCell();
-    if (type.wouldExceed(slots, cells.head(cell), self, text, this.#items, maxCellBytes))
+    if (type.wouldExceed(slots, cells.head(cell), self, text, this.#items, this.maxCellBytes))
       throw this.tooLarge('clear it, track fewer or shorter items');
     this.access.mutate(cell, (head, dot) => type.add(slots, head, self, dot, text, n, this.#items));
   }

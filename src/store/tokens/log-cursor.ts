@@ -25,12 +25,16 @@ import { hashBytes } from '../indexes/key-index.js';
 import { type TokenDot, readDots, writeDots } from './dot-codec.js';
 
 const SEED = 0x63757273;
+/** `knownLoss` is written as a dot with this name, which no node has. Earlier releases pass it on as a foreign dot. */
+const NO_NODE = '';
 
 export interface LogCursor {
   /** The writes that the reader has received, by the local actor numbers. */
   readonly covered: VersionVector;
   /** Dots of incarnations that are unknown here. */
   readonly foreign: readonly TokenDot[];
+  /** A hash of the losses beyond `covered` that the next page need not report (handles/log.ts). */
+  readonly knownLoss?: number | undefined;
 }
 
 /** @param text undefined or empty for a new reader. Errors: BAD_CURSOR. */
@@ -42,15 +46,17 @@ export function readCursor(text: string | undefined, key: string, actors: ActorT
   if (dots === undefined)
     throw new MerganserError('BAD_CURSOR', `that is not a cursor of ${describeValue(key)}, or not all of one`);
   for (const dot of dots) {
+    if (dot.node === NO_NODE) continue;
     const actor = actors.actorOfIncarnation(dot.node, dot.incarnation);
     if (actor === undefined) foreign.push(dot);
     else covered.raise(actor, Math.min(dot.n, lastDotOf(actors.issuers(actor), dot.incarnation) ?? dot.n));
   }
-  return { covered, foreign };
+  return { covered, foreign, knownLoss: dots.find(({ node }) => node === NO_NODE)?.n };
 }
 
-export function writeCursor({ covered, foreign }: LogCursor, key: string, actors: ActorTable): string {
+export function writeCursor({ covered, foreign, knownLoss }: LogCursor, key: string, actors: ActorTable): string {
   const dots = [...foreign];
+  if (knownLoss !== undefined) dots.push({ node: NO_NODE, incarnation: 0, n: knownLoss });
   covered.dots.forEach((n, actor) => {
     const { node } = actors.get(actor);
     const issuers = actors.issuers(actor);
