@@ -107,7 +107,7 @@ export class Replica {
   caches: Caches | undefined;
   readonly docMemory: DocMemory = new DocMemory();
   readonly docBuilds: DocBuilds = new DocBuilds();
-  readonly docBackoff: DocBackoff = new DocBackoff(
+  docBackoff: DocBackoff = new DocBackoff(
     () => this.expiryIndex.clock.now(),
     () => this.isMemoryFull(),
   );
@@ -198,6 +198,8 @@ export class Replica {
   checkLastRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
   /** Must be called before so many bytes of the heap are allocated in one step. Errors: OUT_OF_MEMORY. */
   makeRoomFor: (bytes: number) => void = () => undefined;
+  /** Like `makeRoomFor`, but releases nothing. */
+  checkRoomFor: (bytes: number) => void = () => undefined;
   /** The heap for documents that were read (collections/document-cache.ts). A node with little memory lowers it. */
   documentCacheBytes: number = 32 << 20;
   /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */

@@ -4,7 +4,7 @@ import * as Y from 'yjs';
 import { MerganserError } from '../../src/base/error.js';
 import { finish, LATER, type Steps } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
-import type { Doc } from '../../src/store/handles/doc.js';
+import { Doc } from '../../src/store/handles/doc.js';
 
 const TOO_LARGE = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
 
@@ -292,3 +292,72 @@ it.each([5000, 300_000, 900_000])(
     expect(JSON.stringify(open('whole'))).toBe(JSON.stringify(doc));
   },
 );
+
+function refuse(): never {
+  throw new MerganserError('OUT_OF_MEMORY', 'full');
+}
+
+it('a pinned snapshot builds a document within the last room, also if it has copied the key before', () => {
+  const store = storeWithDocs();
+  store.replica.checkRoomForCommand = refuse;
+  const view = store.snapshotView();
+  const copy = view.accessTo('long');
+  view.pin();
+  expect(() => new Doc(copy, 'long').toJSON()).not.toThrow();
+  store.replica.checkLastRoomForCommand = refuse;
+  expect(() => new Doc(copy, 'long').toJSON()).toThrow('full');
+});
+
+it.each([false, true])('a snapshot builds a document that it has refused earlier (full node: %s)', (isFull) => {
+  let [now, hasRoom] = [1_795_000_000_000, false];
+  const store = new Engine({ node: 'a', incarnation: 1, clock: () => now });
+  store.doc('rows').apply(updateOf((doc) => doc.getArray('a').push(arrays(1000))));
+  store.replica.isMemoryFull = () => isFull;
+  store.replica.checkRoomForCommand = () => (hasRoom ? undefined : refuse());
+  const copy = store.snapshotView().accessTo('rows');
+  const read = (): unknown => finish(new Doc(copy, 'rows').toJsonInSteps());
+  for (let i = 0; i < 3; i++) expect(read).toThrow('full');
+  hasRoom = true;
+  if (!isFull) now += 10_000;
+  expect(read).not.toThrow();
+});
+
+it('a snapshot refuses the JSON of a text beyond the limit if the heap has no room for it', () => {
+  const store = storeWithDocs();
+  store.replica.docMemory.limit = 50_000;
+  store.replica.checkRoomFor = refuse;
+  expect(() => new Doc(store.snapshotView().accessTo('long'), 'long').toJSON()).toThrow('full');
+});
+
+it('stops decoding an imported update when the memory runs out', () => {
+  const store = storeWithDocs();
+  const doc = store.doc('long');
+  doc.toJSON();
+  store.replica.checkRoomForCommand = refuse;
+  doc.apply(updateOf((page) => page.getText('t').insert(0, 'small')));
+  // A decoder that reached the end would report the missing byte.
+  const update = updateOf((page) => page.getArray('a').push(arrays(10_000))).slice(0, -1);
+  expect(() => doc.apply(update)).toThrow('full');
+});
+
+it('stores the edits of an observer with their cause, without encoding each of them for all earlier ones', () => {
+  const store = storeWithDocs();
+  let encodings = 0;
+  const counted = {
+    get n(): number {
+      encodings++;
+      return 1;
+    },
+  };
+  store.doc('a').transact((page) => {
+    const [text, map] = [page.getText('t') as Y.Text, page.getMap('m')];
+    text.observe(() => {
+      for (let i = 0; i < 20; i++) map.set(`field ${i % 2}`, i);
+      map.delete('field 0');
+      map.set('last', counted);
+    });
+    text.delete(1, 9999);
+  });
+  expect(store.doc('a').toJSON()).toEqual({ t: 'x', m: { 'field 1': 19, last: { n: 1 } } });
+  expect(encodings).toBeLessThan(5);
+});

@@ -77,6 +77,7 @@ export class MemoryControl {
       return this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
     };
     engine.replica.makeRoomFor = (bytes) => this.#makeRoomFor(bytes);
+    engine.replica.checkRoomFor = (bytes) => this.limit.checkRoomFor(bytes);
     engine.replica.checkRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed);
     engine.replica.checkLastRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed, true);
     engine.replica.documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));

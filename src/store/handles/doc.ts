@@ -70,7 +70,7 @@ export class Doc extends Handle {
   apply(update: Uint8Array, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.apply(update));
     const bytes = finish(copyOf(update));
-    finish(this.#apply(bytes, finish(sortUpdate(finish(decodeUpdateInSteps(bytes))))));
+    finish(this.#apply(bytes, finish(this.#live.decodeNew(bytes))));
   }
 
   /** @param update must not change until the last step */

@@ -253,14 +253,25 @@ export class SnapshotView {
     const recordMemory = ArrayBuffer;
     const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors, recordMemory });
     Object.assign(replica, { cluster, self });
-    // A doc that is built from the copy takes far more memory than `ownBytesOf` shows.
-    if (!this.#images.isPinned) replica.checkRoomForCommand = this.present.replica.checkRoomForCommand;
+    this.#limitDocs(replica);
     replica.slots.mayExpire = slots.mayExpire;
     replica.slots.cachesReads = this.#cachesValues;
     replica.expiryIndex.unadoptedTime = this.#unadoptedTime;
     const copy = new Access(replica);
     copy.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), true);
     return copy;
+  }
+
+  /** A doc that is built from a copy takes far more memory than `ownBytesOf` shows. */
+  #limitDocs(copy: Replica): void {
+    const { replica } = this.present;
+    copy.checkRoomForCommand = (held, needed) =>
+      this.#images.isPinned ? replica.checkLastRoomForCommand(held, needed) : replica.checkRoomForCommand(held, needed);
+    // Making room could release this copy within a step of its own read.
+    copy.makeRoomFor = replica.checkRoomFor;
+    copy.docMemory.limit = replica.docMemory.limit;
+    // A delay would never end by the clock of the view.
+    copy.docBackoff = replica.docBackoff.withoutFailures();
   }
 
   /** Copies the cells of all types that have this name. */

@@ -37,6 +37,11 @@ export class DocBackoff {
     this.#isMemoryFull = isMemoryFull;
   }
 
+  /** A new backoff with the same clock, for other documents in the same memory. */
+  withoutFailures(): DocBackoff {
+    return new DocBackoff(this.#now, this.#isMemoryFull);
+  }
+
   /**
    * Runs a read, or repeats its last error during the delay. Errors: those of the read.
    * @param id names the document and the kind of read

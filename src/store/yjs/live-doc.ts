@@ -19,6 +19,7 @@ import { decodeUpdateInSteps } from '../../crdt/doc-checks.js';
 import { type DocChanges, encodeChanges } from '../../crdt/doc-encoder.js';
 import { DOCUMENT_BYTES, OPERATION_BYTES } from '../../crdt/doc-operations.js';
 import type { DocLogs, UpdateRange } from '../../crdt/doc-state.js';
+import { ChangeRecorder } from './doc-change-recorder.js';
 import { adoptEncodedValues } from './doc-encoded-values.js';
 import { DocIntegration, type SortedUpdate, sortUpdate } from './doc-integration.js';
 import { docTooLarge } from './doc-memory.js';
@@ -246,6 +247,12 @@ export class LiveDoc {
     this.onGrowth?.();
   }
 
+  /** Begins a use of the document by decoding an update for `apply`. Errors: BAD_VALUE, OUT_OF_MEMORY. */
+  decodeNew(bytes: Uint8Array): Steps<SortedUpdate> {
+    this.#grownBytes = 0;
+    return this.#decode(bytes);
+  }
+
   *#decode(bytes: Uint8Array): Steps<SortedUpdate> {
     let [decodedBytes, nextCheck] = [0, 0];
     const reserve = (more: number): void => {
@@ -300,10 +307,8 @@ export class LiveDoc {
    * BAD_VALUE, TRANSACTION_ASYNC.
    */
   change<T>(change: (doc: Y.Doc) => T): { readonly result: T; readonly update: LocalChange | undefined } {
-    const updates: Uint8Array[] = [];
-    const note = (update: Uint8Array): void => void updates.push(update);
     const doc = this.expose();
-    doc.on('update', note);
+    const recorder = new ChangeRecorder(doc);
     try {
       const clock = Y.getState(doc.store, doc.clientID);
       const result = doc.transact((transaction) => {
@@ -314,9 +319,9 @@ export class LiveDoc {
       replaceLoneHalves(doc, clock);
       if (isThenable(result))
         throw new MerganserError('TRANSACTION_ASYNC', 'the function that changes a document returned a promise');
-      for (const update of updates) adoptEncodedValues(doc, update);
-      const bytes = updates.length > 1 ? Y.mergeUpdates(updates) : updates[0];
+      const bytes = recorder.update();
       if (bytes === undefined) return { result, update: undefined };
+      adoptEncodedValues(doc, bytes);
       this.#addedBytes += bytes.length;
       this.#hasChanged = true;
       return {
@@ -327,7 +332,7 @@ export class LiveDoc {
       this.rebuild();
       throw error;
     } finally {
-      doc.off('update', note);
+      recorder.end();
     }
   }
 
