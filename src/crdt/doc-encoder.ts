@@ -48,6 +48,17 @@ export function addRange(byClient: Map<number, Range[]>, client: number, clock: 
   else ranges.push({ clock, end });
 }
 
+/** Joins the overlapping ones among ascending ranges. */
+export function* disjoint(ranges: readonly Range[]): Steps<Range[]> {
+  const joined: Range[] = [];
+  yield* forEachInSteps(ranges, ({ clock, end }) => {
+    const last = joined.at(-1);
+    if (last === undefined || last.end < clock) joined.push({ clock, end });
+    else last.end = Math.max(last.end, end);
+  });
+  return joined;
+}
+
 /** The names of top-level types. Yjs would search all of them for each operation. */
 const ROOT_NAMES = new WeakMap<object, string>();
 

@@ -17,7 +17,7 @@ import { BYTE_ARRAY_BYTES, CONTAINER_BYTES, FIELD_BYTES, ITEM_BYTES } from '../b
 import { MAX_DOC_DEPTH } from '../base/limits.js';
 import { PROTO } from '../base/storable.js';
 import { fromUtf8, isUtf8, utf8 } from '../base/text.js';
-import { LAST_NUMBER, type UpdateReader } from './doc-flaws.js';
+import { LAST_NUMBER, UpdateReader } from './doc-flaws.js';
 
 /** Measured memory of an operation without its content, and of an empty document. */
 export const OPERATION_BYTES = 400;
@@ -156,6 +156,19 @@ export function headOfPiece({ head }: Sequence, { client, clock }: Position): Ui
     encoding.writeUint8(encoder, flags | HAS_LEFT_ORIGIN);
     for (const number of [client, clock - 1]) encoding.writeVarUint(encoder, number);
     if ((flags & HAS_RIGHT_ORIGIN) !== 0) encoding.writeUint8Array(encoder, head.subarray(reader.pos));
+  });
+}
+
+/** An operation in the same place, which has only the length of its content. */
+export function asDeleted(operation: Uint8Array, position: Position, length: number): Uint8Array {
+  const reader = new UpdateReader(operation);
+  const flags = decoding.readUint8(reader);
+  if (flags === Kind.gap || (flags & KIND_MASK) === Kind.discarded) return operation;
+  skipPlace(reader, flags, position);
+  return encoding.encode((encoder) => {
+    encoding.writeUint8(encoder, (flags & ~KIND_MASK) | Kind.deleted);
+    encoding.writeUint8Array(encoder, operation.subarray(1, reader.pos));
+    encoding.writeVarUint(encoder, length);
   });
 }
 

@@ -21,6 +21,7 @@ import { type Batches, ITEMS_PER_STEP, sortInSteps, convertBatches } from '../..
 import { toStorable, type Value } from '../../base/value.js';
 import { counter as counterType } from '../../crdt/counter.js';
 import * as docs from '../../crdt/doc.js';
+import { blankDeleted } from '../../crdt/doc-blanking.js';
 import * as logs from '../../crdt/log.js';
 import * as maps from '../../crdt/map.js';
 import * as quantileSketches from '../../crdt/quantiles.js';
@@ -38,7 +39,7 @@ import { listedBytesOf } from '../handles/container.js';
 import type { Counter } from '../handles/counter.js';
 import type { Doc } from '../handles/doc.js';
 import type { List } from '../handles/list.js';
-import type { Log } from '../handles/log.js';
+import { Log } from '../handles/log.js';
 import type { MapHandle } from '../handles/map.js';
 import type { Presence } from '../handles/presence.js';
 import type { Quantiles } from '../handles/quantiles.js';
@@ -48,7 +49,7 @@ import type { Sorted } from '../handles/sorted.js';
 import type { Stream } from '../handles/stream.js';
 import { checkId, StreamCells, type Trace } from '../handles/stream-cells.js';
 import type { PendingEntry, Progress } from '../handles/stream-group.js';
-import type { Top } from '../handles/top.js';
+import { Top } from '../handles/top.js';
 import { addEstimate, type Unique } from '../handles/unique.js';
 import type { Window } from '../handles/window.js';
 import { scaleName } from '../scale-conflicts.js';
@@ -97,14 +98,15 @@ function importLimit({ replica }: Access): number {
   return 4 * replica.maxCellBytes;
 }
 
-function withImportLimit(access: Access, write: () => void): void {
-  const { replica } = access;
-  const { maxCellBytes } = replica;
-  replica.maxCellBytes = importLimit(access);
-  try {
-    write();
-  } finally {
-    replica.maxCellBytes = maxCellBytes;
+class ImportedLog extends Log {
+  protected override get maxCellBytes(): number {
+    return importLimit(this.access);
+  }
+}
+
+class ImportedTop extends Top {
+  protected override get maxCellBytes(): number {
+    return importLimit(this.access);
   }
 }
 
@@ -228,7 +230,6 @@ export const logFormat: KeyFormat<Log> = {
   setting: 'cap',
   hasOtherSetting: ({ key, cap }, access) => differ(cap, storedCap(key, access)),
   presentSetting: storedCap,
-  optionsFor: ({ cap }) => ({ cap }),
   elements: {
     ...LIST,
     newCheck({ key, cap }, isReplacement, access) {
@@ -245,10 +246,9 @@ export const logFormat: KeyFormat<Log> = {
     const cap = logs.capOf(access.replica.slots, headOf(access, logs.log.tag, log.key)) as number;
     return { cap, value: convertBatches(log.lastInSteps(log.size()), ({ at, value }) => [at, toLazyJson(value)]) };
   },
-  write(log, { value }, access) {
-    withImportLimit(access, () => {
-      for (const [at, entry] of pairsIn<number, unknown>(value)) log.append(fromJson(entry), { at });
-    });
+  write({ key }, { value, cap }, access) {
+    const log = new ImportedLog(access, key, cap === undefined ? {} : { cap });
+    for (const [at, entry] of pairsIn<number, unknown>(value)) log.append(fromJson(entry), { at });
   },
 };
 
@@ -328,7 +328,8 @@ export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
 
 /**
  * One update in base64url, or a list of two if operations wait for missing ones. If Yjs fails on the document, a list of
- * its stored updates, so that the export continues. These can contain deleted text, so lack of memory is an error instead.
+ * its stored updates, so that the export continues. These can keep invisible content (crdt/doc-blanking.ts), so lack of
+ * memory is an error instead.
  */
 export const docFormat: KeyFormat<Doc> = {
   *read(doc, access) {
@@ -338,14 +339,26 @@ export const docFormat: KeyFormat<Doc> = {
       return { value: waiting === undefined ? update : [update, toBase64url(waiting)] };
     } catch (error) {
       if (isLackOfMemory(error)) throw error;
-      const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, doc.key));
-      return { value: [...stored.values()].flat().map(({ bytes }) => toBase64url(bytes)) };
+      const updates = yield* blankDeleted(storedUpdates(access, doc.key), access.replica.checkRoomForCommand);
+      return { value: updates.map((update) => toBase64url(update)) };
     }
   },
   write(doc, { value }) {
     for (const update of Array.isArray(value) ? value : [value]) doc.apply(bytesIn(update));
   },
 };
+
+function storedUpdates(access: Access, key: string): Uint8Array[] {
+  const stored = docs.logs(access.replica.slots, headOf(access, docs.doc.tag, key));
+  return [...stored.values()].flat().map(({ bytes }) => bytes);
+}
+
+/** Gives a deleted doc the updates that it has in a snapshot. Needs no memory for a Yjs document. */
+export function restoreDoc(snapshot: Access, access: Access, key: string): void {
+  const { slots, self } = access.replica;
+  for (const update of storedUpdates(snapshot, key))
+    access.mutate(access.writableCell(docs.doc.tag, key), (head, dot) => docs.append(slots, head, self, dot, update));
+}
 
 /** Whether the node has refused the memory, or V8, whose error has no code. */
 function isLackOfMemory(error: unknown): boolean {
@@ -374,12 +387,10 @@ export const quantilesFormat: KeyFormat<Quantiles> = {
 
 /** A list of pairs: an item, and its count. */
 export const topFormat: KeyFormat<Top> = {
-  optionsFor: ({ value }) => ({ items: Math.max(DEFAULT_TOP_ITEMS, listOf(value).length) }),
   read: (top) => ({ value: top.largest(MAX_TOP_ITEMS).map(({ item, count }) => [item, count]) }),
-  write(top, { value }, access) {
-    withImportLimit(access, () => {
-      for (const [item, count] of pairsIn<string, number>(value)) top.add(item, count);
-    });
+  write({ key }, { value }, access) {
+    const top = new ImportedTop(access, key, { items: Math.max(DEFAULT_TOP_ITEMS, listOf(value).length) });
+    for (const [item, count] of pairsIn<string, number>(value)) top.add(item, count);
   },
 };
 

@@ -23,8 +23,9 @@ import { NO_SLOT } from '../../crdt/slots.js';
 import type { Access } from '../access.js';
 import { checkCapacity } from '../capacity.js';
 import { dataTypeOf } from '../data-type.js';
-import { isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
+import { expiryTime, isIncomplete, markIncomplete, removeExpiry } from '../expiry/key-expiry.js';
 import { ContainerHandle } from '../handles/container.js';
+import { restoreDoc } from './formats.js';
 import { OtherWrites, type WatchedStore } from './other-writes.js';
 import {
   checkSetting,
@@ -318,11 +319,11 @@ export class KeyImport {
     let isComplete = false;
     try {
       const snapshot = yield* before.accessInSteps(key);
-      const old = yield* listInSteps(readPlainKey(snapshot, key));
-      const last = old.at(-1);
+      const old = yield* this.#contentIn(snapshot, key);
       if (!(yield* deleteUnlessWritten(this.#delete(key), others))) return false;
-      if (last !== undefined && isImportable(last.type)) {
-        yield* this.#rewrite(last, this.#writesOf(old), others);
+      if (old !== undefined) {
+        const { last, writes } = old;
+        yield* this.#rewrite(last, writes, others);
         // The key was created anew, so it may have got the default expiry.
         if (last.expireAt === undefined) guard.withReservedMemory(() => this.#store.persist(key));
       }
@@ -331,6 +332,20 @@ export class KeyImport {
     } finally {
       if (!isComplete) this.#markPart(others);
     }
+  }
+
+  /** What `#rewrite` needs for a key of a snapshot. Undefined if it is missing, or cannot be imported. */
+  *#contentIn(snapshot: Access, key: string): Steps<{ last: PlainKey; writes: (() => void)[] } | undefined> {
+    const type = snapshot.typeOf(key);
+    if (type === undefined || !isImportable(type)) return undefined;
+    if (type === 'doc') {
+      const time = expiryTime(snapshot, type, key);
+      const last = { key, type, value: [], ...(time !== NEVER && { expireAt: time }) };
+      // In one transaction, so that no reader sees an earlier state of the doc.
+      return { last, writes: [() => restoreDoc(snapshot, this.#access, key)] };
+    }
+    const objects = yield* listInSteps(readPlainKey(snapshot, key));
+    return { last: objects.at(-1) as PlainKey, writes: this.#writesOf(objects) };
   }
 
   *#rewrite(last: PlainKey, writes: readonly (() => void)[], others: OtherWrites): Steps<void> {

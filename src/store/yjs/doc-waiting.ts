@@ -6,7 +6,7 @@
  */
 import * as Y from 'yjs';
 import { forEachInSteps, type Steps } from '../../base/steps.js';
-import { encodeOperations, type Range } from '../../crdt/doc-encoder.js';
+import { disjoint, encodeOperations, type Range } from '../../crdt/doc-encoder.js';
 import type { DocIntegration } from './doc-integration.js';
 
 type Struct = Y.Item | Y.GC;
@@ -23,17 +23,6 @@ export function* encodeWaiting({ store }: Y.Doc, waiting: DocIntegration['waitin
     operations.set(client, withoutDeleted(structs, Y.getState(store, client), deletions.get(client) ?? [])),
   );
   return yield* encodeOperations(operations, deletions);
-}
-
-/** Joins the overlapping ones among ascending ranges. */
-function* disjoint(ranges: readonly Range[]): Steps<Range[]> {
-  const joined: Range[] = [];
-  yield* forEachInSteps(ranges, ({ clock, end }) => {
-    const last = joined.at(-1);
-    if (last === undefined || last.end < clock) joined.push({ clock, end });
-    else last.end = Math.max(last.end, end);
-  });
-  return joined;
 }
 
 /**

@@ -420,6 +420,21 @@ it.each<[string, (db: Engine, text: string) => void]>([
   expect(() => add(copy, 'more')).toThrow(TOO_LARGE);
 });
 
+it('a doc returns after a failed replacement although there is no memory to build it', async () => {
+  const [db, other] = [store(), store('b')];
+  for (const each of [db, other]) each.doc('k').transact((page) => page.getText('t').insert(0, 'x'.repeat(70_000)));
+  replicate(other, db);
+  db.expire('k', 5000);
+  const before = await exported(db);
+  db.replica.checkRoomForCommand = db.replica.checkLastRoomForCommand = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  expect(() => finish(failingReplacement(db))).toThrow(TOO_LARGE);
+  db.replica.checkRoomForCommand = () => undefined;
+  replicate(db, other);
+  expect([(await exported(db)) === before, (await exported(other)) === before]).toEqual([true, true]);
+});
+
 it('a log that is too large is refused before it replaces a key, so the writes of others stay', () => {
   const db = withLargeSet();
   db.replica.maxCellBytes = 50_000;
@@ -905,6 +920,33 @@ it('a doc on which Yjs fails is exported as its stored updates, and the export c
   expect([copy.doc('a').toJSON(), copy.counter('b').value()]).toEqual([{ t: 'ba' }, 1]);
 });
 
+it('the stored updates in an export have no deleted content', async () => {
+  const [db, copy] = [store(), store()];
+  const secrets = ['secret', { secret: 1 }, new TextEncoder().encode('secret'), new Y.Text('secret')];
+  db.doc('k').transact((page) => {
+    page.getText('t').insert(0, 'ä😀secret😀b secret😀c');
+    (page.getText('t') as Y.Text).insertEmbed(0, { image: 'secret' }, { link: 'secret' });
+    page.getArray('a').push([1, ...secrets, 'secret', 2]);
+    page.getMap('m').set('field', 'secret');
+  });
+  db.doc('k').transact((page) => page.getText('t').delete(13, 8));
+  db.doc('k').transact((page) => {
+    page.getText('t').delete(4, 8);
+    page.getText('t').delete(0, 1);
+    page.getArray('a').delete(1, 5);
+    page.getMap('m').set('field', 'new');
+  });
+  const failing = vi.spyOn(Doc.prototype, 'updateInSteps').mockImplementation(() => {
+    throw new TypeError('a bug of Yjs');
+  });
+  onTestFinished(() => failing.mockRestore());
+  const text = await exported(db);
+  for (const update of (JSON.parse(text) as { value: string[] }).value)
+    expect(Buffer.from(update, 'base64url').toString()).not.toContain('secret');
+  await importKeys(copy, bytesOf(text), MERGE);
+  expect(copy.doc('k').toJSON()).toEqual({ t: 'ä😀b\ufffdc', a: [1, 2], m: { field: 'new' } });
+});
+
 it.each([new MerganserError('OUT_OF_MEMORY', 'the heap is full'), new RangeError('Array buffer allocation failed')])(
   'an export ends without the stored updates of a doc that does not fit: $message',
   async (error) => {
@@ -914,7 +956,7 @@ it.each([new MerganserError('OUT_OF_MEMORY', 'the heap is full'), new RangeError
       throw error;
     };
     await expect(exported(db)).rejects.toThrow(error.message);
-    // A failed replacement must still get the old content back.
+    // A copy within a transaction may still use the last room.
     const view = db.snapshotView();
     view.pin();
     expect([...readPlainKey(view.accessTo('k'), 'k')].at(-1)).toMatchObject([{ value: expect.any(String) as string }]);

@@ -1,0 +1,131 @@
+/**
+ * Removes deleted content from stored updates without the help of Yjs, for the export of a document on which Yjs fails.
+ * Deleted letters become spaces, and deleted values null. Each operation keeps its place and its length, so all updates
+ * together still give the same document.
+ *
+ * It finds only the deletions that an update lists, and not content that a concurrent edit has made invisible.
+ *
+ * The terms and the format are those of doc-update.ts.
+ * Cost: two scans of the updates, and the memory of their deleted ranges.
+ */
+import * as decoding from 'lib0/decoding';
+import * as encoding from 'lib0/encoding';
+import { ANY_NULL } from '../base/bytes.js';
+import { ITEMS_PER_STEP, sortInSteps, type Steps } from '../base/steps.js';
+import { fromUtf8, utf8 } from '../base/text.js';
+import { scanInSteps } from './doc-checks.js';
+import { addRange, disjoint, type Range } from './doc-encoder.js';
+import { UpdateReader } from './doc-flaws.js';
+import { asDeleted, openSequence, type Position, type Sequence, skipOperation, skipPiece } from './doc-operations.js';
+
+/** The memory for each byte of the updates, if they consist of deleted ranges. */
+const MEMORY_FACTOR = 50;
+
+/** @param checkRoom is called in each step with the most memory that the work can take, and may throw */
+export function* blankDeleted(updates: readonly Uint8Array[], checkRoom: (bytes: number) => void): Steps<Uint8Array[]> {
+  const bytes = MEMORY_FACTOR * updates.reduce((sum, { length }) => sum + length, 0);
+  const blanked: Uint8Array[] = [];
+  function* blankAll(): Steps<void> {
+    const deletions = yield* deletionsIn(updates);
+    for (const update of updates) blanked.push(yield* blankUpdate(update, deletions));
+  }
+  for (const step of blankAll()) {
+    checkRoom(bytes);
+    yield step;
+  }
+  return blanked;
+}
+
+/** Client → its deleted ranges, ascending and disjoint. */
+function* deletionsIn(updates: readonly Uint8Array[]): Steps<Map<number, Range[]>> {
+  const deletions = new Map<number, Range[]>();
+  for (const update of updates) {
+    yield* scanInSteps(
+      update,
+      () => undefined,
+      (client, clock, end) => addRange(deletions, client, clock, end),
+    );
+    yield;
+  }
+  for (const [client, ranges] of deletions) {
+    deletions.set(client, yield* disjoint(yield* sortInSteps(ranges, (a, b) => a.clock - b.clock)));
+    yield;
+  }
+  return deletions;
+}
+
+function* blankUpdate(update: Uint8Array, deletions: ReadonlyMap<number, readonly Range[]>): Steps<Uint8Array> {
+  const reader = new UpdateReader(update);
+  const out = encoding.createEncoder();
+  const copyNumber = (): number => {
+    const number = decoding.readVarUint(reader);
+    encoding.writeVarUint(out, number);
+    return number;
+  };
+  for (let clients = copyNumber(); clients > 0; clients--) {
+    const count = copyNumber();
+    const position = { client: copyNumber(), clock: copyNumber() };
+    const deleted = deletions.get(position.client) ?? [];
+    for (let i = 0; i < count; i++) {
+      if (i % ITEMS_PER_STEP === 0) yield;
+      const [start, first] = [reader.pos, { ...position }];
+      const sequence = openSequence(reader, position);
+      if (sequence !== undefined) {
+        encoding.writeUint8Array(out, sequence.head);
+        yield* (sequence.isText ? blankText : blankValues)({ reader, out, position, deleted }, sequence);
+        continue;
+      }
+      skipOperation(reader, position);
+      const operation = update.subarray(start, reader.pos);
+      const range = rangeFrom(deleted, first.clock);
+      const isDeleted = range.clock <= first.clock && position.clock <= range.end;
+      encoding.writeUint8Array(out, isDeleted ? asDeleted(operation, first, position.clock - first.clock) : operation);
+    }
+  }
+  encoding.writeUint8Array(out, update.subarray(reader.pos));
+  return encoding.toUint8Array(out);
+}
+
+/** The state while the operations of one client are copied. */
+interface Copying {
+  readonly reader: UpdateReader;
+  readonly out: encoding.Encoder;
+  readonly position: Position;
+  readonly deleted: readonly Range[];
+}
+
+function* blankText({ reader, out, position, deleted }: Copying, { left }: Sequence): Steps<void> {
+  const text = fromUtf8(reader.arr, reader.pos, (reader.pos += left));
+  const parts: string[] = [];
+  for (let at = 0; at < text.length;) {
+    const range = rangeFrom(deleted, position.clock + at);
+    const isDeleted = range.clock <= position.clock + at;
+    const end = Math.min(text.length, (isDeleted ? range.end : range.clock) - position.clock);
+    if (parts.push(isDeleted ? ' '.repeat(end - at) : text.slice(at, end)) % ITEMS_PER_STEP === 0) yield;
+    at = end;
+  }
+  position.clock += text.length;
+  encoding.writeVarUint8Array(out, utf8(parts.join('')));
+}
+
+function* blankValues({ reader, out, position, deleted }: Copying, sequence: Sequence): Steps<void> {
+  encoding.writeVarUint(out, sequence.left);
+  for (; sequence.left > 0; position.clock++) {
+    if (sequence.left % ITEMS_PER_STEP === 0) yield;
+    const start = reader.pos;
+    skipPiece(reader, sequence, start + 1);
+    if (rangeFrom(deleted, position.clock).clock <= position.clock) encoding.writeUint8(out, ANY_NULL);
+    else encoding.writeUint8Array(out, reader.arr.subarray(start, reader.pos));
+  }
+}
+
+/** The range that contains the clock, or else the next one. */
+function rangeFrom(ranges: readonly Range[], clock: number): Range {
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((ranges[middle] as Range).end <= clock) low = middle + 1;
+    else high = middle;
+  }
+  return ranges[low] ?? { clock: Infinity, end: Infinity };
+}
