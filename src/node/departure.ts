@@ -91,18 +91,30 @@ export class Departure {
   }
 
   /**
-   * Waits until the backing stores have all changes of objects, or until the deadline.
+   * Waits until the backing stores have the changes of objects that were made so far, or until the deadline. Returns
+   * the buckets that still lack some of them.
    * @param deadline by the clock of the driver
    * @param minMs the time that the stores get even if the deadline has passed
    */
-  async finishUploads(objects: Objects, deadline: number, minMs: number): Promise<void> {
-    const { waits, log } = this.#options;
+  async uploadBacklog(objects: Objects, deadline: number, minMs: number): Promise<string[]> {
     await objects.hastenUploads();
+    const bucketsBehind = objects.trackUploads();
+    await this.#waitForUploads(objects, deadline, minMs, () => bucketsBehind().length === 0);
+    return bucketsBehind();
+  }
+
+  /** Like `uploadBacklog`, but also waits for later changes. Under constant writes, that lasts until the deadline. */
+  async finishUploads(objects: Objects, deadline: number, minMs: number): Promise<void> {
+    await objects.hastenUploads();
+    await this.#waitForUploads(objects, deadline, minMs, () => countUploads(objects) === 0);
+  }
+
+  async #waitForUploads(objects: Objects, deadline: number, minMs: number, isDone: () => boolean): Promise<void> {
+    const { waits, log } = this.#options;
     this.#loggedAt = Number.NEGATIVE_INFINITY;
     const areUploaded = (): boolean => {
-      const left = countUploads(objects);
-      if (left === 0) return true;
-      this.waitReason = `writing ${left} changes of objects to their backing stores`;
+      if (isDone()) return true;
+      this.waitReason = `writing ${countUploads(objects)} changes of objects to their backing stores`;
       if (this.#tryLog()) log.info({}, this.waitReason);
       return false;
     };

@@ -61,6 +61,7 @@ export class NodeExit {
   #isDrained = false;
   /** Whether the node has stopped executing the requests of clients. */
   #refusesClients = false;
+  #hasBegunLastUploads = false;
   /** The number of calls of `leave` that have not failed. */
   #leaves = 0;
   /** Why a `leave` has failed after the node had sent its clients away. */
@@ -86,9 +87,9 @@ export class NodeExit {
     return (this.#closing ?? this.#draining) !== undefined || this.#refusesClients;
   }
 
-  /** Whether the node closes or leaves, and has sent its clients away. */
+  /** Whether the node closes or leaves, and has begun its last uploads. */
   get isAboutToEnd(): boolean {
-    return this.#refusesClients && (this.isClosing || this.#leaves > 0);
+    return this.#hasBegunLastUploads && (this.isClosing || this.#leaves > 0);
   }
 
   /** The reason why the node still waits while it closes, drains or leaves; undefined if it does none of these. */
@@ -153,6 +154,7 @@ export class NodeExit {
     if (areObjectsAtRisk) await this.#finishUploads(requestedAt + stopMs);
     if (areObjectsAtRisk || replicator.membership.own.state === 'closed') departure.logPendingUploads(objects);
     this.stopObjects();
+    driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
     return areObjectsAtRisk;
   }
 
@@ -253,12 +255,16 @@ export class NodeExit {
     this.#leaves++;
     this.#lateFailure = undefined;
     await this.#handOverForGood(timeoutMs, force, 'copyToOthers');
-    if (!force && objects.bucketsWithoutSuccessor.length > 0) await this.#uploadForGood(timeoutMs, force);
+    if (!force && objects.bucketsWithoutSuccessor.length > 0) {
+      const behind = await this.#uploadBacklog(driver.now() + timeoutMs);
+      this.#checkUploaded(objects.bucketsWithoutSuccessor.filter((bucket) => behind.includes(bucket)));
+    }
     await this.#findReceiverOfRights(force);
     // The node has accepted further writes meanwhile, and will never send them after it has left.
     this.#parts.endpoints.liftBandwidthLimit();
     await this.#redirectClients();
-    await this.#uploadForGood(timeoutMs, force);
+    await this.#finishUploads(driver.now() + timeoutMs);
+    if (!force) this.#checkUploaded(objects.bucketsWithoutSuccessor);
     driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
     engine.rights.handOver();
     engine.fence(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
@@ -284,18 +290,16 @@ export class NodeExit {
     let missing = await copy();
     // An object needs no other node once its backing store has it.
     if (missing > 0 && countUploads(objects) > 0) {
-      await this.#finishUploads(driver.now() + timeoutMs);
+      await this.#uploadBacklog(driver.now() + timeoutMs);
       missing = await copy();
     }
     if (missing > 0) this.#failLeave(`${describeMissing(missing)}, or give the objects up with --force`);
   }
 
-  /** Finishes the uploads. Errors: TIMEOUT if some are left that no other node can make, unless with `force`. */
-  async #uploadForGood(timeoutMs: number, force: boolean): Promise<void> {
-    const { driver, objects } = this.#parts;
-    await this.#finishUploads(driver.now() + timeoutMs);
-    const buckets = objects.bucketsWithoutSuccessor.join(', ');
-    if (force || buckets === '') return;
+  /** Errors: TIMEOUT if there are buckets with changes that only this node can upload. */
+  #checkUploaded(bucketsBehind: readonly string[]): void {
+    if (bucketsBehind.length === 0) return;
+    const buckets = bucketsBehind.join(', ');
     const remedy = 'see merganser failed-uploads, start another node with the same --objects, or use --force';
     this.#failLeave(`no other node can upload the changes that the backing store of ${buckets} lacks: ${remedy}`);
   }
@@ -337,6 +341,7 @@ export class NodeExit {
       this.#lateFailure = message;
     }
     this.#leaves--;
+    this.#hasBegunLastUploads &&= this.isClosing || this.#leaves > 0;
     this.#stay();
     this.#parts.admin.leaveFailed(message);
     throw new MerganserError('TIMEOUT', message);
@@ -398,10 +403,24 @@ export class NodeExit {
     return isSaved === true;
   }
 
-  /** Writes pending changes of objects to their backing stores. @param deadline by the clock of the driver */
-  async #finishUploads(deadline: number): Promise<void> {
+  /** Uploads the changes made so far. Returns the buckets that lack some. @param deadline by the clock of the driver */
+  async #uploadBacklog(deadline: number): Promise<string[]> {
     const { departure, engine, objects } = this.#parts;
-    if (!engine.isFenced) await departure.finishUploads(objects, deadline, LAST_WRITES_MS);
+    return engine.isFenced ? objects.trackUploads()() : departure.uploadBacklog(objects, deadline, LAST_WRITES_MS);
+  }
+
+  /**
+   * Writes pending changes of objects to their backing stores. The backlog can take long, so the node goes on saving
+   * its documents meanwhile: no other node does, and they could expire. It then uploads the rest, and takes on no more.
+   */
+  async #finishUploads(deadline: number): Promise<void> {
+    const { departure, driver, engine, objects } = this.#parts;
+    const beganAt = driver.now();
+    await this.#uploadBacklog(deadline);
+    this.#hasBegunLastUploads = true;
+    // In a stop, both waits share the minimum, because a service manager kills the process soon after the deadline.
+    const minMs = this.isClosing ? Math.max(1, beganAt + LAST_WRITES_MS - driver.now()) : LAST_WRITES_MS;
+    if (!engine.isFenced) await departure.finishUploads(objects, deadline, minMs);
   }
 
   /**

@@ -309,6 +309,24 @@ export class Objects implements ObjectStore {
   }
 
   /**
+   * Returns a function that lists the buckets whose backing store lacks one of the changes that wait now. Call it
+   * repeatedly: documents first become objects, whose uploads are tracked from the next call on.
+   */
+  trackUploads(): () => string[] {
+    const buckets = [...new Set(this.#queues.map(([bucket]) => bucket))].map((bucket) => {
+      const areDocumentsWritten = this.collections.queues.get(bucket)?.track();
+      let areObjectsWritten: (() => boolean) | undefined;
+      const isBehind = (): boolean => {
+        if (areDocumentsWritten?.() === false) return true;
+        areObjectsWritten ??= this.#backed.get(bucket)?.queue.track();
+        return areObjectsWritten?.() === false;
+      };
+      return { bucket, isBehind };
+    });
+    return () => buckets.filter(({ isBehind }) => isBehind()).map(({ bucket }) => bucket);
+  }
+
+  /**
    * Makes sure that another node has each slice of this one that no backing store has. The other owners may not have
    * copied the slice yet, or there are none. Returns the number of slices that were not delivered in time.
    */

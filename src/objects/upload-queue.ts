@@ -30,6 +30,8 @@ const REPORT_MS = 1_000;
 interface Entry {
   /** When the oldest unwritten change of the key was made, in milliseconds since 1970. */
   since: number;
+  /** The queue's `#round` at that time, or an earlier one. */
+  round: number;
   failures: number;
   /** Whether a failure of the key was reported. */
   isReported: boolean;
@@ -40,7 +42,7 @@ interface Entry {
 }
 
 /** The parts of a queue that reports read. */
-export type QueueState = Pick<UploadQueue, 'waiting' | 'status' | 'problems'>;
+export type QueueState = Pick<UploadQueue, 'waiting' | 'status' | 'problems' | 'track'>;
 
 export class UploadQueue {
   readonly #write: (key: string, signal: AbortSignal) => Promise<void>;
@@ -64,6 +66,8 @@ export class UploadQueue {
   /** The longest time between two attempts. */
   #maxPauseMs = MAX_PAUSE_MS;
   #running = 0;
+  /** The number of calls of `track`. */
+  #round = 0;
   /** Why the last attempt of each failing key has failed, in the order of their first failures. */
   readonly #problems = new Map<string, string>();
   #reportedAt = Number.NEGATIVE_INFINITY;
@@ -103,9 +107,25 @@ export class UploadQueue {
     const known = this.#entries.get(key);
     if (known !== undefined) known.changedAt ??= since;
     if (known !== undefined || this.#stopped.signal.aborted) return;
-    this.#entries.set(key, { since, failures: 0, isReported: false, changedAt: undefined, waiting: [] });
+    this.#entries.set(key, {
+      since,
+      round: this.#round,
+      failures: 0,
+      isReported: false,
+      changedAt: undefined,
+      waiting: [],
+    });
     this.#due.add(key);
     this.#start ??= setTimeout(() => this.#startDueWrites(), START_DELAY_MS);
+  }
+
+  /** Returns a function that tells whether the changes that wait now are written. Later ones do not count. */
+  track(): () => boolean {
+    const tracked = this.#round++;
+    return () => {
+      for (const { round } of this.#entries.values()) if (round <= tracked) return false;
+      return true;
+    };
   }
 
   /** Writes a waiting key before the others. The other keys still get every second write. */
@@ -171,10 +191,12 @@ export class UploadQueue {
   async #attempt(key: string, entry: Entry): Promise<void> {
     const { signal } = this.#stopped;
     const waitingAtStart = entry.waiting.length;
+    const roundAtStart = this.#round;
     entry.changedAt = undefined;
     try {
       signal.throwIfAborted();
       await this.#write(key, signal);
+      entry.round = roundAtStart;
       this.#noteSuccess(key, entry, waitingAtStart);
     } catch (error) {
       const failure = describeFailure(error);

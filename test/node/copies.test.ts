@@ -74,6 +74,17 @@ function withoutWriteBehind(): void {
   atTheEnd(() => spy.mockRestore());
 }
 
+/** Delays each write to a folder store until `work` has ended. */
+function beforeEachUpload(work: () => unknown): void {
+  const write = Reflect.get(FolderBacking.prototype, 'write');
+  const spy = vi.spyOn(FolderBacking.prototype, 'write');
+  spy.mockImplementation(async function (this: FolderBacking, ...parameters) {
+    await work();
+    return write.apply(this, parameters);
+  });
+  atTheEnd(() => spy.mockRestore());
+}
+
 describe('a node without a disk, whose bytes no other node of its region takes', () => {
   const bytes = bytesOf(1000);
 
@@ -517,11 +528,26 @@ describe('a member without the backing store', () => {
     await allServe(server);
     const write = vi.spyOn(FolderBacking.prototype, 'write').mockRejectedValue(new Error('the store is down'));
     atTheEnd(() => write.mockRestore());
-    const wait = vi.spyOn(Departure.prototype, 'finishUploads').mockResolvedValue();
+    const wait = vi
+      .spyOn(Departure.prototype, 'uploadBacklog')
+      .mockImplementation((objects) => Promise.resolve(objects.trackUploads()()));
     atTheEnd(() => wait.mockRestore());
     await put(server, 'a', bytesOf(10));
     await expect(server.leave()).rejects.toThrow('no other node can upload');
     expect(server.isReady).toBe(true);
+  });
+
+  it('lets the only uploader leave although clients write during each upload', async () => {
+    const [options, stored] = await aFolderStore();
+    const server = await aNode({ ...options, node: 'a' });
+    await aNode({ node: 'b', join: [urlOf(server)] });
+    await allServe(server);
+    let version = 0;
+    const write = (): Promise<void> => put(server, 'a', Buffer.from(`${++version}`));
+    beforeEachUpload(() => (server.isReady ? write() : undefined));
+    await write();
+    await server.leave();
+    expect(String(await stored('a'))).toBe(`${version}`);
   });
 
   it('does not inherit the uploads of a stopped node', async () => {
@@ -568,6 +594,55 @@ it.each(['close', 'leave'] as const)('a %s looks for no further work during its 
   atTheEnd(() => wait.mockRestore());
   await node[command]();
   expect(followed).not.toHaveBeenCalled();
+});
+
+describe.each(['close', 'leave'] as const)('during a %s, documents are saved', (command) => {
+  it('by the node itself while it waits for earlier uploads', async () => {
+    const [options, stored] = await aFolderStore();
+    const after = vi.spyOn(realTimers, 'after');
+    atTheEnd(() => after.mockRestore());
+    const node = await aNode({ ...options, node: 'a', stopMs: 60_000 });
+    const [, runBackgroundWork] = after.mock.calls.findLast(([ms, { name }]) => ms === 1000 && name === 'run')!;
+    const other = await aNode({ ...options, node: 'b', join: [urlOf(node)] });
+    await allServe(node);
+    let isSlow = true;
+    beforeEachUpload(() => vi.waitUntil(() => !isSlow));
+    atTheEnd(() => void (isSlow = false));
+    await put(node, 'a', bytesOf(10));
+    const ended = node[command]();
+    await vi.waitUntil(() => node.stoppingReason?.startsWith('writing'));
+    vi.spyOn(other.objects as Objects, 'follow').mockResolvedValue();
+    const calls = other.store.collection('calls', { backing: 'box' });
+    for (const key of KEYS) calls.set(key, { open: true });
+    await follow(node, other);
+    const followed = vi.spyOn(node.objects as Objects, 'follow');
+    runBackgroundWork();
+    expect(followed).toHaveBeenCalled();
+    isSlow = false;
+    await ended;
+    const saved = await Promise.all(KEYS.map((key) => stored(`calls/${key}.json`)));
+    expect(saved.filter(Boolean)).not.toEqual([]);
+  });
+
+  it('by the other node while this one hands over its objects', async () => {
+    const [options, stored] = await aFolderStore();
+    const node = await aNode({ ...options, node: 'a' });
+    const other = await aNode({ ...options, node: 'b', join: [urlOf(node)] });
+    await allServe(node);
+    let saved: unknown[] = [undefined];
+    vi.spyOn(node.objects as Objects, 'handOver').mockImplementationOnce(async () => {
+      const calls = other.store.collection('calls', { backing: 'box' });
+      for (const key of KEYS) calls.set(key, { open: true });
+      await vi.waitUntil(async () => {
+        await (other.objects as Objects).hastenUploads();
+        saved = await Promise.all(KEYS.map((key) => stored(`calls/${key}.json`)));
+        return saved.every(Boolean);
+      });
+      return 0;
+    });
+    await node[command]();
+    expect(saved).not.toContain(undefined);
+  });
 });
 
 it('a node that still joins is relied on neither for writes nor for documents', async () => {
