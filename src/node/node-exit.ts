@@ -23,6 +23,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import type { HandoverOptions } from '../objects/slice-handover.js';
+import { within } from '../objects/within.js';
 import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../sync/membership/member-table.js';
 import { membersLacking, type MemberStatus } from './cluster.js';
 import { countUploads } from './departure.js';
@@ -121,6 +122,7 @@ export class NodeExit {
     await this.#endWrites(closedError);
     // After the last writes, because a service manager may kill the process during a long transfer.
     if (areObjectsAtRisk) await this.#handOverObjects(stopMs, stopMs === 0 ? 0 : ONLY_COPY_MS);
+    else await this.#keepObjectsReadable(requestedAt + stopMs);
     // Until `sayGoodbye`, a member that stops as well may hand its data to this node. So the data is saved once more.
     // Data that arrives during this wait is not handed over again; only a data folder receives it, when it is closed.
     const isSaved = await this.#saveData(requestedAt);
@@ -435,6 +437,24 @@ export class NodeExit {
         { slices: undeliveredSlices },
         'stopping without having passed on all objects; those that no other node has are lost',
       );
+  }
+
+  /**
+   * Sends the objects that only this node's disk has to nodes that stay. In a rolling restart, the previous node may
+   * not have copied them yet. Nothing is lost without that, so it ends in time to close the folder before a kill.
+   * @param deadline by the clock of the driver
+   */
+  async #keepObjectsReadable(deadline: number): Promise<void> {
+    const { driver, objects, replicator } = this.#parts;
+    const { copies, log } = this.#options;
+    if (copies === 1 || !this.#isOtherServing || hasLeftOrWasEvicted(replicator.membership.own)) return;
+    const timeoutMs = Math.min(Math.max(deadline - driver.now(), LAST_WRITES_MS), ONLY_COPY_MS);
+    const ended = new AbortController();
+    const copied = objects.copyToOthers({ timeoutMs, isForGood: true, signal: ended.signal }).catch(String);
+    const missing = await within(timeoutMs, copied);
+    ended.abort();
+    if (missing !== 0)
+      log.warn({ missing }, 'stopping without having passed on all objects; some may be unavailable until the restart');
   }
 
   /**

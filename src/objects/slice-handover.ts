@@ -21,7 +21,7 @@ export interface HandoverOptions {
   readonly timeoutMs: number;
   /** It ends after this many in any case, except for the requests that have begun. By default, never. */
   readonly longestMs?: number;
-  /** Whether this node will not return, so that only nodes that stay count as receivers. */
+  /** Whether only nodes that stay count as receivers, for example because this one will not return. */
   readonly isForGood?: boolean;
   /** Ends the handover early. */
   readonly signal?: AbortSignal;

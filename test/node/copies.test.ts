@@ -494,18 +494,22 @@ it('a stopping node sends its objects although a member does not say which ones 
   expect(second.status().objects.bytesInMemory).toBe(1000);
 });
 
-it('a node with a disk sends the objects that the other node lacks when it is drained', async () => {
-  const add = vi.spyOn(CopyQueue.prototype, 'add').mockReturnValue();
-  atTheEnd(() => add.mockRestore());
-  const first = await aNode({ node: 'a', data: await testFolder() });
-  const bytes = bytesOf(1000);
-  await put(first, 'a', bytes);
-  const second = await aNode({ node: 'b', join: [urlOf(first)] });
-  await allServe(first);
-  await first.drain();
-  await first.close();
-  expect(await read(second, 'a')).toEqual(bytes);
-});
+it.each(['drain', 'close'] as const)(
+  'a %s with a disk sends the objects that the other node lacks',
+  async (command) => {
+    const add = vi.spyOn(CopyQueue.prototype, 'add').mockReturnValue();
+    atTheEnd(() => add.mockRestore());
+    const first = await aNode({ node: 'a', data: await testFolder(), stopMs: 60_000 });
+    const bytes = bytesOf(1000);
+    await put(first, 'a', bytes);
+    const second = await aNode({ node: 'b', join: [urlOf(first)] });
+    await allServe(first);
+    await first[command]();
+    expect(second.status().objects.bytesInMemory).toBe(bytes.length);
+    await first.close();
+    expect(await read(second, 'a')).toEqual(bytes);
+  },
+);
 
 const KEYS = 'abcdefghijkl'.split('');
 
