@@ -6,7 +6,7 @@
  * its first owner. The others are chosen by a hash of the blob and their names (rendezvous hashing), so every node
  * knows the owners without asking, and few blobs move when a node is added or lost. Example: `a` receives a blob in a
  * region with the nodes `a`, `b` and `c`, and its second owner is `c`. When `c` is lost, `b` becomes an owner and
- * copies the blob from `a`.
+ * copies the blob from `a`. An owner without room has the next node in that order keep its copy.
  *
  * A node that lacks a slice asks the owners in its region first, then the other nodes of its region, then the rest.
  *
@@ -133,6 +133,23 @@ export class Copies {
     if ((await this.#sendTo(ranked(blob, untried), name, bytes, 1)) > 0) return;
     const names = others.map((node) => node.name).join(', ');
     throw new MerganserError('NO_SECOND_COPY', `this node has no disk, and none of the nodes ${names} took the bytes`);
+  }
+
+  /**
+   * For an owner that cannot store a slice: has other nodes of the region keep all its copies. Returns whether they do.
+   * @param read is called only if copies are missing
+   */
+  async keepElsewhere(blob: Blob, name: string, read: () => Promise<Buffer | undefined>): Promise<boolean> {
+    const nodes = ranked(blob, namesInRegion(this.#reachable())).filter((node) => !this.#cluster.isSilent(node));
+    const lacking: string[] = [];
+    let wanted = this.#ownerCount;
+    if (nodes.length < wanted) return false;
+    for (const node of nodes) {
+      if (!(await this.#cluster.keep(node, [name])).includes(name)) lacking.push(node);
+      else if (--wanted === 0) return true;
+    }
+    const bytes = await read();
+    return bytes !== undefined && (await this.#sendTo(lacking, name, bytes, wanted)) === wanted;
   }
 
   /**

@@ -460,13 +460,22 @@ export class Objects implements ObjectStore {
     if (lacking.length > 0) this.#copyQueue.add(blob);
   }
 
+  /** Copies the missing slices of a blob. From the first that this node cannot store, other nodes keep them instead. */
   async #copy(blob: Blob): Promise<void> {
+    let failure: Error | undefined;
     for (const name of sliceNamesOf(blob)) {
       // The slice may have arrived while earlier ones were copied.
       const isHere = this.#slices.keep(name);
       if (isHere) continue;
-      const bytes = await this.#copies.read(blob, name, 'all nodes');
-      if (bytes !== undefined) await this.#slices.write(name, bytes, 'kept');
+      let reading: Promise<Buffer | undefined> | undefined;
+      const read = (): Promise<Buffer | undefined> => (reading ??= this.#copies.read(blob, name, 'all nodes'));
+      try {
+        const bytes = failure === undefined ? await read() : undefined;
+        if (bytes !== undefined) await this.#slices.write(name, bytes, 'kept');
+      } catch (error) {
+        failure = error as Error;
+      }
+      if (failure !== undefined && !(await this.#copies.keepElsewhere(blob, name, read))) throw failure;
     }
   }
 

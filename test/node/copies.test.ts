@@ -11,6 +11,7 @@ import { createNode, type MerganserNode, type NodeOptions } from '../../src/node
 import { silentLog } from '../../src/node/log.js';
 import { SliceExchange } from '../../src/node/slice-exchange.js';
 import { BackedBucket } from '../../src/objects/backed-bucket.js';
+import { Copies } from '../../src/objects/copies.js';
 import { CopyQueue } from '../../src/objects/copy-queue.js';
 import type { ObjectReader } from '../../src/objects/object-store.js';
 import { realTimers } from '../../src/node/timers.js';
@@ -685,4 +686,23 @@ it('a node reports that it has no room for its copies, until the objects are del
   await full.objects.delete('box', 'a');
   await (full.objects as Objects).maintain(performance.now());
   expect(full.status().problems.join()).not.toContain('NO_SECOND_COPY');
+});
+
+it.each([1000, 100])('an owner without room passes its copies to a node with %i bytes, if they fit', async (room) => {
+  const first = await aNode({ node: 'a' });
+  await put(first, 'a', bytesOf(1000));
+  const isOwner = vi.spyOn(Copies.prototype, 'isOwner').mockReturnValue(false);
+  atTheEnd(() => isOwner.mockRestore());
+  const spare = await aNode({ node: 'b', join: [urlOf(first)], objectsMemory: room });
+  const full = await aNode({ node: 'c', join: [urlOf(first), urlOf(spare)], objectsMemory: 100 });
+  await allServe(full);
+  // The spare node must not copy the object by itself.
+  (spare.objects as Objects).stop();
+  isOwner.mockReturnValue(true);
+  const sent = vi.spyOn(spare.objects as Objects, 'keepSlice');
+  for (let round = 0; round < 2; round++) await (full.objects as Objects).maintain(performance.now());
+  const fits = room === 1000;
+  expect(spare.status().objects.bytesInMemory).toBe(fits ? 1000 : 0);
+  expect(full.status().problems.join().includes('NO_SECOND_COPY')).toBe(!fits);
+  expect(sent.mock.calls.length === 1).toBe(fits);
 });
