@@ -362,10 +362,13 @@ export class NodeExit {
       : 'all other members are leaving or stopping as well';
   }
 
-  /** After a failed drain or leave: announces that the node continues to serve, unless another request ends that. */
+  /** After a failed drain or leave: announces that the node serves or is drained, unless another request ends that. */
   #stay(): void {
-    if (this.hasBegun || this.#leaves > 0) return;
-    this.#parts.driver.changeMembership((membership, now) => membership.announceStaying(now));
+    if (this.#leaves > 0) return;
+    const { driver } = this.#parts;
+    if (this.#draining !== undefined)
+      driver.changeMembership((membership, now) => membership.announceOnlyStopping(now));
+    else if (!this.hasBegun) driver.changeMembership((membership, now) => membership.announceStaying(now));
   }
 
   /** Runs a step of the driver. The error of an application's watcher is logged, and does not interrupt the exit. */

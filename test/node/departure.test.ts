@@ -4,6 +4,7 @@ import { WebSocket } from 'ws';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
+import { Waits } from '../../src/node/waits.js';
 import { engineOf } from '../../src/store/engine.js';
 import { Rejection } from '../../src/sync/membership/rejection.js';
 import { Sender } from '../../src/sync/replication/sender.js';
@@ -35,6 +36,21 @@ function controlClock(): (ms: number) => void {
   const spy = vi.spyOn(performance, 'now').mockImplementation(() => now() + skippedMs);
   atTheEnd(() => spy.mockRestore());
   return (ms) => void (skippedMs += ms);
+}
+
+/** Lets the nodes' waits with this timeout end at once. */
+function skipWaitsOf(skippedMs: number): void {
+  const waitUntil = Reflect.get(Waits.prototype, 'waitUntil');
+  const spy = vi.spyOn(Waits.prototype, 'waitUntil').mockImplementation(function (this: Waits, attempt, timeoutMs) {
+    return waitUntil.call(this, attempt, timeoutMs === skippedMs ? 1 : timeoutMs);
+  });
+  atTheEnd(() => spy.mockRestore());
+}
+
+/** Drains a node, once it knows that the others serve. */
+async function drain(node: MerganserNode): Promise<void> {
+  await vi.waitUntil(() => node.members().every(({ state }) => state === 'alive'));
+  await node.drain();
 }
 
 describe('a stopping node', () => {
@@ -338,10 +354,11 @@ describe('a leaving node', () => {
     expect(replacement.store.bounded('stock').value()).toBe(0);
   });
 
-  it('gives its rights to a server with a generated name', async () => {
+  it.each(['serving', 'drained'])('gives its rights to a server with a generated name, if it was %s', async (state) => {
     const old = await aNode({ node: 'old' });
     await old.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));
     const replacement = await aNode({ join: [urlOf(old)] });
+    if (state === 'drained') await drain(old);
     await old.leave();
     await replacement.acquire((store) => store.bounded('stock', { min: 0 }).decrement(100));
     expect(replacement.store.bounded('stock').value()).toBe(0);
@@ -357,13 +374,27 @@ describe('a leaving node', () => {
     expect(cluster.receiversOfRights('lasting')).toEqual([]);
   });
 
-  it('stays while no member can receive its rights', async () => {
+  /** A node with rights that no member can receive. Its wait for one times out at once. */
+  async function withoutReceiver(): Promise<MerganserNode> {
     const old = await aNode({ node: 'old' });
     await old.acquire((store) => store.bounded('stock', { min: 0 }).increment(100));
     await aNode({ node: 'new', join: [urlOf(old)] });
     vi.spyOn(engineOf(old.store).replica.cluster, 'receiversOfRights').mockReturnValue([]);
+    skipWaitsOf(5000);
+    return old;
+  }
+
+  it('stays while no member can receive its rights', async () => {
+    const old = await withoutReceiver();
     await expect(old.leave()).rejects.toThrow('no member can receive its rights');
     await old.acquire((store) => store.bounded('stock', { min: 0 }).decrement(100));
+  });
+
+  it('counts as drained again after a failed leave', async () => {
+    const old = await withoutReceiver();
+    await drain(old);
+    await expect(old.leave()).rejects.toThrow('no member can receive its rights');
+    expect(old.members()).toContainEqual(expect.objectContaining({ node: 'old', state: 'stopping' }));
   });
 
   it.each([[['us']], [['eu', 'ap']]])('in %j gives its rights to the node that stays', async (regions) => {

@@ -36,7 +36,7 @@ export interface Handover {
 /**
  * Determines which members could keep the data, and whether one of them has all of it.
  * @param vv the writes that another member must have
- * @param isLeaving whether this node leaves for good. Its row does not show that if it was drained before
+ * @param isLeaving whether this node leaves for good
  */
 export function planHandover(vv: VersionVector, isLeaving: boolean, membership: Membership, links: Links): Handover {
   const { members, own, table, gossip } = membership;

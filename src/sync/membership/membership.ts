@@ -158,7 +158,13 @@ export class Membership {
         'there is no other member that could keep the data; to stop the node, end its process',
       );
     }
-    this.#announceEnding('leaving', now);
+    if (this.own.state === 'stopping') this.#ownRow.announce({ announced: 'leaving' }, now);
+    else this.#announceEnding('leaving', now);
+  }
+
+  /** Withdraws the announcement that this node leaves. Its process is still about to end. */
+  announceOnlyStopping(now: number): void {
+    if (this.own.state === 'leaving') this.#ownRow.announce({ announced: 'stopping' }, now);
   }
 
   /** Withdraws the announcement that this node leaves or stops. */

@@ -186,7 +186,7 @@ export class MemberClusterView implements ClusterView {
 
   mayInheritRights(): boolean {
     const { own, table } = this.#membership;
-    // A node that was drained before its leave still has the state `stopping`, and so has a temporary one that ends.
+    // A temporary node that is closed has the state `stopping`, and gives its rights away too.
     const mayGive = (row: MemberRow): boolean => (own.temporary ? row.state === 'leaving' : isEnding(row));
     return !endsWithApplication(own) && [...table.all()].some(mayGive);
   }
