@@ -170,8 +170,7 @@ export class NodeExit {
     digests.stop();
     if (this.#isTemporary) engine.rights.handOver();
     else engine.rights.prepareForStop();
-    engine.returnRequestedDocuments();
-    engine.fence(error);
+    engine.fenceForExit(error);
     this.#step();
     await waits.waitForPeers(LAST_WRITES_MS);
   }
@@ -269,7 +268,7 @@ export class NodeExit {
     if (!force) this.#checkUploaded(objects.bucketsWithoutSuccessor);
     driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
     engine.rights.handOver();
-    engine.fence(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
+    engine.fenceForExit(new MerganserError('LEAVING', `${this.#name} is leaving its cluster for good`));
     this.#step();
     await (force ? this.#handOverObjects(timeoutMs) : this.#handOverForGood(timeoutMs, false, 'handOver'));
     await waits.waitForPeers(timeoutMs);

@@ -588,6 +588,13 @@ export class Engine extends Store {
     catalogOf(this.#access).homes.returnAll();
   }
 
+  /** Gives up all documents that this node has requested for `take`, and then refuses every write for good. */
+  fenceForExit(error: MerganserError): void {
+    this.returnRequestedDocuments();
+    if (!this.isFenced) catalogOf(this.#access).homes.resign();
+    this.fence(error);
+  }
+
   // Notifications.
 
   /** Calls the watchers of keys and queries that changed since the last call. Errors: one that a watcher threw. */

@@ -576,6 +576,16 @@ describe('a node that is about to end', () => {
     expect(most(() => us.store.bounded('other', { max: 480 }).increment())).toBe(240 / 4);
   });
 
+  it('does not pass its parts to a member that has just become unreachable', () => {
+    const { lab, nodes } = mesh(['us', 'eu', 'ap']);
+    const { replica, rights } = (nodes[0] as LabNode).store;
+    lab.run(500);
+    const lost = replica.cluster.servers()[0]!.node;
+    vi.spyOn(replica.cluster, 'unreachable').mockReturnValue([lost]);
+    rights.prepareForStop();
+    expect(readOwnerships(replica).filter(({ node }) => node === lost)).toHaveLength(PARTS / 3);
+  });
+
   it('records the crash of its previous process, even if it has never served', () => {
     const { lab, nodes } = mesh(['us', 'eu']);
     const [crashed, eu] = nodes as [LabNode, LabNode];

@@ -18,6 +18,9 @@
  * writes in causal order. So the next home knows everything that the previous ones have handed out. The exception is a
  * `take` with `atLeastOnce`: it ignores homes, and deletes the register of its document at any node.
  *
+ * A document can reach a node that has made its last write, and cannot return it. With that write, the node therefore
+ * *resigns*: it replaces its request with its incarnation. Registers that name this incarnation no longer count.
+ *
  * If a home crashes, another node replaces it once all writes of the home that survived have arrived there. A document
  * that was taken shortly before the crash can then be taken again, unless the caller required a durable write.
  *
@@ -84,8 +87,11 @@ export class Homes {
   readonly #wanted = new Map<string, number>();
   /** Whether a caller has needed a document since the last request was sent. */
   #mustRequest = false;
+  #hasRequested = false;
   /** Nodes whose requests are not answered. */
   readonly #requesters = new Set<string>();
+  /** By node: the incarnation that has resigned. */
+  readonly #resigned = new Map<string, number>();
   #now = 0;
   #requestedAt = Number.NEGATIVE_INFINITY;
   #checkedAt = Number.NEGATIVE_INFINITY;
@@ -180,10 +186,17 @@ export class Homes {
     }
   }
 
+  /** Gives up the documents that are still on their way to this node. It must hand out and pass on none afterwards. */
+  resign(): void {
+    const { node, incarnation } = this.#access.replica;
+    if (this.#hasRequested) this.#open<number>(REQUEST_PREFIX + node).set(incarnation);
+  }
+
   #sendRequest(): void {
     if (this.#now - this.#requestedAt < REQUEST_MS) return;
     if (this.#mustRequest && this.#wanted.size > 0) {
       this.#requestedAt = this.#now;
+      this.#hasRequested = true;
       this.#open<string[]>(REQUEST_PREFIX + this.#access.replica.node).set([...this.#wanted.keys()]);
     }
     this.#mustRequest = false;
@@ -198,9 +211,10 @@ export class Homes {
 
   /** Passes the documents that another node has requested on to it, as far as this node is their home. */
   #answer(node: string): void {
+    const keys: unknown = this.#open(REQUEST_PREFIX + node).get();
+    if (typeof keys === 'number') this.#resigned.set(node, keys);
     const incarnation = this.#access.replica.actors.nodes.running(node);
     if (incarnation === undefined) return;
-    const keys: unknown = this.#open(REQUEST_PREFIX + node).get();
     for (const key of Array.isArray(keys) ? keys.filter(isKey) : []) {
       const register = registerOf(key);
       const isKept = this.#now - (this.#homeRegisters.get(register) ?? Number.NEGATIVE_INFINITY) < KEPT_MS;
@@ -216,14 +230,15 @@ export class Homes {
     if (isUnused && this.isHere(home.key)) this.#open(register).delete();
   }
 
-  /** The home in a document's register; undefined if there is none, or if that node has ended and its writes are here. */
+  /** The home in a document's register; undefined if there is none, or if all writes that it will make are here. */
   #nextHomeOf(key: string): Home | undefined {
     if (this.#homeRegisters.size === 0) return undefined;
     const register = registerOf(key);
     if (!this.#homeRegisters.has(register)) return undefined;
     const home = this.#homeIn(register);
     const { actors, cluster } = this.#access.replica;
-    if (home === undefined || home.incarnation > actors.nodes.endedUpTo(home.node)) return home;
+    if (home === undefined || this.#resigned.get(home.node) === home.incarnation) return undefined;
+    if (home.incarnation > actors.nodes.endedUpTo(home.node)) return home;
     if (cluster.isFinal(home.node, home.incarnation)) return undefined;
     cluster.requestFinality();
     return home;

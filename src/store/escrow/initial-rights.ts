@@ -155,7 +155,7 @@ export class InitialRights {
 
   /** Gives all parts to another member, because this node stops. */
   handOver(): void {
-    const [receiver = NO_HOLDER] = this.#replica.cluster.servers();
+    const receiver = this.#reachableServer() ?? this.#replica.cluster.servers()[0] ?? NO_HOLDER;
     const current = readOwnerships(this.#replica);
     const next = this.#recordRestart(current).map((part) => stateAfterHandover(part, this.#self, receiver));
     this.#writeIfChanged(current, next);
@@ -180,7 +180,6 @@ export class InitialRights {
 
   #nextStates(current: readonly Ownership[], now: number): readonly Ownership[] {
     const replica = this.#replica;
-    const otherMembers = replica.cluster.servers();
     const isEnding = replica.cluster.isEnding();
     const check: PartCheck = {
       replica,
@@ -191,10 +190,15 @@ export class InitialRights {
       lastWriteDot: this.#lastWriteDot,
     };
     const advanced = this.#recordRestart(current, check.time).map((part) => nextState(part, check));
-    if (!isEnding) return distributeParts(advanced, check.self, otherMembers);
-    const unreachable = replica.cluster.unreachable();
-    const receiver = otherMembers.find(({ node }) => !unreachable.includes(node));
+    if (!isEnding) return distributeParts(advanced, check.self, replica.cluster.servers());
+    const receiver = this.#reachableServer();
     return receiver === undefined ? advanced : advanced.map((part) => stateAfterHandover(part, check.self, receiver));
+  }
+
+  #reachableServer(): Actor | undefined {
+    const { cluster } = this.#replica;
+    const unreachable = cluster.unreachable();
+    return cluster.servers().find(({ node }) => !unreachable.includes(node));
   }
 
   #writeIfChanged(current: readonly Ownership[], next: readonly Ownership[]): void {

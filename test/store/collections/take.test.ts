@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { EncodedFrame } from '../../../property-tests/store/exchange.js';
+import { MerganserError } from '../../../src/base/error.js';
 import { finish, LATER } from '../../../src/base/steps.js';
 import type { AnyDocument } from '../../../src/store/collections/collection.js';
 import { Homes } from '../../../src/store/collections/homes.js';
@@ -213,5 +214,20 @@ it('a node that stops returns the documents that it has requested', () => {
   eu.store.returnRequestedDocuments();
   lab.run(100);
   lab.kill(eu);
+  expect(attempt(us, aWaiter())).toBe(0);
+});
+
+it('a document that reaches a node after its last write can be taken elsewhere, even if its memory was full', () => {
+  const { lab, us, eu } = queue(1, 'add');
+  lab.hold(us, eu, true);
+  expect(attempt(eu, aWaiter())).toBeUndefined();
+  lab.run(100);
+  expect(attempt(us, aWaiter())).toBeUndefined();
+  eu.store.admitWrites = () => {
+    throw new MerganserError('OUT_OF_MEMORY', 'full');
+  };
+  eu.store.fenceForExit(new MerganserError('SHUTTING_DOWN', 'closed'));
+  lab.hold(us, eu, false);
+  lab.run(100);
   expect(attempt(us, aWaiter())).toBe(0);
 });
