@@ -385,19 +385,23 @@ export class BackedCollections {
 
   /**
    * Writes the expiry of a document into its saved record at once. If this waited in a queue, the document could expire
-   * first, and would then count as deleted. Returns whether the record has the right expiry now.
+   * first, and would then count as deleted. The same holds for a value that has become part of a cache, and could be
+   * evicted. Returns whether the record has the right expiry now.
    */
   #noteExpiry(bucket: string, key: string): boolean {
     const { store, records } = this.#storage;
     // Read first, because the document can expire at any moment.
     const expires = store.expiryTime(key);
     const versions = records.saved(bucket, key).values();
-    if (versions.every((record) => isMarker(record) || record.expires === expires)) return true;
+    const isCached = store.isCached(key);
     const type = store.type(key);
+    const isCurrent = (record: SavedRecord): boolean =>
+      record.expires === expires && (type !== 'register' || isCached === (record.isCached === true));
+    if (versions.every((record) => isMarker(record) || isCurrent(record))) return true;
     if (type !== 'map' && type !== 'register') return false;
     // The new record replaces all versions. If these differ, the document is unsaved, and must stay so.
-    const md5 = this.#savedChecksum(bucket, key);
-    return records.tryWrite(() => this.#noteSaved(bucket, key, { md5, isRegister: type === 'register' }, expires));
+    const saved = { md5: this.#savedChecksum(bucket, key), isRegister: type === 'register', isCached };
+    return records.tryWrite(() => this.#noteSaved(bucket, key, saved, expires));
   }
 
   /** If no node has the backing store, documents still have an owner, which reports the error. */
@@ -433,7 +437,8 @@ export class BackedCollections {
     // The document is gone. Only a deletion must be saved, not an eviction from a cache or an expiry. If either clock
     // has passed the expiry time, a deletion looks like an expiry; see `#isExpiryInDoubt`.
     const now = Math.max(store.replica.clock.wall, store.replica.expiryIndex.clock.now());
-    const mayBeEvicted = store.replica.caches?.holds(key) === true && versions.some(({ isRegister }) => isRegister);
+    const isInOwnCache = store.replica.caches?.holds(key) === true;
+    const mayBeEvicted = versions.some(({ isCached, isRegister }) => isCached ?? (isInOwnCache && isRegister));
     const mayBeExpired = versions.some(({ expires = Number.POSITIVE_INFINITY }) => expires <= now);
     return !versions.every(isMarker) && !mayBeEvicted && !mayBeExpired;
   }
@@ -511,14 +516,19 @@ export class BackedCollections {
   #noteSaved(
     bucket: string,
     key: string,
-    object: Pick<DocumentObject, 'md5' | 'isRegister'> | undefined,
+    object: Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> | undefined,
     expires: number | undefined,
   ): void {
     const register = this.#storage.records.saved(bucket, key);
     if (object === undefined)
       return register.values().some(isMarker) ? this.#noteDeleted(bucket, key) : register.delete();
-    const { md5, isRegister } = object;
-    register.set({ md5, ...(isRegister && { isRegister }), ...(expires !== undefined && { expires }) });
+    const { md5, isRegister, isCached } = object;
+    register.set({
+      md5,
+      ...(isRegister && { isRegister }),
+      ...(isCached && { isCached }),
+      ...(expires !== undefined && { expires }),
+    });
   }
 
   /** Replaces the saved record of a document with a deletion marker. */

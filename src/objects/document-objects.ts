@@ -30,6 +30,8 @@ export interface DocumentObject extends StoredObject {
   /** A checksum of the bytes and of `isRegister`, so not the ETag of the object. */
   readonly md5: string;
   readonly isRegister: boolean;
+  /** Whether nodes may evict the value. */
+  readonly isCached: boolean;
 }
 
 /** The beginning of the keys of the objects of a collection. */
@@ -83,7 +85,8 @@ export function objectAt(store: Engine, key: string): DocumentObject | undefined
   const isRegister = store.type(key) === 'register';
   const bytes = Buffer.from(stringify(toJson(value)));
   const headers = isRegister ? { ...JSON_HEADERS, [TYPE_HEADER]: 'register' } : JSON_HEADERS;
-  return { bytes, headers, isRegister, md5: newChecksum(isRegister).update(bytes).digest('hex') };
+  const isCached = store.isCached(key);
+  return { bytes, headers, isRegister, isCached, md5: newChecksum(isRegister).update(bytes).digest('hex') };
 }
 
 /**
@@ -107,7 +110,7 @@ export function* objectAtInSteps(store: Engine, key: string): Steps<DocumentObje
     yield;
   }
   const bytes = Buffer.from((yield* joinInSteps(pieces)).buffer);
-  return { bytes, headers: JSON_HEADERS, isRegister: false, md5: checksum.digest('hex') };
+  return { bytes, headers: JSON_HEADERS, isRegister: false, isCached: false, md5: checksum.digest('hex') };
 }
 
 /** JavaScript lists the fields whose names are array indexes first, by their numbers. */

@@ -88,6 +88,8 @@ export interface SavedRecord {
   readonly md5: string;
   /** Set for a register, which a cache may evict. */
   readonly isRegister?: true;
+  /** Set if the register was written as part of a cache, which not all nodes may have declared. */
+  readonly isCached?: true;
   /** When the document expires, in milliseconds since 1970. */
   readonly expires?: number;
   /** Set if the bucket has received a deletion, to a hybrid timestamp that tells deletions apart. `md5` is then empty. */

@@ -13,6 +13,7 @@ import { finish, isSteps, LATER, ITEMS_PER_STEP, type Steps } from '../base/step
 import { utf8 } from '../base/text.js';
 import { counter as counterType } from '../crdt/counter.js';
 import type { TypeName } from '../crdt/crdt.js';
+import { register as registerType } from '../crdt/register.js';
 import { Access, checkCount } from './access.js';
 import { ByteKeys } from './byte-keys.js';
 import { Caches } from './caches.js';
@@ -341,6 +342,14 @@ export class Engine extends Store {
   /** Whether a key is a document with very many fields, or a document or register with more than about `bytes`. */
   isLargerThan(key: string, bytes: number): boolean {
     return isLargerThan(this.#access, key, bytes);
+  }
+
+  /** Whether a key is a register that was written as part of a cache. This node need not have that cache. */
+  isCached(key: string): boolean {
+    if (this.type(key) !== 'register') return false;
+    const { cells, slots } = this.replica;
+    const cell = this.#access.readableCell(registerType.tag, key);
+    return registerType.cache?.isEvictable(slots, cells.head(cell)) === true;
   }
 
   /** A view of the present data, for reads in steps. */
