@@ -299,9 +299,7 @@ export class NodeParts {
           mayEnd: this.#mayEnd(other),
         })),
       addressesOf: (name) => this.#addressesOf(name),
-      canUpload: (name, bucket) =>
-        this.replicator.membership.hasServed(name) &&
-        this.replicator.membership.table.get(name)?.buckets?.includes(hashOfBucket(bucket)) === true,
+      canUpload: (name, bucket) => this.replicator.membership.hasServed(name) && this.#hasBackingStore(name, bucket),
       access: this.access,
       onSilence: (address) =>
         log.warn({ address }, 'a node does not answer requests for objects; check its --advertise'),
@@ -312,6 +310,9 @@ export class NodeParts {
       ...storage,
       cluster,
       copies,
+      memberBacking: (bucket) =>
+        [...this.replicator.membership.members.others()].find((other) => this.#hasBackingStore(other.node, bucket))
+          ?.node,
       maxBackingRequests: backingRequestLimit(),
       now: Date.now,
       saved: (urgency) => this.#waitUntilSaved(urgency === 'background'),
@@ -331,6 +332,10 @@ export class NodeParts {
           'changes go to a backing store without a condition, and can replace later ones',
         ),
     });
+  }
+
+  #hasBackingStore(node: string, bucket: string): boolean {
+    return this.replicator.membership.table.get(node)?.buckets?.includes(hashOfBucket(bucket)) === true;
   }
 
   /** The addresses of another node. If this node has dialled the present link, that address comes first. */

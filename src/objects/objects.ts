@@ -88,6 +88,8 @@ export interface ObjectsOptions {
   readonly copies: number;
   /** The buckets with a backing store. They always exist. */
   readonly backed?: readonly BackedBucketOptions[];
+  /** Names another member that has a backing store for a bucket, if there is one. It may be down. */
+  readonly memberBacking?: (bucket: string) => string | undefined;
   /** The most objects in backing stores that have a record. */
   readonly maxCached: number;
   /** The most reads and listings that wait for backing stores; by default any number. */
@@ -161,7 +163,10 @@ export class Objects implements ObjectStore {
     this.#fetches = new Fetches(receive, this.#readers);
     this.buckets = {
       list: () => this.#listBuckets(),
-      find: async (name) => this.#findBucket(name) ?? options.caughtUp().then(() => this.#findBucket(name)),
+      find: async (name) => {
+        this.#checkBacking(name);
+        return this.#findBucket(name) ?? options.caughtUp().then(() => this.#findBucket(name));
+      },
       create: (name) => this.#createBucket(name),
       delete: (name) => this.#deleteBucket(name),
     };
@@ -492,6 +497,7 @@ export class Objects implements ObjectStore {
   }
 
   async #createBucket(name: string): Promise<void> {
+    this.#checkBacking(name);
     if (this.#hasBucket(name)) return;
     this.#records.write(() => this.#records.bucket(name).set({ created: this.#options.now() }));
     await this.#options.saved();
@@ -515,8 +521,20 @@ export class Objects implements ObjectStore {
     if (isRestored) throw notEmpty;
   }
 
-  /** Errors: NOT_FOUND. */
+  /**
+   * Refuses a bucket whose backing store only other members have. They delete the record of each object that they have
+   * uploaded, so the records do not tell which objects exist. Errors: BACKING_STORE_FAILED.
+   */
+  #checkBacking(name: string): void {
+    const member = this.#backed.has(name) ? undefined : this.#options.memberBacking?.(name);
+    if (member === undefined) return;
+    const cause = `the bucket ${name} has a backing store at the node ${member}, but not at this one`;
+    throw new MerganserError('BACKING_STORE_FAILED', `${cause}; use that node, or give this one the same --objects`);
+  }
+
+  /** Errors: NOT_FOUND, BACKING_STORE_FAILED. */
   #checkBucket(name: string): void {
+    this.#checkBacking(name);
     if (!this.#hasBucket(name)) throw new MerganserError('NOT_FOUND', `there is no bucket ${name}`);
   }
 

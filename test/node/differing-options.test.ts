@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import type { MerganserNode, NodeOptions } from '../../src/node/index.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { engineOf } from '../../src/store/engine.js';
-import { testFolder } from '../objects/an-object-store.js';
+import { bytesOf, inChunks, plain, testFolder } from '../objects/an-object-store.js';
 import { aNode, urlOf } from './nodes.js';
 
 /** A node that saves the collection `calls` in the bucket `box` within a folder. */
@@ -35,4 +35,24 @@ it.each(['saved', 'written again'])('a node without a cache keeps the object of 
   expect(second.store.register('calls:a').get()).toBeUndefined();
   await second.backing('calls').save();
   expect(await readdir(`${folder}/box`)).toHaveLength(1);
+});
+
+it('a node refuses a bucket whose backing store only another member has', async () => {
+  const first = await aNode({ node: 'a' });
+  const { objects } = first;
+  await objects.buckets.create('box');
+  await aNodeAt(await testFolder(), { node: 'b', join: [urlOf(first)] });
+  await vi.waitUntil(() => first.members().length === 2);
+  for (const request of [
+    () => objects.open('box', 'a'),
+    () => objects.delete('box', 'a'),
+    () => objects.put('box', 'a', inChunks(bytesOf(1)), { ...plain, ifNoneMatch: ['*'] }),
+    () => objects.list('box', { prefix: '', delimiter: '', after: '', limit: 1 }),
+    () => objects.buckets.find('box'),
+    () => objects.buckets.create('box'),
+    () => objects.buckets.delete('box'),
+  ])
+    await expect(request()).rejects.toMatchObject({ code: 'BACKING_STORE_FAILED' });
+  await objects.buckets.create('other');
+  await (objects as Objects).maintain(0);
 });
