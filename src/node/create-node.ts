@@ -60,6 +60,7 @@ async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> 
 
 /** Opens the resources of a node, and starts it. After an error, the listener and the folder are closed again. */
 async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Promise<MerganserNode> {
+  warnOfEmptyPrefixes(options);
   const address = addressOf(options.listen);
   const credentials = await Credentials.open(options, address);
   const listener = address && (await openListener(address, options, credentials));
@@ -88,6 +89,12 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
     await folder?.close();
     throw error;
   }
+}
+
+/** An empty prefix is valid, but is also what an unset variable of the shell leaves. */
+function warnOfEmptyPrefixes({ ttl = {}, cache = [], log }: ResolvedOptions): void {
+  if ('' in ttl) log.warn({ ms: ttl[''] }, '--ttl has an empty beginning, so new keys of any name expire');
+  if (cache.includes('')) log.warn({}, '--cache has an empty beginning, so registers of any name can be evicted');
 }
 
 function addressOf(listen: NodeOptions['listen']): ListenAddress | undefined {

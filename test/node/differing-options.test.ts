@@ -1,6 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { expect, it, vi } from 'vitest';
 import type { MerganserNode, NodeOptions } from '../../src/node/index.js';
+import { silentLog } from '../../src/node/log.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { engineOf } from '../../src/store/engine.js';
 import { bytesOf, inChunks, plain, testFolder } from '../objects/an-object-store.js';
@@ -55,4 +56,14 @@ it('a node refuses a bucket whose backing store only another member has', async 
     await expect(request()).rejects.toMatchObject({ code: 'BACKING_STORE_FAILED' });
   await objects.buckets.create('other');
   await (objects as Objects).maintain(0);
+});
+
+it.each([
+  [{ ttl: { '': 1000 } }, true],
+  [{ cache: [''] }, true],
+  [{ ttl: { a: 1000 }, cache: ['a'] }, false],
+])('a node with %j warns of an empty prefix: %s', async (options, warns) => {
+  const warnings: string[] = [];
+  await aNode({ ...options, log: { ...silentLog, warn: (_, message) => void warnings.push(message) } });
+  expect(warnings.join().includes('empty beginning')).toBe(warns);
 });
