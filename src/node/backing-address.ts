@@ -15,19 +15,27 @@ import { MAX_BACKED_BUCKETS } from '../base/limits.js';
 import type { BackedBucketOptions } from '../objects/backed-bucket.js';
 import type { BackingStores } from '../objects/backing/backing-store.js';
 import type { S3Options } from '../objects/backing/s3.js';
+import { within } from '../objects/within.js';
 import { parseBytes, parseTime } from './config.js';
 import type { NodeOptions } from './node-options.js';
 
 const DEFAULT_FRESH = '60s';
 /** S3 sends this amount over one connection in about a second. */
 const DEFAULT_VERIFY = '64mb';
+/** How long the start waits for a folder. A node also starts while a network drive is silent. */
+const FOLDER_MS = 5_000;
 const KNOWN_FORMS = 'it begins with s3://BUCKET or file:///FOLDER';
 const PLACES_OF_CREDENTIALS =
   'AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the settings objects-access-key and objects-secret-key';
 
 type Settings = Readonly<Partial<Record<string, string>>>;
 type Credentials = S3Options['credentials'];
-type OpenedStore = Pick<BackedBucketOptions, 'bucket' | 'backing'>;
+type OpenedStore = Pick<BackedBucketOptions, 'bucket' | 'backing' | 'place'> & Preparation;
+
+interface Preparation {
+  /** Runs once all addresses are known to be valid. Errors: BAD_CONFIG. */
+  readonly prepare?: () => Promise<void>;
+}
 
 /** Errors: BAD_CONFIG. */
 export async function openBackingStores(options: NodeOptions): Promise<BackedBucketOptions[]> {
@@ -44,6 +52,7 @@ export async function openBackingStores(options: NodeOptions): Promise<BackedBuc
     if (buckets.has(bucket)) throw addressError(addresses[i] as string, `the bucket ${bucket} already has another one`);
     buckets.add(bucket);
   }
+  await Promise.all(stores.map(async ({ prepare }) => prepare?.()));
   return stores;
 }
 
@@ -58,7 +67,7 @@ async function openBackingStore(
   address: string,
   ownStores: BackingStores,
   credentials: Credentials,
-): Promise<BackedBucketOptions> {
+): Promise<BackedBucketOptions & Preparation> {
   if (!URL.canParse(address)) throw addressError(address, KNOWN_FORMS);
   const url = new URL(address);
   const {
@@ -77,7 +86,7 @@ async function openBackingStore(
   const store =
     openOwn === undefined
       ? await openBuiltIn(address, url, settings, credentials)
-      : { bucket: url.host, backing: await openOwn(address) };
+      : { bucket: url.host, backing: await openOwn(address), place: () => address };
   return { isWriteThrough: write === 'through', isUnsafe: write === 'unsafe', freshMs, maxVerifiedBytes, ...store };
 }
 
@@ -101,13 +110,24 @@ async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucke
   if (url.pathname.length > 1) throw addressError(address, 'it names a whole bucket, without a path');
   const bucket = readPart(address, () => checkBucket(url.host));
   const { S3Backing } = await import('../objects/backing/s3.js');
-  return { bucket, backing: new S3Backing({ bucket, ...options }) };
+  const place = options.endpoint ?? process.env['AWS_ENDPOINT_URL_S3'] ?? process.env['AWS_ENDPOINT_URL'] ?? 'AWS';
+  return { bucket, backing: new S3Backing({ bucket, ...options }), place: () => place };
 }
 
 async function openFolder(address: string): Promise<OpenedStore> {
   const folder = folderAt(address);
   const { FolderBacking } = await import('../objects/backing/folder.js');
-  return { bucket: basename(folder), backing: new FolderBacking(folder) };
+  const backing = new FolderBacking(folder);
+  const prepare = async (): Promise<void> => {
+    // Other errors may pass, and each request reports them.
+    const failure = backing.findFolder().catch(({ code }: NodeJS.ErrnoException) => code);
+    if ((await within(FOLDER_MS, failure)) === 'ENOENT')
+      throw addressError(
+        address,
+        `the folder ${dirname(folder)} does not exist; correct the path, or mount or create it`,
+      );
+  };
+  return { bucket: basename(folder), backing, place: () => backing.place, prepare };
 }
 
 /** The folders among the backing stores at these addresses. Errors: BAD_CONFIG. */

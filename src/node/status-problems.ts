@@ -48,7 +48,7 @@ export function scaleProblems(disputed: ReadonlyMap<string, readonly number[]>):
 const LATE_UPLOAD_MS = 60_000;
 
 /** Problems with the copies and the backing stores of objects. @param now in milliseconds since 1970 */
-function objectProblems({ uploads, copyProblem }: ObjectsStatus, now: number): string[] {
+function objectProblems({ uploads, copyProblem, storeProblem }: ObjectsStatus, now: number): string[] {
   const problems = Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, failedKey, problem }]) => {
     if (problem === undefined && now - oldest < LATE_UPLOAD_MS) return [];
     const reason =
@@ -57,6 +57,7 @@ function objectProblems({ uploads, copyProblem }: ObjectsStatus, now: number): s
         : `, among them ${JSON.stringify(failedKey)}: ${problem}; see merganser failed-uploads`;
     return `BACKING_STORE_FAILED: ${waiting} changes of the bucket ${bucket} since ${timeOfDay(oldest)} are not in its backing store yet${reason}`;
   });
+  if (storeProblem !== undefined) problems.push(`BACKING_STORE_FAILED: ${storeProblem}`);
   if (copyProblem !== undefined)
     problems.push(
       `NO_SECOND_COPY: this node cannot keep its share of the objects, so some may have too few copies: ${copyProblem}`,

@@ -24,6 +24,7 @@ import { setMaxListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
+import { hashText } from '../base/hash.js';
 import { BackedCache, type BackedCacheOptions, type CacheStorage } from './backed-cache.js';
 import type { BackedPart } from './backing/backing-store.js';
 import { describeFailure } from './backing/failure.js';
@@ -48,6 +49,8 @@ export interface BackedBucketOptions extends BackedCacheOptions {
   readonly isUnsafe: boolean;
   /** The largest blob that the node reads completely to verify a range of it (blob-checks.ts). */
   readonly maxVerifiedBytes: number;
+  /** Where this node reaches the store, if that is known (store-places.ts). */
+  readonly place?: () => string | undefined;
 }
 
 /** The parts of the object storage that a bucket uses. */
@@ -135,7 +138,18 @@ export class BackedBucket {
     this.tombstones.stop();
   }
 
+  /** A hash of the place where this node reaches the store. */
+  get place(): number | undefined {
+    const place = this.#options.place?.();
+    return place === undefined ? undefined : hashText(place) >>> 0;
+  }
+
   // Questions about changes.
+
+  /** The timestamp of the last change of an object, if it has a record. */
+  timestampOf(key: string): number | undefined {
+    return (this.#changeOf(key) ?? this.cache.recordOf(key))?.timestamp;
+  }
 
   /** The changes that this node must upload. */
   get queue(): QueueState {

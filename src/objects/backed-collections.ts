@@ -49,9 +49,11 @@ import {
   valueInSteps,
   writeFrom,
 } from './document-objects.js';
-import type { Records, SavedRecord } from './records.js';
+import type { Records, SavedOrigin, SavedRecord } from './records.js';
+import { StorePlaces } from './store-places.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
+import { timestampIn } from './write-order.js';
 
 /** The policies of collections are reserved keys. Their names begin with this, after the character that marks them. */
 const POLICIES = POLICY_PREFIX.slice(1);
@@ -89,6 +91,8 @@ export class BackedCollections {
   #buckets = new Map<string, string>();
   /** The unsaved documents, by bucket. */
   readonly #queues = new Map<string, UploadQueue>();
+  /** By bucket with a backing store. */
+  readonly #places = new Map<string, StorePlaces>();
   /** Documents that are saved even if the bucket has received them before. */
   readonly #requested = new Set<string>();
   /** Collects the keys of changed documents. Undefined while no collection has a bucket. */
@@ -113,6 +117,8 @@ export class BackedCollections {
   constructor(storage: Storage) {
     this.#storage = storage;
     this.#markers = new Deliveries(storage);
+    for (const [bucket, backed] of storage.backed)
+      this.#places.set(bucket, new StorePlaces(bucket, backed, storage.records));
     storage.store.watchReservedNames(POLICIES.slice(0, WATCHED_CHARACTERS), (name) => {
       this.#hasNewPolicy ||= name.startsWith(POLICIES);
     });
@@ -121,6 +127,11 @@ export class BackedCollections {
   /** The documents that buckets have not received yet. */
   get queues(): ReadonlyMap<string, QueueState> {
     return this.#queues;
+  }
+
+  /** Why the nodes seem to have different backing stores for one bucket, if they do. */
+  get storeProblem(): string | undefined {
+    return [...this.#places.values()].map(({ problem }) => problem).find((problem) => problem !== undefined);
   }
 
   stop(): void {
@@ -190,9 +201,19 @@ export class BackedCollections {
     const { store } = this.#storage;
     const { bucket, backed } = this.#targetOf(collection);
     const key = keyOf(collection, id);
+    const places = this.#places.get(bucket);
+    let arePlacesChecked = false;
     while (!this.#isUnsaved(bucket, key, await this.#run(key, objectAtInSteps(store, key), signal))) {
       const found = await backed.readStored(objectKeyOf(key), MAX_DOCUMENT_BYTES);
       if (found === 'changed') break;
+      const doubt = places?.judge(key, found);
+      // If neither side has the document, nothing can be lost.
+      if (doubt !== undefined && (found !== undefined || store.type(key) !== undefined)) {
+        if (arePlacesChecked) throw doubt;
+        await places?.check();
+        arePlacesChecked = true;
+        continue;
+      }
       if (await this.#run(key, this.#tryLoad(bucket, key, found, this.#savedChecksum(bucket, key)), signal)) break;
     }
     return key;
@@ -230,7 +251,8 @@ export class BackedCollections {
       const loaded = objectAt(store, key);
       // After a recent deletion, the object may be an old write that a tombstone deletes. So it counts as unsaved.
       const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isMarker);
-      this.#noteSaved(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires);
+      const origin = { place: this.#storage.backed.get(bucket)?.place, timestamp: found && timestampIn(found.headers) };
+      this.#noteSaved(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
     });
   }
 
@@ -309,6 +331,8 @@ export class BackedCollections {
     const further = [...this.#toExamine];
     this.#toExamine.clear();
     await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...further]));
+    // A silent store must not delay the next call.
+    if (!this.#isStopped) for (const places of this.#places.values()) void places.check();
   }
 
   #readNodes(): void {
@@ -373,7 +397,9 @@ export class BackedCollections {
     for (const key of keys) {
       if (turn.isOver) await turn.next();
       const bucket = this.#bucketOf(key);
-      if (bucket === undefined || !this.#isOwner(bucket, key) || this.#isStopped) continue;
+      if (bucket === undefined || this.#isStopped) continue;
+      this.#places.get(bucket)?.note(key);
+      if (!this.#isOwner(bucket, key)) continue;
       const isExpiryRecorded = this.#noteExpiry(bucket, key);
       // `#write` compares a large document. A wait for that would delay `#noteExpiry` for other keys.
       if (!isExpiryRecorded || isLarge(store, key) || this.#isUnsaved(bucket, key, objectAt(store, key)))
@@ -466,8 +492,9 @@ export class BackedCollections {
         'VALUE_TOO_LARGE',
         `${key} has more than ${MAX_DOCUMENT_BYTES} bytes as JSON; divide it`,
       );
+    const origin = (): SavedOrigin => ({ place: backed.place, timestamp: backed.timestampOf(objectKeyOf(key)) });
     await this.#storage.change(bucket, objectKeyOf(key), object, () =>
-      object === undefined ? this.#noteDeleted(bucket, key) : this.#noteSaved(bucket, key, object, expires),
+      object === undefined ? this.#noteDeleted(bucket, key) : this.#noteSaved(bucket, key, object, expires, origin()),
     );
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
@@ -512,22 +539,27 @@ export class BackedCollections {
   /**
    * Writes the saved record of a document.
    * @param object undefined if the document is gone; the record goes too, unless it has a deletion marker
+   * @param origin by default that of the present record
    */
   #noteSaved(
     bucket: string,
     key: string,
     object: Pick<DocumentObject, 'md5' | 'isRegister' | 'isCached'> | undefined,
     expires: number | undefined,
+    origin?: SavedOrigin,
   ): void {
     const register = this.#storage.records.saved(bucket, key);
     if (object === undefined)
       return register.values().some(isMarker) ? this.#noteDeleted(bucket, key) : register.delete();
     const { md5, isRegister, isCached } = object;
+    const { place, timestamp } = origin ?? register.get() ?? {};
     register.set({
       md5,
       ...(isRegister && { isRegister }),
       ...(isCached && { isCached }),
       ...(expires !== undefined && { expires }),
+      ...(place !== undefined && { place }),
+      ...(timestamp !== undefined && { timestamp }),
     });
   }
 

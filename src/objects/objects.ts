@@ -363,12 +363,14 @@ export class Objects implements ObjectStore {
 
   get status(): ObjectsStatus {
     const { failure } = this.#copyQueue;
+    const { storeProblem } = this.collections;
     return {
       bytesInMemory: this.#slices.bytesInMemory,
       bytesOnDisk: this.#slices.bytesOnDisk,
       hits: this.#hits,
       misses: this.#misses,
       uploads: joinQueues(this.#queues.map(([bucket, { status }]) => [bucket, status])),
+      ...(storeProblem !== undefined && { storeProblem }),
       // The copies of a node without an address do not count.
       ...(failure !== undefined && this.#cluster.hasAddress(this.#cluster.self) && { copyProblem: failure.message }),
     };

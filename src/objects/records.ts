@@ -83,7 +83,14 @@ export interface PartRecord extends Omit<Part, 'number'> {
   readonly isAtRisk?: true;
 }
 
-export interface SavedRecord {
+/** Where the object of a document was saved or loaded (store-places.ts). */
+export interface SavedOrigin {
+  readonly place?: number | undefined;
+  /** That of the object; undefined if another program has written it. */
+  readonly timestamp?: number | undefined;
+}
+
+export interface SavedRecord extends SavedOrigin {
   /** The checksum of the saved version (document-objects.ts). */
   readonly md5: string;
   /** Set for a register, which a cache may evict. */

@@ -18,6 +18,8 @@ export interface ObjectsStatus {
   readonly uploads: Readonly<Record<string, QueueStatus>>;
   /** Why the node fails to store objects of which it should keep a copy. */
   readonly copyProblem?: string;
+  /** Why the nodes seem to have different backing stores for one bucket. */
+  readonly storeProblem?: string;
 }
 
 /** An upload queue: the writes and deletions that this node must still send to a backing store. */

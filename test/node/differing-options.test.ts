@@ -1,4 +1,4 @@
-import { readdir } from 'node:fs/promises';
+import { readdir, rename, rm, symlink } from 'node:fs/promises';
 import { expect, it, vi } from 'vitest';
 import type { MerganserNode, NodeOptions } from '../../src/node/index.js';
 import { silentLog } from '../../src/node/log.js';
@@ -66,4 +66,55 @@ it.each([
   const warnings: string[] = [];
   await aNode({ ...options, log: { ...silentLog, warn: (_, message) => void warnings.push(message) } });
   expect(warnings.join().includes('empty beginning')).toBe(warns);
+});
+
+const FAILED = { code: 'BACKING_STORE_FAILED' };
+
+/** A node that has saved the documents `a` and `b`. */
+async function withSavedCalls(folder: string): Promise<MerganserNode> {
+  const node = await aNodeAt(folder, { node: 'a' });
+  for (const id of ['a', 'b']) node.store.collection('calls').set(id, { n: 1 });
+  await node.backing('calls').save();
+  return node;
+}
+
+it('nodes with different stores report that, and lose no document by loading it', async () => {
+  const first = await withSavedCalls(await testFolder());
+  const second = await aNodeAt(await testFolder(), { node: 'b', join: [urlOf(first)] });
+  await expect(second.backing('calls').fresh('a')).rejects.toMatchObject(FAILED);
+  await second.backing('calls').save('a');
+  await first.waitFor(second.store.token());
+  await vi.waitFor(async () => {
+    await follow(first);
+    expect(first.status().problems.join()).toContain('BACKING_STORE_FAILED: "calls:a" was saved at another address');
+  });
+  await expect(first.backing('calls').fresh('a')).rejects.toMatchObject(FAILED);
+  await first.backing('calls').save();
+  expect(await first.backing('calls').fresh('a')).toEqual({ n: 1 });
+  expect(first.status().objects.storeProblem).toBeUndefined();
+});
+
+it('a node with another address of the same store loads a deletion', async () => {
+  const folder = await testFolder();
+  const first = await withSavedCalls(folder);
+  await symlink(folder, `${folder}/link`);
+  await rm(`${folder}/box/calls%2Fa%2Ejson`);
+  const second = await aNodeAt(`${folder}/link`, { node: 'b', join: [urlOf(first)] });
+  await follow(second);
+  expect(await second.backing('calls').fresh('a')).toBeUndefined();
+  expect(second.status().objects.storeProblem).toBeUndefined();
+});
+
+it('a folder that has disappeared, or another one at its path, deletes no document', async () => {
+  const folder = await testFolder();
+  const node = await withSavedCalls(folder);
+  await rename(`${folder}/box`, `${folder}/away`);
+  await expect(node.backing('calls').fresh('a')).rejects.toMatchObject(FAILED);
+  await expect(node.objects.put('box', 'x', inChunks(bytesOf(1)), plain)).rejects.toMatchObject(FAILED);
+  await aNodeAt(folder);
+  await expect(node.backing('calls').fresh('a')).rejects.toThrow('another address');
+});
+
+it('a node does not start without the parent of its backing folder', async () => {
+  await expect(aNodeAt(`${await testFolder()}/typo`)).rejects.toMatchObject({ code: 'BAD_CONFIG' });
 });

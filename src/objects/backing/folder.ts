@@ -10,7 +10,7 @@
  * Cost: a listing reads the names of all files, and the descriptions of those that it returns.
  */
 import { createHash, randomUUID } from 'node:crypto';
-import { type FileHandle, link, mkdir, open, opendir, rename, rm } from 'node:fs/promises';
+import { type FileHandle, link, mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isPlainObject } from '../../base/argument.js';
 import { checkCondition } from '../condition.js';
@@ -34,9 +34,28 @@ export class FolderBacking implements BackingStore {
   readonly #folder: string;
   /** The changes of files, by key. */
   readonly #changes = new InOrder();
+  #place: string | undefined;
 
   constructor(folder: string) {
     this.#folder = folder;
+  }
+
+  /** Tells the folder from another one, also at the same path. Undefined until the folder was found. */
+  get place(): string | undefined {
+    return this.#place;
+  }
+
+  /**
+   * Fails if the folder is missing, as on a drive that is not mounted. Creates it only if it was never found, and never
+   * creates its parent.
+   */
+  async findFolder(): Promise<void> {
+    if (this.#place === undefined)
+      await mkdir(this.#folder, { mode: PRIVATE_FOLDER }).catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== 'EEXIST') throw error;
+      });
+    const { ino } = await stat(this.#folder, { bigint: true });
+    this.#place = `${this.#folder} ${ino}`;
   }
 
   async info(key: string): Promise<BackedInfo | undefined> {
@@ -44,7 +63,10 @@ export class FolderBacking implements BackingStore {
       if (error.code === 'EACCES') throw new UnreadableObjectError(error.message);
       return ignoreMissing(error);
     });
-    if (file === undefined) return undefined;
+    if (file === undefined) {
+      await this.findFolder();
+      return undefined;
+    }
     try {
       return await infoIn(file);
     } finally {
@@ -77,7 +99,8 @@ export class FolderBacking implements BackingStore {
     { headers, signal, ...condition }: BackedWrite,
   ): Promise<string> {
     const path = this.#pathOf(key);
-    await mkdir(join(path, '..'), { recursive: true, mode: PRIVATE_FOLDER });
+    await this.findFolder();
+    if (dirname(path) !== this.#folder) await mkdir(dirname(path), { recursive: true, mode: PRIVATE_FOLDER });
     const unfinished = join(this.#folder, UNFINISHED + randomUUID());
     const file = await open(unfinished, 'wx', PRIVATE_FILE);
     try {
@@ -124,6 +147,7 @@ export class FolderBacking implements BackingStore {
   async delete(key: string, signal: AbortSignal, etag?: string): Promise<void> {
     const path = this.#pathOf(key);
     await this.#changes.run(key, async () => {
+      await this.findFolder();
       if (etag !== undefined) {
         const present = await this.info(key);
         if (present !== undefined) checkCondition(key, present, { ifMatch: [etag] });
@@ -145,7 +169,7 @@ export class FolderBacking implements BackingStore {
   }
 
   async list(options: ListOptions): Promise<ObjectPage> {
-    await mkdir(this.#folder, { recursive: true, mode: PRIVATE_FOLDER });
+    await this.findFolder();
     return listKeys(this.#keysIn(this.#folder), options, (key) => this.info(key));
   }
 
