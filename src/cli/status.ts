@@ -157,7 +157,9 @@ function describeObjects({ objects }: NodeStatus): string[] {
   const waiting = Object.entries(uploads).flatMap(([bucket, { waiting, oldest }]) =>
     oldest === undefined
       ? []
-      : [`  ${waiting} changes of the bucket ${bucket} wait for its backing store, since ${timeOfDay(oldest)}`],
+      : [
+          `  ${waiting} ${waiting === 1 ? 'change' : 'changes'} of the bucket ${bucket} ${waiting === 1 ? 'waits' : 'wait'} for its backing store, since ${timeOfDay(oldest)}`,
+        ],
   );
   return [...(bytesInMemory + bytesOnDisk + misses === 0 ? [] : [stored]), ...waiting];
 }

@@ -6,6 +6,7 @@
  *   SCHEME://calls                     the bucket `calls`, in a store of the application (the option `backingStores`)
  *
  * Every address can have the settings `write`, `fresh` and `verify`; `BackedBucketOptions` explains them.
+ * The setting `as` gives the bucket another name in the cluster than it has in the store.
  */
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -71,6 +72,7 @@ async function openBackingStore(
   if (!URL.canParse(address)) throw addressError(address, KNOWN_FORMS);
   const url = new URL(address);
   const {
+    as: name,
     write = 'behind',
     fresh = DEFAULT_FRESH,
     verify = DEFAULT_VERIFY,
@@ -82,12 +84,20 @@ async function openBackingStore(
     throw addressError(address, 'write is behind, through or unsafe');
   if (freshMs === undefined) throw addressError(address, 'fresh is a time like 60s');
   if (maxVerifiedBytes === undefined) throw addressError(address, 'verify is a size like 64mb, or all');
+  if (name !== undefined) readPart(address, () => checkBucket(name));
   const [, openOwn] = Object.entries(ownStores).find(([scheme]) => url.protocol === `${scheme}:`) ?? [];
   const store =
     openOwn === undefined
       ? await openBuiltIn(address, url, settings, credentials)
       : { bucket: url.host, backing: await openOwn(address), place: () => address };
-  return { isWriteThrough: write === 'through', isUnsafe: write === 'unsafe', freshMs, maxVerifiedBytes, ...store };
+  return {
+    isWriteThrough: write === 'through',
+    isUnsafe: write === 'unsafe',
+    freshMs,
+    maxVerifiedBytes,
+    ...store,
+    bucket: name ?? store.bucket,
+  };
 }
 
 function openBuiltIn(address: string, url: URL, settings: Settings, credentials: Credentials): Promise<OpenedStore> {

@@ -54,8 +54,9 @@ function objectProblems({ uploads, copyProblem, storeProblem }: ObjectsStatus, n
     const reason =
       problem === undefined
         ? ''
-        : `, among them ${JSON.stringify(failedKey)}: ${problem}; see merganser failed-uploads`;
-    return `BACKING_STORE_FAILED: ${waiting} changes of the bucket ${bucket} since ${timeOfDay(oldest)} are not in its backing store yet${reason}`;
+        : `, ${waiting === 1 ? 'that of' : 'among them'} ${JSON.stringify(failedKey)}: ${problem}; see merganser failed-uploads`;
+    const [changes, are] = waiting === 1 ? ['change', 'is'] : ['changes', 'are'];
+    return `BACKING_STORE_FAILED: ${waiting} ${changes} of the bucket ${bucket} since ${timeOfDay(oldest)} ${are} not in its backing store yet${reason}`;
   });
   if (storeProblem !== undefined) problems.push(`BACKING_STORE_FAILED: ${storeProblem}`);
   if (copyProblem !== undefined)

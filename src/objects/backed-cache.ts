@@ -22,11 +22,12 @@ import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
 import type { BackedContent, BackedInfo, BackingStore } from './backing/backing-store.js';
 import { describeFailure } from './backing/failure.js';
-import { readPartSizes } from './backing/part-sizes.js';
+import { readPartSizes, readSize } from './backing/part-sizes.js';
 import { readWhole, type StoredObject } from './backing/whole-object.js';
 import { expectChecksum } from './expected-checksum.js';
 import type { BlobSource } from './fetches.js';
 import { KnownObjects } from './known-objects.js';
+import { withChecksumOfKey } from './named-blobs.js';
 import type { ListOptions, ObjectPage, Purpose, StoredHeaders } from './object-store.js';
 import type { BackedRecord, Records } from './records.js';
 import { type Blob, checkBlobSize } from './slices/slice.js';
@@ -246,6 +247,7 @@ export class BackedCache {
       if (wantsBytes) content = await backing.read(key, 0, undefined, request.signal);
       else info = await backing.info(key, request.signal);
       info ??= content?.info;
+      info &&= withChecksumOfKey(bucket, key, info);
       if (info !== undefined) checkBlobSize(info.size);
       // An empty object has no slice that blob-checks.ts could verify.
       if (info?.size === 0 && !(await isChecksumOfNothing(info)))
@@ -328,6 +330,11 @@ export class BackedCache {
     return readPartSizes(this.#options.backing, key, backedEtag, first, count, this.#closed);
   }
 
+  /** The size that the store names for an object now. See `readSize`. */
+  storedSize(key: string, { backedEtag }: BackedRecord): Promise<number | undefined> {
+    return readSize(this.#options.backing, key, backedEtag, this.#closed);
+  }
+
   /**
    * Reads a small object from the store itself, and caches nothing of it. Returns 'changed' if the cluster has changed
    * the object meanwhile. Errors: BACKING_STORE_FAILED, BAD_CHECKSUM, VALUE_TOO_LARGE.
@@ -379,7 +386,11 @@ function toBackedRecord(bucket: string, info: BackedInfo, cached: BackedRecord |
 
 /** Whether an object can be empty. All parts of an empty object are empty. */
 async function isChecksumOfNothing(info: BackedInfo): Promise<boolean> {
-  const expected = await expectChecksum(info, async (_, count) => Array.from({ length: count }, () => 0));
+  const expected = await expectChecksum(
+    info,
+    async (_, count) => Array.from({ length: count }, () => 0),
+    () => Promise.resolve(undefined),
+  );
   await expected?.update(Buffer.alloc(0));
   return (await expected?.matches()) !== false;
 }

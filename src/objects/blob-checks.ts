@@ -17,7 +17,7 @@
  */
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
-import { expectChecksum, type ExpectedChecksum, type PartSizes } from './expected-checksum.js';
+import { expectChecksum, type ExpectedChecksum, type PartSizes, type StoredSize } from './expected-checksum.js';
 import { type Blob, crcOf, sliceCount, sliceName } from './slices/slice.js';
 
 /** The node forgets all results when they cover more slices than this, and then hashes the blobs again. */
@@ -29,6 +29,7 @@ export type SliceCheck = (index: number, bytes: Buffer) => Promise<void>;
 /** What a check needs from the backing store and the cache. */
 export interface BlobOrigin {
   readonly partSizes: PartSizes;
+  readonly storedSize: StoredSize;
   /** The largest blob that is read completely to verify a range of it. */
   readonly maxVerifiedBytes: number;
   /** Aborted when the reader leaves. */
@@ -124,11 +125,11 @@ export class BlobChecks {
   async #hash(
     blob: Blob,
     comparison: Comparison,
-    { partSizes }: BlobOrigin,
+    { partSizes, storedSize }: BlobOrigin,
     bytes: Buffer,
   ): Promise<ExpectedChecksum | undefined> {
     const isLast = comparison.crcs.length === sliceCount(blob);
-    const expected = await (comparison.hashed ?? expectChecksum(blob, partSizes));
+    const expected = await (comparison.hashed ?? expectChecksum(blob, partSizes, storedSize));
     if (expected === undefined) {
       comparison.state = 'impossible';
       return undefined;

@@ -17,6 +17,9 @@ export const MIN_PART_BYTES: number = 5 << 20;
  */
 export type PartSizes = (first: number, count: number) => Promise<readonly number[] | undefined>;
 
+/** Requests the size of an object again; undefined if the store no longer has this version. */
+export type StoredSize = () => Promise<number | undefined>;
+
 export interface ExpectedChecksum {
   /** Adds the next bytes. The previous call must have ended. */
   update(bytes: Buffer): Promise<void>;
@@ -24,10 +27,13 @@ export interface ExpectedChecksum {
   matches(): Promise<boolean | undefined>;
 }
 
+const NO_MATCH: ExpectedChecksum = { update: () => Promise.resolve(), matches: () => Promise.resolve(false) };
+
 /** Undefined if there is no checksum, or it cannot be computed. */
 export async function expectChecksum(
   { size, md5, checksum }: Pick<Blob, 'size' | 'md5' | 'checksum'>,
   partSizes: PartSizes,
+  storedSize: StoredSize,
 ): Promise<ExpectedChecksum | undefined> {
   if (md5 !== undefined) return expecting(newMd5(), md5, 'hex');
   if (checksum === undefined) return undefined;
@@ -37,7 +43,12 @@ export async function expectChecksum(
   const [value = '', count] = checksum.value.split('-');
   if (count === undefined) return expecting(create(), value, 'base64');
   const parts = new Parts(Number(count), size, partSizes);
-  if (!(await parts.cover(0))) return undefined;
+  // Parts that do not fit the size can mean that the object has lost or gained bytes on the way.
+  const isSizeWrong = async (): Promise<boolean> => {
+    const stored = await storedSize().catch(() => undefined);
+    return stored === undefined ? parts.contradictSize : stored !== size;
+  };
+  if (!(await parts.cover(0))) return (await isSizeWrong()) ? NO_MATCH : undefined;
   const composite = expecting(new CompositeChecksum(create, parts.sizes), value, 'base64');
   let length = 0;
   return {
@@ -45,13 +56,18 @@ export async function expectChecksum(
       length += bytes.length;
       if (await parts.cover(length)) await composite.update(bytes);
     },
-    matches: async () => ((await parts.cover(length)) ? composite.matches() : undefined),
+    matches: async () => {
+      if (await parts.cover(length)) return composite.matches();
+      return (await isSizeWrong()) ? false : undefined;
+    },
   };
 }
 
 /** The sizes of the parts of an object. They are requested as its bytes arrive, because there can be 10,000. */
 class Parts {
   readonly sizes: number[] = [];
+  /** Whether the number or the sizes of the parts do not fit the size of the object. */
+  contradictSize: boolean;
   readonly #count: number;
   readonly #objectSize: number;
   readonly #request: PartSizes;
@@ -65,6 +81,7 @@ class Parts {
     this.#request = request;
     // A small object must not cause thousands of requests.
     this.#isUsable = count <= PARTS_AT_ONCE || (count - 1) * MIN_PART_BYTES <= objectSize;
+    this.contradictSize = !this.#isUsable;
   }
 
   /** Requests the sizes of all parts that begin up to this offset. Returns false if they are unknown, or wrong. */
@@ -79,6 +96,7 @@ class Parts {
       const isComplete = this.sizes.length === this.#count;
       const fits = isComplete ? this.#knownBytes === this.#objectSize : this.#knownBytes <= this.#objectSize;
       this.#isUsable = sizes.length === wanted && fits;
+      this.contradictSize = !fits;
     }
     return this.#isUsable;
   }

@@ -27,6 +27,7 @@ import { type BlobSource, Fetches } from './fetches.js';
 import { Garbage } from './garbage.js';
 import { SliceReaders } from './held-memory.js';
 import { listNames, mergePages } from './listing.js';
+import { matchingKey } from './named-blobs.js';
 import type {
   BodyOptions,
   Bucket,
@@ -657,6 +658,7 @@ export class Objects implements ObjectStore {
       ...reader,
       maxVerifiedBytes,
       partSizes: async (first, count) => (isBackedRecord ? cache.partSizes(key, record, first, count) : undefined),
+      storedSize: async () => (isBackedRecord ? cache.storedSize(key, record) : undefined),
       discard: async (mayRecordBeWrong) => {
         // A damaged blob is deleted only if the backing store has it.
         if (!isBackedRecord && cache.sourceOfWritten(key, blob) === undefined) return;
@@ -789,7 +791,8 @@ export class Objects implements ObjectStore {
     const condition = { ...(ifMatch && { ifMatch }), ...(ifNoneMatch && { ifNoneMatch }) };
     // Refuses early, before the body arrives. `#writeObject` checks the condition again.
     if (typeof key === 'string' && !this.#backed.has(bucket)) this.#checkCondition(bucket, key, condition);
-    return this.#storeBody(bucket, body, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
+    const checked = typeof key === 'string' ? matchingKey(bucket, key, body) : body;
+    return this.#storeBody(bucket, checked, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#options.now(), headers, blobs: [blob] };
       const name = typeof key === 'string' ? key : key();
       const isDocument = otherChanges !== undefined;

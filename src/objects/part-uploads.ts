@@ -22,6 +22,7 @@ import type {
 import type { ObjectRecord, PartRecord, Records, UploadRecord } from './records.js';
 import { type Blob, MAX_RECORDED_CRCS, type SentBlob } from './slices/slice.js';
 import { etagOfParts } from './etag.js';
+import { checkKeyForParts } from './named-blobs.js';
 import { Turn } from './turn.js';
 import { WorkQueue } from './work-queue.js';
 
@@ -94,6 +95,7 @@ export class PartUploads implements Uploads {
   async create(bucket: string, key: string, headers: StoredHeaders): Promise<Upload> {
     // Refuses an invalid key before its parts arrive.
     this.#storage.checkTarget(bucket, key);
+    checkKeyForParts(bucket, key);
     this.#records.object(bucket, key);
     // After a jump of the wall clock either time may prove right, and the earlier one could end the upload too soon.
     const record = { key, created: Math.max(this.#storage.now(), this.#records.steadyTime()), headers };

@@ -225,7 +225,7 @@ it('reports changes that a backing store does not accept', async () => {
     await node.objects.put('box', 'a', inChunks(bytesOf(10)), plain);
     while (node.status().objects.uploads['box']?.problem === undefined)
       await new Promise((resolve) => setImmediate(resolve));
-    expect(node.status().problems.join()).toContain('BACKING_STORE_FAILED: 1 changes of the bucket box');
+    expect(node.status().problems.join()).toContain('BACKING_STORE_FAILED: 1 change of the bucket box');
   } finally {
     await node.close();
   }
@@ -236,6 +236,7 @@ it('reports changes that a backing store does not accept', async () => {
     'file:',
     's3://box?write=never',
     's3://box?fresh=1',
+    's3://box?as=A',
     's3://box?verify=yes',
     `file://${folder}?x=1`,
   ])

@@ -614,6 +614,20 @@ describe('a wrong byte from S3', () => {
     await expect(readWhole(backing, 'a', 1000, never)).rejects.toMatchObject(refused);
   });
 
+  it('is found in an object in parts that arrives shorter, with a matching length', async () => {
+    await storeInParts('a', parts.slice(1));
+    const objects = await backed();
+    proxy.head = (headers, { method }) =>
+      method === 'GET' && Object.assign(headers, { 'content-length': '500', connection: 'close' });
+    proxy.change = (chunk, position) => chunk.subarray(0, Math.max(0, 500 - position));
+    await expect(read(objects, 'a').then(() => 'served')).rejects.toMatchObject(refused);
+    const backing = new S3Backing({ bucket, endpoint: proxy.endpoint, region: undefined });
+    await expect(readWhole(backing, 'a', 1000, never)).rejects.toMatchObject(refused);
+    proxy.head = () => undefined;
+    proxy.change = (chunk) => chunk;
+    expect((await read(objects, 'a'))?.length).toBe((5 << 20) + 102);
+  });
+
   it('is not suspected if S3 does not tell the sizes of the parts, or fails to', async () => {
     await storeInParts('a', parts.slice(1));
     const faults: Proxy['head'][] = [
@@ -626,14 +640,15 @@ describe('a wrong byte from S3', () => {
   });
 
   it.each([
-    ['an unknown server', 'other', 2, false],
-    ['a known server, with too many parts', 'AmazonS3', 257, false],
-    ['a known server', 'AmazonS3', 2, true],
-  ])('is sought by the ETag of parts from %s (%s, %i): %s', async (_, name, count, isSought) => {
+    ['an unknown server', 'other', 2, 0],
+    // One request confirms the size of the object.
+    ['a known server, with too many parts', 'AmazonS3', 257, 1],
+    ['a known server', 'AmazonS3', 2, 3],
+  ])('is sought by the ETag of parts from %s (%s, %i) with %i requests', async (_, name, count, heads) => {
     await storeElsewhere('a', bytesOf(1000));
     proxy.head = (headers) => Object.assign(headers, { server: name, etag: `"${'0'.repeat(32)}-${count}"` });
     expect(await read(await backed(), 'a')).toEqual(bytesOf(1000));
-    expect(proxy.requests.some((request) => request.startsWith('HEAD'))).toBe(isSought);
+    expect(proxy.requests.filter((request) => request.startsWith('HEAD'))).toHaveLength(heads);
   });
 
   it('is not read again from another node that has cached it', async () => {

@@ -45,8 +45,8 @@ it('keeps every key within the folder of the backing store, where other users ca
     expect([name, (await stat(join(folder, name))).mode & 0o077]).toEqual([name, 0]);
 });
 
-it('sends S3 no key that a server could resolve to another bucket', async () => {
+it('sends S3 no key that a server could resolve to another bucket or key', async () => {
   const store = new S3Backing({ bucket: 'box', endpoint: server.endpoint, region: undefined });
-  for (const key of ['../other/secret', 'a/../../other/secret', './a'])
+  for (const key of ['../other/secret', 'a/../../other/secret', './a', '/a'])
     await expect(store.info(key, never)).rejects.toMatchObject({ code: 'BAD_KEY' });
 });

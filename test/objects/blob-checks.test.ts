@@ -5,6 +5,7 @@ import { bytesOf, md5, never } from './an-object-store.js';
 
 const origin = {
   partSizes: () => Promise.resolve(undefined),
+  storedSize: () => Promise.resolve(undefined),
   discard: () => Promise.resolve(),
   maxVerifiedBytes: 0,
   signal: never,

@@ -24,6 +24,7 @@ const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   EVICTED: 503,
   LEAVING: 503,
   BACKING_STORE_FAILED: 503,
+  BAD_CHECKSUM: 503,
   NO_SECOND_COPY: 503,
   NOT_READY: 503,
   OBJECT_UNAVAILABLE: 503,

@@ -8,11 +8,18 @@ export class UnreadableObjectError extends MerganserError {
   }
 }
 
+interface StoreError extends Error {
+  readonly code?: string;
+  /** Set by the SDK for S3. */
+  readonly $metadata?: { readonly httpStatusCode?: number };
+}
+
 /** @param error of any kind; a `MerganserError` stays as it is */
 export function describeFailure(error: unknown): MerganserError {
   if (error instanceof MerganserError) return error;
-  const { name, message, code } = error as Error & { readonly code?: string };
+  const { name, message, code, $metadata } = error as StoreError;
   const isMessageUseless = message === '' || message === 'UnknownError';
   const reason = isMessageUseless ? (code ?? name) : message;
-  return new MerganserError('BACKING_STORE_FAILED', `the backing store of objects has failed: ${reason}`);
+  const status = $metadata?.httpStatusCode === undefined ? '' : ` (HTTP status ${$metadata.httpStatusCode})`;
+  return new MerganserError('BACKING_STORE_FAILED', `the backing store of objects has failed: ${reason}${status}`);
 }

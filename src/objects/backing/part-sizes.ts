@@ -16,7 +16,7 @@ const TIMEOUT_MS = 5_000;
  * Undefined if the store does not report the sizes. Throws if it fails, or is too slow.
  * @param first the number of a part, from 1
  */
-export async function readPartSizes(
+export function readPartSizes(
   backing: BackingStore,
   key: string,
   etag: string,
@@ -24,21 +24,38 @@ export async function readPartSizes(
   count: number,
   signal: AbortSignal,
 ): Promise<number[] | undefined> {
-  const requests = new AbortController();
-  setMaxListeners(0, requests.signal);
-  const removeAbortListener = onAbort(signal, () => requests.abort());
-  const timer = setTimeout(() => requests.abort(), TIMEOUT_MS);
   const sizes: number[] = [];
-  try {
+  return inTime(signal, async (limited) => {
     while (sizes.length < count) {
       const group = Array.from({ length: Math.min(REQUESTS_AT_ONCE, count - sizes.length) }, async (_, i) =>
-        backing.partSize?.(key, etag, first + sizes.length + i, requests.signal),
+        backing.partSize?.(key, etag, first + sizes.length + i, limited),
       );
       const answers = await Promise.all(group);
       if (!answers.every((size) => size !== undefined)) return undefined;
       sizes.push(...answers);
     }
     return sizes;
+  });
+}
+
+/** The size of the whole object; undefined if it no longer has this ETag. Throws if the store fails, or is too slow. */
+export async function readSize(
+  backing: BackingStore,
+  key: string,
+  etag: string,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  const info = await inTime(signal, (limited) => backing.info(key, limited));
+  return info?.etag === etag ? info.size : undefined;
+}
+
+async function inTime<T>(signal: AbortSignal, send: (limited: AbortSignal) => Promise<T>): Promise<T> {
+  const requests = new AbortController();
+  setMaxListeners(0, requests.signal);
+  const removeAbortListener = onAbort(signal, () => requests.abort());
+  const timer = setTimeout(() => requests.abort(), TIMEOUT_MS);
+  try {
+    return await send(requests.signal);
   } finally {
     clearTimeout(timer);
     removeAbortListener();

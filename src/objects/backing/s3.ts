@@ -112,9 +112,11 @@ export class S3Backing implements BackingStore {
   readonly #client: S3Client;
   readonly #bucket: string;
   readonly #directReads: DirectReads;
+  readonly #hasEndpoint: boolean;
 
   constructor({ bucket, endpoint, region, credentials, silenceMs = SILENCE_MS }: S3Options) {
     this.#bucket = bucket;
+    this.#hasEndpoint = [endpoint, process.env['AWS_ENDPOINT_URL_S3'], process.env['AWS_ENDPOINT_URL']].some(Boolean);
     // The version of the SDK is pinned, so the end of its support for this Node.js does not concern users.
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
     // These agents have no limit. With the 50 connections of the SDK, as many slow readers would delay all requests.
@@ -164,11 +166,14 @@ export class S3Backing implements BackingStore {
     this.#directReads = new DirectReads(this.#client, connections);
   }
 
-  /** Errors: BAD_KEY for a path that names the bucket itself, or that some servers would resolve to another bucket. */
+  /** Errors: BAD_KEY for a path that names the bucket itself, or that some servers would resolve to another object. */
   checkKey(key: string): void {
     if (key === '') throw new MerganserError('BAD_KEY', 'a backing store in S3 accepts no empty key');
     if (key.split('/').some((part) => part === '.' || part === '..'))
       throw new MerganserError('BAD_KEY', 'a backing store in S3 accepts no key with . or .. between slashes');
+    // MinIO reads, replaces and deletes `a` in place of `/a`. Amazon keeps them apart.
+    if (this.#hasEndpoint && key.startsWith('/'))
+      throw new MerganserError('BAD_KEY', 'a backing store with an endpoint accepts no key that begins with a slash');
   }
 
   /** Whether some server is known to refuse such an object. Others accept it, so `checkKey` must not refuse it. */

@@ -5,7 +5,7 @@ import { expectChecksum } from '../expected-checksum.js';
 import type { StoredHeaders } from '../object-store.js';
 import type { BackingStore } from './backing-store.js';
 import { describeFailure } from './failure.js';
-import { readPartSizes } from './part-sizes.js';
+import { readPartSizes, readSize } from './part-sizes.js';
 
 export interface StoredObject {
   readonly bytes: Buffer;
@@ -36,8 +36,10 @@ export async function readWhole(
       chunks.push(new Uint8Array(chunk));
     }
     const bytes = Buffer.concat(chunks);
-    const expected = await expectChecksum(content.info, (first, count) =>
-      readPartSizes(backing, key, etag, first, count, signal),
+    const expected = await expectChecksum(
+      content.info,
+      (first, count) => readPartSizes(backing, key, etag, first, count, signal),
+      () => readSize(backing, key, etag, signal),
     );
     await expected?.update(bytes);
     if (length !== size || (await expected?.matches()) === false)

@@ -12,6 +12,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
 import { CHUNK_BYTES } from '../../../objects/body.js';
+import { BLOBS_BUCKET as BUCKET } from '../../../objects/named-blobs.js';
 import type { ObjectStore } from '../../../objects/object-store.js';
 import type { Permissions } from '../../access/permissions.js';
 import { connectionSignal } from '../objects/connection-signal.js';
@@ -26,7 +27,6 @@ import { bodyRefusal } from './request-body.js';
 import { MethodRefused } from './resources.js';
 import { JSON_TYPE, send } from './value-answers.js';
 
-const BUCKET = 'blobs';
 const PATH = /^\/v1\/blobs(?:[/?]|$)/;
 const ALGORITHMS: ReadonlySet<string> = new Set(['sha256', 'md5']);
 const DEFAULT_TYPE = 'application/octet-stream';

@@ -27,6 +27,30 @@ describe('a blob', () => {
     }
   });
 
+  it.each(['sha256', 'md5'])('is replaced by no other bytes than those with its %s', async (algorithm) => {
+    const node = await aNode();
+    await fetch(`${urlOf(node)}/v1/blobs?checksum=${algorithm}`, { method: 'POST', body: 'good' });
+    const id = createHash(algorithm).update('good').digest('hex');
+    const refused = { code: 'BAD_ARGUMENT' };
+    await expect(node.objects.put('blobs', id, inChunks(Buffer.from('evil')), plain)).rejects.toMatchObject(refused);
+    await expect(node.objects.uploads.create('blobs', id, {})).rejects.toMatchObject(refused);
+    expect(await (await fetch(`${urlOf(node)}/v1/blobs/${id}`)).text()).toBe('good');
+  });
+
+  it('is not served while a backing store, which can have another name, has other bytes for it', async () => {
+    const address = `file://${await testFolder()}/box?write=through`;
+    const node = await aNode({ objects: [address, `${address}&as=blobs`] });
+    for (const algorithm of ['sha256', 'md5']) {
+      const id = createHash(algorithm).update('good').digest('hex');
+      const statuses = [];
+      for (const text of ['evil', '', 'good']) {
+        await node.objects.put('box', id, inChunks(Buffer.from(text)), plain);
+        statuses.push((await fetch(`${urlOf(node)}/v1/blobs/${id}`)).status);
+      }
+      expect(statuses).toEqual([503, 503, 200]);
+    }
+  });
+
   it('is not stored if it does not match its Content-MD5', async () => {
     const url = `${urlOf(await aNode())}/v1/blobs`;
     const headers = { 'content-md5': createHash('md5').update('sent').digest('base64') };
@@ -81,8 +105,11 @@ describe('a blob', () => {
       'el',
       304,
     ]);
-    await node.objects.put('blobs', path.split('/')[3]!, inChunks(Buffer.from('other')), plain);
-    expect(await read(owner)).toBe('other');
+    await node.objects.put('blobs', path.split('/')[3]!, inChunks(Buffer.from('hello')), {
+      ...plain,
+      headers: { 'content-type': 'text/other' },
+    });
+    expect((await send(path, owner)).headers.get('content-type')).toBe('text/other');
     await send(path, owner, { method: 'DELETE' });
     expect(await read(owner)).toBe(404);
   });
