@@ -20,6 +20,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
 const BY_TEXT: readonly (readonly [problem: RegExp, section: string])[] = [
   [/^peer \S+ in \S+ is down/, 'a-region-is-down'],
   [/^peer \S+ in \S+ has no link to this node/, 'a-node-does-not-connect'],
+  [/^peer \S+ in \S+ is still joining/, 'memory'],
   [/(has|have) been down for/, 'remove-a-node'],
   [/have not arrived, although it is linked|has not acknowledged the writes/, 'a-peer-is-far-behind'],
   [/^seed .* is not connected|^other nodes cannot find this one/, 'a-node-does-not-connect'],

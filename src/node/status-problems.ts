@@ -195,6 +195,16 @@ export function memberTableProblems({ table, members }: Membership): string[] {
   return [`TOO_MANY_MEMBERS: this node knows ${size} nodes, and ${effect}: ${remedy}`];
 }
 
+/** A joining node reports no lack of memory to its peers, so they cannot tell it from a long transfer. */
+export function joinerProblems({ members }: Membership): string[] {
+  const late = [...members.others()].filter(({ isLateJoiner }) => isLateJoiner);
+  return late.map(({ node, region }) => {
+    const effect = 'removed counters and closed exactlyOnce sessions stay in memory here';
+    const remedy = 'if its /readyz reports OUT_OF_MEMORY, restart it with more memory, or stop and evict it';
+    return `peer ${node} in ${region} is still joining and lacks data, so ${effect}: ${remedy}`;
+  });
+}
+
 /** Problems that the parts of a node report themselves. */
 export function partProblems(parts: NodeParts): string[] {
   const { access, admin, driver, endpoints, engine, connectionMemory, internalErrors, memory } = parts;
@@ -205,6 +215,7 @@ export function partProblems(parts: NodeParts): string[] {
     ...parts.transferMemory.problems(driver.now()),
     ...admin.problems(),
     ...memberTableProblems(parts.replicator.membership),
+    ...joinerProblems(parts.replicator.membership),
     ...parts.reachabilityProblems(),
     ...engine.problems(),
     ...internalErrors.problems(),

@@ -24,7 +24,7 @@ export interface ClusterView {
    * when they received the write has arrived here.
    */
   isKnownToAll(dot: number): boolean;
-  /** The part of this replica's version vector that all connected members have acknowledged. */
+  /** The part of this replica's version vector that all connected members have acknowledged, except late joiners. */
   acknowledged(vv: VersionVector): VersionVector;
   /** Whether this node is connected to every member. Otherwise `isKnownToAll` cannot become true here. */
   isLinkedToAll(): boolean;

@@ -21,6 +21,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   'seed ws://eu:7400 is not connected: ECONNREFUSED': 'runbook.html#a-node-does-not-connect',
   'peer eu-1 in eu has not acknowledged the writes of this node since 10:00:00': 'runbook.html#a-peer-is-far-behind',
   'the node is still joining its cluster: waiting for eu-1': 'runbook.html#planned-restarts',
+  'peer eu-1 in eu is still joining and lacks data': 'runbook.html#memory',
   'TYPE_CONFLICT: names in use as several types: "visits" and 2 more': 'errors.html#TYPE_CONFLICT',
   'this node is alone: no other node has its data': 'runbook.html',
 };

@@ -33,6 +33,10 @@ export interface Member {
   acknowledged: VersionVector;
   /** The member's own writes over time, as reported by its heartbeats. */
   writeTimeline: Timeline;
+  /** While it joins: the writes that this node had at some time, until the member acknowledges them. */
+  awaited: { readonly vv: VersionVector; readonly since: number } | undefined;
+  /** Whether it is joining, and has lacked these writes for long. It may be too small for the data. */
+  isLateJoiner: boolean;
 
   // Its link.
 
@@ -79,6 +83,11 @@ export function isLinked({ linkId }: Member): boolean {
   return linkId !== undefined;
 }
 
+/** Whether acknowledgements can be expected of the member soon. */
+export function isAcknowledging(member: Member): boolean {
+  return isLinked(member) && !member.isLateJoiner;
+}
+
 /** Whether the member has been down for `ms`. The last message of a member without a link can be much older. */
 export function isDownFor(member: Member | undefined, ms: number, now: number): boolean {
   return member?.down === true && now - member.downAt >= ms;
@@ -101,6 +110,8 @@ export function newMember({ node, region, incarnation, key, state, types = [] }:
     types,
     acknowledged: new VersionVector(),
     writeTimeline: new Timeline(),
+    awaited: undefined,
+    isLateJoiner: false,
     linkId: undefined,
     traffic: noTraffic(),
     receivedAt: now,

@@ -36,6 +36,8 @@ import { hasLeftOrWasEvicted, isSameProcess, withMark, type MemberTable, type Me
 
 /** See `Member.suspicionFactor`. */
 const MAX_SUSPICION_FACTOR = 8;
+/** See `Member.isLateJoiner`. */
+const LATE_JOIN_MS = 30_000;
 
 export class Members {
   readonly #actors: ActorTable;
@@ -207,6 +209,20 @@ export class Members {
   }
 
   // Which writes the members have.
+
+  /**
+   * Finds the late joiners. A serving member that lacks memory stops the writes of all nodes. A joining one does not,
+   * so it can keep its link and fall behind for ever.
+   */
+  checkJoiners(vv: VersionVector, hasServed: (node: string) => boolean, now: number): void {
+    for (const member of this.#byNode.values()) {
+      const { node, awaited, acknowledged } = member;
+      if (hasServed(node)) member.awaited = undefined;
+      else if (awaited === undefined || acknowledged.covers(awaited.vv))
+        member.awaited = isLinked(member) ? { vv: vv.clone(), since: now } : undefined;
+      member.isLateJoiner = isLinked(member) && msSince(member.awaited?.since, now) >= LATE_JOIN_MS;
+    }
+  }
 
   /** The part of `vv` that all members have, or all for which `counts` holds. */
   seenByAll(vv: VersionVector, counts: (member: Member) => boolean = () => true): VersionVector {

@@ -348,6 +348,7 @@ export class Membership {
     const { downAfterMs, heartbeatMs } = this.#options;
     for (const { node } of this.members.checkSilence(now, downAfterMs))
       this.#links.report('down', node, `${node} counts as down`);
+    this.members.checkJoiners(this.#store.replica.vv, (node) => this.hasServed(node), now);
     this.evictions.evictTemporary(now);
     this.savedMembers.tick(now);
     this.#closeLinksOfLeft(now);

@@ -14,7 +14,7 @@ import { DEFAULT_MAX_SKEW_MS } from '../../base/limits.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { ClusterView, Horizon } from '../../store/cluster-view.js';
 import type { Replica } from '../../store/replica.js';
-import { isLinked, isRemote, type Member } from '../membership/member.js';
+import { isAcknowledging, isLinked, isRemote, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';
 import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../membership/member-table.js';
@@ -67,7 +67,7 @@ export class MemberClusterView implements ClusterView {
   }
 
   acknowledged(vv: VersionVector): VersionVector {
-    return this.#membership.members.seenByAll(vv, isLinked);
+    return this.#membership.members.seenByAll(vv, isAcknowledging);
   }
 
   // Which writes of other processes have arrived here.

@@ -10,6 +10,8 @@
  *   - If its memory stays full and the ghosts outweigh its data, it waits for no member. Otherwise it would refuse
  *     writes until a slow link has carried the removals, although little data is left for a full frame.
  *
+ * In the first two cases, a joining member that has lacked writes for long counts as down, despite its link.
+ *
  * The ghosts of *sums* (counters and scores) always wait for all members in the member table, and for all nodes that
  * have written. `Ghosts.collect` explains why.
  *
@@ -19,7 +21,7 @@
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
-import { isLinked, type Member } from '../membership/member.js';
+import { isAcknowledging, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 
 /** A call inspects at most this many ghosts. Dropping them takes 25 ms, with ten million keys. */
@@ -111,7 +113,7 @@ export class GhostCollection {
     // Most ghosts can be dropped once the members have seen the removal.
     const isPatient = this.#roundStartedAt - this.#fullOfGhostsSince < PATIENCE_HEARTBEATS * heartbeatMs;
     const isAwaited = (member: Member): boolean =>
-      isPatient && (areTooMany ? isLinked(member) : !(needsMemory && member.down));
+      isPatient && (areTooMany ? isAcknowledging(member) : !(needsMemory && (member.down || member.isLateJoiner)));
     const seen = members.seenByAll(journaled, isAwaited);
     // The ghost of a sum must also be *stable*: no concurrent write is in transit any more.
     // This ignores members that are named only on the disk and have never written, because no ghost has a sum that they

@@ -10,7 +10,7 @@
  * when `ap` acknowledges it too, or half a second to a second after it was made.
  */
 import type { Replica } from '../../store/replica.js';
-import { isLinked } from '../membership/member.js';
+import { isAcknowledging } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';
 
@@ -66,13 +66,13 @@ export class WriteBackup {
     return false;
   }
 
-  /** An overdue write needs one member. A newer write also needs every connected member. */
+  /** An overdue write needs one member. A newer write also needs every connected member, except late joiners. */
   #isOnEnoughMembers(dot: number): boolean {
     const isOverdue = dot <= this.#overdueDot;
     let isOnAnyMember = false;
     for (const member of this.#membership.members.others()) {
       if (member.acknowledged.get(this.#replica.self) >= dot) isOnAnyMember = true;
-      else if (isLinked(member) && !isOverdue) return false;
+      else if (isAcknowledging(member) && !isOverdue) return false;
     }
     return isOnAnyMember;
   }

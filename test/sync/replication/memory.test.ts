@@ -104,3 +104,43 @@ it('does not stop other nodes from writing while it is still joining', () => {
   lab.run(2_000);
   expect(a.replicator.fullMember).toBeUndefined();
 });
+
+it.each([
+  ['there are too many', { maxGhosts: 0 }, 1],
+  // The rule for full memory ends below 1,000 ghosts.
+  ['memory is full', { memory: Object.assign(new Memory(), { isFull: true }) }, 999],
+])('drops ghosts, except of sums, although a joining node stays behind, if %s', (_, options, kept) => {
+  const lab = new Lab();
+  const memory = new Memory();
+  const [a, b] = [lab.start('a', options), lab.start('b', { memory, joining: true })];
+  lab.link(a, b);
+  // The data outweighs the ghosts.
+  a.store.register('large').set(text.repeat(2));
+  for (let i = 0; i < 1000; i++) a.store.register(`k${i}`).set(i);
+  b.store.counter('sum').increment(5);
+  lab.run(200);
+  memory.room = -1;
+  for (const key of a.store.keys()) if (key !== 'large') a.store.delete(key);
+  lab.wait(20_000);
+  expect(a.store.replica.ghosts.count).toBe(1001);
+  lab.wait(15_000);
+  expect(a.store.replica.ghosts.count).toBeLessThanOrEqual(kept);
+
+  b.store.counter('sum').increment();
+  memory.room = Number.POSITIVE_INFINITY;
+  lab.wait(40_000);
+  expect([b.store.size, a.store.counter('sum').value()]).toEqual([2, 1]);
+  expect(b.store.digest()).toBe(a.store.digest());
+});
+
+it('lets neither bounded counters nor caches wait for a joining node that stays behind', () => {
+  const { lab, a, memory } = pairWith({ joining: true });
+  const { cluster, vv } = a.store.replica;
+  memory.room = -1;
+  lab.link(a, lab.start('c'));
+  a.store.increment('k');
+  lab.wait(35_000);
+  a.store.increment('k');
+  lab.run(50);
+  expect([cluster.ensureBackedUp(a.store.dot), cluster.acknowledged(vv).covers(vv)]).toEqual([true, true]);
+});
