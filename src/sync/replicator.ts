@@ -102,7 +102,9 @@ export class Replicator {
     const sender = new Sender(replica, settings, links, this.#checkpoints);
     const regionOf = (node: string): string | undefined => membership.members.get(node)?.region;
     const isSourceFor = sender.isSourceFor.bind(sender);
-    const sources = new SourceSelection(replica.node, settings.region, replica.actors, regionOf, isSourceFor);
+    const hasServed = membership.hasServed.bind(membership);
+    const { node, actors } = replica;
+    const sources = new SourceSelection(node, settings.region, actors, regionOf, isSourceFor, hasServed);
     const claims = new FrameClaims(replica, settings, links, this.barriers);
     const isSendingSmallerTransfer = sender.isSendingSmallerTransfer.bind(sender);
     this.#sender = sender;

@@ -9,7 +9,8 @@
  *      source for a while.
  *   2. A writer in this node's region is the source itself, if there is a link to it.
  *   3. Every other writer has a *relay*, one node of this region. The relay is the source, so a change crosses into a
- *      region once, regardless of the number of nodes there. Rendezvous hashing assigns the relays.
+ *      region once, regardless of the number of nodes there. Rendezvous hashing assigns the relays. A peer that is
+ *      still joining is no relay, because it may lack the data or the memory.
  *   4. If this node is the relay, or the relay requests these changes from this node, the writer is the source, if
  *      there is a link to it.
  *   5. Without that link, the peer with most of the writer's changes is the source, until a link opens or ends. Peers
@@ -55,6 +56,8 @@ export class SourceSelection {
   readonly #regionOf: (node: string) => string | undefined;
   /** Returns whether a peer requests the changes of a writer from this node. */
   readonly #isSourceFor: (peer: string, writer: string) => boolean;
+  /** Returns whether a peer has finished joining. */
+  readonly #hasServed: (peer: string) => boolean;
   readonly #catchUp: CatchUp;
   /**
    * Writer → its source by rule 1 or 5, which is kept (*pinned*) until the given time. An entry expires only while
@@ -81,7 +84,9 @@ export class SourceSelection {
     actors: ActorTable,
     regionOf: (node: string) => string | undefined,
     isSourceFor: (peer: string, writer: string) => boolean,
+    hasServed: (peer: string) => boolean,
   ) {
+    this.#hasServed = hasServed;
     this.#isSourceFor = isSourceFor;
     this.#ownName = ownName;
     this.#region = region;
@@ -184,7 +189,7 @@ export class SourceSelection {
     if (isLinked && this.#regionOf(writer) === this.#region) return writer;
     // Rule 3.
     const sameRegion = peers.filter((peer) => peer.region === this.#region && peer.node !== writer);
-    const relay = rendezvous(writer, [this.#ownName, ...sameRegion.map((peer) => peer.node)]);
+    const relay = rendezvous(writer, [this.#ownName, ...sameRegion.map((peer) => peer.node).filter(this.#hasServed)]);
     // A relay without a link to the writer may depend on this node. Each would then wait for the other.
     if (relay !== this.#ownName && !this.#isSourceFor(relay, writer)) return relay;
     // Rule 4.

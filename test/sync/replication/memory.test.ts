@@ -144,3 +144,20 @@ it('lets neither bounded counters nor caches wait for a joining node that stays 
   lab.run(50);
   expect([cluster.ensureBackedUp(a.store.dot), cluster.acknowledged(vv).covers(vv)]).toEqual([true, true]);
 });
+
+// Hashing would choose the joining node in one of the two cases.
+it.each([
+  ['e1', 'e2'],
+  ['e2', 'e1'],
+])('%s does not wait for the joining %s to relay the writes of another region', (serving, joining) => {
+  const lab = new Lab();
+  const memory = Object.assign(new Memory(), { room: -1 });
+  const [us, eu] = [lab.start('us'), lab.start(serving, { region: 'eu' })];
+  const small = lab.start(joining, { region: 'eu', joining: true, memory });
+  lab.link(us, eu);
+  for (const node of [us, eu]) lab.link(small, node);
+  lab.run(1000);
+  us.store.increment('k');
+  lab.run(50);
+  expect(eu.store.counter('k').value()).toBe(1);
+});

@@ -17,9 +17,10 @@ function world(own: string, nodes: readonly string[]): World {
   const actors = new ActorTable();
   for (const node of [own, ...nodes]) actors.intern(node, 1);
   const regionOf = (node: string): string => node[0] as string;
+  const hasServed = (): boolean => true;
   return {
     actors,
-    routes: new SourceSelection(own, regionOf(own), actors, regionOf, () => false),
+    routes: new SourceSelection(own, regionOf(own), actors, regionOf, () => false, hasServed),
     source: (node, row = [], bytes = 0) => ({
       node,
       region: regionOf(node),
