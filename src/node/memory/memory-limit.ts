@@ -325,7 +325,7 @@ export class MemoryLimit {
     if (shortage !== undefined) return new MerganserError('OUT_OF_MEMORY', shortage);
     const member = this.#options.fullMember();
     if (member === undefined) return undefined;
-    const message = `${member.node} in ${member.region} uses ${formatPercent(member.share)} of its memory and has to hold every write: delete data, or give that node more memory`;
+    const message = `${member.node} in ${member.region} uses ${formatPercent(member.share)} of its memory and has to hold every write, even if it is drained: delete data, restart that node with more memory, or stop it if the others have room`;
     return new MerganserError('OUT_OF_MEMORY', message);
   }
 

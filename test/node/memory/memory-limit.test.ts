@@ -270,6 +270,7 @@ describe('the memory limit', () => {
     heap.fullMember = { node: 'eu-1', region: 'eu', share: 0.8 };
     heap.pass(1);
     expect(() => heap.limit.admit()).toThrow(/eu-1 in eu uses 80 % of its memory/);
+    expect(() => heap.limit.admit()).toThrow(/even if it is drained: .* or stop it/);
     heap.fullMember = undefined;
     heap.pass(1);
     expect(heap.limit.admit()).toBeGreaterThan(0);
