@@ -120,8 +120,8 @@ async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucke
   if (url.pathname.length > 1) throw addressError(address, 'it names a whole bucket, without a path');
   const bucket = readPart(address, () => checkBucket(url.host));
   const { S3Backing } = await import('../objects/backing/s3.js');
-  const place = options.endpoint ?? process.env['AWS_ENDPOINT_URL_S3'] ?? process.env['AWS_ENDPOINT_URL'] ?? 'AWS';
-  return { bucket, backing: new S3Backing({ bucket, ...options }), place: () => place };
+  const server = options.endpoint ?? process.env['AWS_ENDPOINT_URL_S3'] ?? process.env['AWS_ENDPOINT_URL'] ?? 'AWS';
+  return { bucket, backing: new S3Backing({ bucket, ...options }), place: () => `${server} ${bucket}` };
 }
 
 async function openFolder(address: string): Promise<OpenedStore> {
