@@ -266,6 +266,17 @@ it('SWAPDB waits for a source that an import begins to replace meanwhile', async
   expect(store.set(`${markOf(1)}k`).values()).toEqual(['new']);
 });
 
+it('SWAPDB keeps both values of a name if the second write fails', async () => {
+  await call('SET a 0', 'SELECT 1', 'SET a 1');
+  afterCopyTo(`${markOf(1)}a`, () => {
+    vi.spyOn(engineOf(store), 'importKeys').mockImplementationOnce(() => {
+      throw new MerganserError('OUT_OF_MEMORY', 'the node is full');
+    });
+  });
+  expect(String(await call('SWAPDB 0 1'))).toMatch('the node is full');
+  expect([await call('GET a'), await call('SELECT 0', 'GET a')]).toEqual(['1', '0']);
+});
+
 /** Begins a command, and pauses it when `isTime`. Returns a function that continues it, and returns its reply. */
 async function pausedWhen(sender: RawClient, command: string, isTime: () => boolean): Promise<() => Promise<Reply>> {
   const paused = new Promise<() => void>((resolve) => {

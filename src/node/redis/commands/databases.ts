@@ -127,7 +127,13 @@ function* exchangeKeys(context: Context, [first, second]: readonly [string, stri
   if (store.type(first) === undefined) return void (yield* moveKey(context, second, first, replaces));
   const [ofFirst, ofSecond] = [yield* sourceOf(context, first), yield* sourceOf(context, second)];
   yield* replace(context, second, ofFirst);
-  return yield* replace(context, first, ofSecond);
+  try {
+    return yield* replace(context, first, ofSecond);
+  } catch (error) {
+    // The first key is unchanged, so `ofSecond` is the only copy of the second one.
+    yield* replace(context, second, ofSecond);
+    throw error;
+  }
 }
 
 /** Whether a key exists, and is no gauge or presence, whose content belongs to client sessions. */
