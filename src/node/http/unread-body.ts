@@ -5,6 +5,7 @@
  * some kilobytes of content: with chunks of one byte, these take megabytes, before anybody has checked credentials.
  */
 import { IncomingMessage } from 'node:http';
+import { unpooled } from '../unpooled.js';
 import { noteProgress } from './unfinished-head.js';
 
 /** Approximate memory for a piece of a body, besides its bytes. */
@@ -58,7 +59,7 @@ export class JoiningRequest extends IncomingMessage {
   #join(): boolean {
     const short = this.#short;
     if (short === undefined || short.length === 0) return true;
-    return super.push(Buffer.concat(short.splice(0)));
+    return super.push(unpooled(Buffer.concat(short.splice(0))));
   }
 }
 

@@ -3,6 +3,7 @@ import { markOf } from '../../base/databases.js';
 import type { KeyWatch } from '../../store/key-watches.js';
 import { NO_PERMISSIONS, type Permissions } from '../access/permissions.js';
 import type { Shares } from '../clients/shares.js';
+import { unpooled } from '../unpooled.js';
 import type { ReplyWriter } from './reply-writer.js';
 import { RedisError } from './redis-error.js';
 import type { Request } from './request.js';
@@ -168,7 +169,10 @@ export class Client {
     if (bytes > MAX_QUEUED_BYTES)
       throw new RedisError('ERR the transaction is too large; divide its commands among several');
     this.queuedBytes = bytes;
-    this.queue?.push(request.copy());
+    const copy = request.copy();
+    // A transaction keeps at most one pool of buffers. Most arrive at once, and so fit into one.
+    if (copy.bytes.buffer !== (this.queue?.[0] ?? copy).bytes.buffer) copy.bytes = unpooled(copy.bytes);
+    this.queue?.push(copy);
   }
 
   /** Makes EXEC refuse the transaction. */

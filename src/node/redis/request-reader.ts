@@ -12,6 +12,7 @@
  *
  * Source: the specification of RESP at redis.io.
  */
+import { unpooled } from '../unpooled.js';
 import { Request } from './request.js';
 import { RedisError } from './redis-error.js';
 
@@ -96,7 +97,8 @@ export class RequestReader {
       this.#at -= this.#start;
       this.#start = 0;
     } else {
-      this.#pieces.push(bytes);
+      // The first piece usually completes the request, and is not kept.
+      this.#pieces.push(this.#pieceBytes === 0 ? bytes : unpooled(bytes));
       this.#pieceBytes += bytes.length;
       if (this.#pieces.length > FREE_PIECES + this.#pieceBytes / BYTES_PER_PIECE)
         this.#pieces = [Buffer.concat(this.#pieces)];

@@ -9,6 +9,7 @@
  */
 import { MAX_VALUE_BYTES } from '../../../base/limits.js';
 import type { Engine } from '../../../store/engine.js';
+import { unpooled } from '../../unpooled.js';
 import { RedisError } from '../redis-error.js';
 import { bytesOf, storedValueOf, type Text } from '../strings.js';
 import type { Plain } from './plain-values.js';
@@ -78,7 +79,7 @@ export class Functions {
     { replaces, removesOthers }: { replaces: boolean; removesOthers: boolean },
   ): string[] {
     const libraries = new Map(removesOthers ? [] : this.libraries);
-    const added = sources.map((source) => this.#load(Buffer.from(source)));
+    const added = sources.map((source) => this.#load(unpooled(Buffer.from(source))));
     for (const library of added) {
       if (libraries.has(library.name) && !replaces)
         throw new RedisError(`ERR Library '${library.name}' already exists`);

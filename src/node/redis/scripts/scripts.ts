@@ -9,6 +9,7 @@
  * interpreter only if they have the same credential. The texts of scripts are shared by all clients.
  */
 import type { NodeLog } from '../../log.js';
+import { unpooled } from '../../unpooled.js';
 import type { Client } from '../client.js';
 import { RedisError } from '../redis-error.js';
 import type { ReplyWriter } from '../reply-writer.js';
@@ -133,7 +134,7 @@ export class Scripts {
       if (!(error instanceof ScriptTimeout)) throw error;
       throw new RedisError(`ERR compiling the script was interrupted after ${MAX_MS} ms; send a shorter one`);
     }
-    this.#sources.set(hash, Buffer.from(source));
+    this.#sources.set(hash, unpooled(Buffer.from(source)));
     this.#keptBytes += source.length + SCRIPT_BYTES;
     for (const oldest of this.#sources.keys()) {
       if (this.#keptBytes <= KEPT_SHARE * this.#maxBytes || oldest === hash) break;
