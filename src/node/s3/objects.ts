@@ -1,5 +1,6 @@
 /** The operations on single objects: reading, writing, copying and deleting. */
 import { setImmediate } from 'node:timers/promises';
+import { parseHttpDate } from '../../objects/http-date.js';
 import type { Condition, ObjectInfo, ObjectReader } from '../../objects/object-store.js';
 import { SLICE_BYTES } from '../../objects/slices/slice.js';
 import {
@@ -253,7 +254,7 @@ async function deleteExpected(
   // Clients know the time in whole seconds.
   const holds = (present: ObjectInfo): boolean =>
     (etag === undefined || etagsIn(textOf(etag)).some((one) => one === '*' || one === present.etag)) &&
-    (modified === undefined || httpDate(Date.parse(textOf(modified))) === httpDate(present.modified)) &&
+    (modified === undefined || httpDate(parseHttpDate(textOf(modified))) === httpDate(present.modified)) &&
     (size === undefined || size === String(present.size));
   if ((await store.deleteIf(bucket, key, holds)) === 'unsupported')
     throw new S3Error('NotImplemented', 'objects in a backing store cannot be deleted on condition');

@@ -12,6 +12,7 @@
 import type { IncomingMessage } from 'node:http';
 import { getCanonicalHeaders, getCanonicalQuery } from '@smithy/signature-v4';
 import { ALGORITHM, encodePathPart, sign, signedTime, UNSIGNED_PAYLOAD } from '../../objects/backing/signing.js';
+import { parseHttpDate } from '../../objects/http-date.js';
 import { isEqual } from '../access/secret.js';
 import { S3Error } from './s3-error.js';
 
@@ -149,7 +150,7 @@ function timeOf(time: string): number {
 
 /** The time of the header `Date` in the form that is signed. */
 function basicTime(date = ''): string {
-  const time = Date.parse(date);
+  const time = parseHttpDate(date);
   return Number.isNaN(time) ? '' : signedTime(time);
 }
 

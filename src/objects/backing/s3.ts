@@ -25,6 +25,7 @@ import { ALGORITHMS } from '../checksums.js';
 import { etagOfParts } from '../etag.js';
 import { MIN_PART_BYTES } from '../expected-checksum.js';
 import { compareStrings } from '../../base/text-order.js';
+import { parseHttpDate } from '../http-date.js';
 import { isCommonPrefix } from '../listing.js';
 import type { ListOptions, NamedChecksum, ObjectInfo, ObjectPage, StoredHeaders } from '../object-store.js';
 import type { BackedContent, BackedInfo, BackedPart, BackedWrite, BackingStore } from './backing-store.js';
@@ -426,7 +427,7 @@ function infoOf(key: string, answer: IncomingHttpHeaders, start: number): Backed
     key,
     size,
     etag,
-    modified: Date.parse(modified) || 0,
+    modified: parseHttpDate(modified) || 0,
     headers,
     ...checksumIn(answer, etag, start),
   };
@@ -469,7 +470,7 @@ function parametersOf(headers: StoredHeaders): object {
   for (const [name, value] of Object.entries(headers)) {
     if (name.startsWith(METADATA_PREFIX)) metadata[name.slice(METADATA_PREFIX.length)] = encodedWord(value);
     // An invalid date stands for the past (RFC 9111, section 5.3).
-    else if (name === 'expires') parameters['Expires'] = new Date(Date.parse(value) || 0);
+    else if (name === 'expires') parameters['Expires'] = new Date(parseHttpDate(value) || 0);
     else if (name in PARAMETERS) parameters[PARAMETERS[name as keyof typeof PARAMETERS]] = percentEncoded(value);
   }
   return { ...parameters, Metadata: metadata };

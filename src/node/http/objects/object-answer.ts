@@ -10,6 +10,7 @@ import { once } from 'node:events';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MerganserError } from '../../../base/error.js';
+import { parseHttpDate } from '../../../objects/http-date.js';
 import type { ObjectInfo, ObjectReader } from '../../../objects/object-store.js';
 import { type HeaderList, sendWhole } from '../whole-answer.js';
 import { connectionSignal } from './connection-signal.js';
@@ -137,16 +138,11 @@ export function checkConditions({ etag, modified }: ObjectInfo, conditions: Read
   const modifiedAt = Math.floor(modified / 1000) * 1000;
   // A header with ETags takes precedence over one with a date. A missing date is NaN, so its comparison is false.
   const isUnexpected =
-    ifMatch === undefined ? modifiedAt > timeIn(ifUnmodifiedSince) : !matches(etag, etagsIn(ifMatch));
+    ifMatch === undefined ? modifiedAt > parseHttpDate(ifUnmodifiedSince) : !matches(etag, etagsIn(ifMatch));
   if (isUnexpected) throw new MerganserError('VERSION_CHANGED', 'the object has changed; read it again');
   const isKnown =
-    ifNoneMatch === undefined ? modifiedAt <= timeIn(ifModifiedSince) : matches(etag, etagsIn(ifNoneMatch));
+    ifNoneMatch === undefined ? modifiedAt <= parseHttpDate(ifModifiedSince) : matches(etag, etagsIn(ifNoneMatch));
   return !isKnown;
-}
-
-/** NaN if the header is missing, or no date. */
-function timeIn(header: string | undefined): number {
-  return header === undefined ? Number.NaN : Date.parse(header);
 }
 
 /** The ETags in a header, without quotes; `*` stands for all. */
