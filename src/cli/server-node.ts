@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
 import { createNode, replaceEvicted } from '../node/create-node.js';
 import { DEFAULT_HOST, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/config.js';
+import { readLocalNode } from '../node/http/node-request.js';
 import type { NodeLog } from '../node/log.js';
 import type { MerganserNode } from '../node/node.js';
 import type { NodeEnd, NodeOptions } from '../node/node-options.js';
@@ -106,7 +107,7 @@ export class ServerNode {
 async function isStopping({ host, port }: ListenAddress): Promise<boolean> {
   const address = urlHost({ host: WILDCARD_HOSTS.has(host) ? DEFAULT_HOST : host, port });
   try {
-    const response = await fetch(`http://${address}/readyz`, { signal: AbortSignal.timeout(STATE_LIMIT_MS) });
+    const response = await readLocalNode(`http://${address}/readyz`, STATE_LIMIT_MS);
     return (await response.text()).startsWith('stopping:');
   } catch {
     return false;

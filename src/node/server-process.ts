@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { join as joinPaths } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
+import { readLocalNode } from './http/node-request.js';
 import { PACKAGE_FOLDER } from './package-folder.js';
 
 /** The program `merganser` of this package. */
@@ -78,7 +79,7 @@ export class ServerProcess {
     let answer = 'none';
     while (performance.now() < deadline && !this.#hasEnded) {
       try {
-        const response = await fetch(`${this.#url}/readyz?verbose`, { signal: AbortSignal.timeout(ANSWER_LIMIT_MS) });
+        const response = await readLocalNode(`${this.#url}/readyz?verbose`, ANSWER_LIMIT_MS);
         answer = await response.text();
         if (response.ok) return;
       } catch {

@@ -5,6 +5,7 @@
  * vectors show how many writes each region lacks. If no region lacks any, all digests (hashes of the data) must be
  * equal, because regions with the same writes have the same state.
  */
+import { readLocalNode } from '../../node/http/node-request.js';
 import type { DetailedStatus } from '../../node/status.js';
 import type { DemoState } from './demo-state.js';
 
@@ -45,7 +46,7 @@ export function compare(answers: readonly Answer[]): Verdict {
 /** The status of a node, with the digest of its data; undefined if it does not answer in time. */
 export async function readDigest(url: string, withinMs: number): Promise<DetailedStatus | undefined> {
   try {
-    const response = await fetch(`${url}/status?digest`, { signal: AbortSignal.timeout(withinMs) });
+    const response = await readLocalNode(`${url}/status?digest`, withinMs);
     return response.ok ? ((await response.json()) as DetailedStatus) : undefined;
   } catch {
     return undefined; // unreachable, which is normal in the demo

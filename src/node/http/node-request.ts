@@ -57,6 +57,11 @@ export async function requestNode(url: URL, request: NodeRequest, tls: TlsSource
   }
 }
 
+/** Sends a GET without credentials to a node on this machine. Unlike `fetch`, it never uses a proxy. */
+export function readLocalNode(url: string, withinMs: number): Promise<Response> {
+  return requestNode(new URL(url), { signal: AbortSignal.timeout(withinMs), authorise: () => undefined }, () => ({}));
+}
+
 /** Like `requestNode`, with the answer as a stream of Node.js, which is faster. */
 export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSource): Promise<IncomingMessage> {
   const { authorise, body, signal, onSocket, onInterim, agent = false, ...rest } = nodeRequest;
