@@ -6,7 +6,7 @@
  * this stale file before it removes it. Only one of two processes can succeed in that, so only one takes over the lock.
  * If it is killed between both steps, the next owner of the lock removes the renamed file.
  */
-import { randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import { readdir, rename, rm } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -55,7 +55,7 @@ export class FolderLock {
 /** The path to listen on: a named pipe on Windows, and a relative path if the absolute one is too long. */
 function socketPath(folder: string): string {
   const path = resolve(folder, LOCK_NAME);
-  if (process.platform === 'win32') return `\\\\.\\pipe\\merganser-${path.toLowerCase().replaceAll(/[^\da-z]/g, '-')}`;
+  if (process.platform === 'win32') return `\\\\.\\pipe\\merganser-${hash('sha256', path.toLowerCase())}`;
   if (Buffer.byteLength(path) <= MAX_PATH_BYTES) return path;
   const short = relative(process.cwd(), path);
   if (Buffer.byteLength(short) <= MAX_PATH_BYTES) return short;

@@ -161,10 +161,7 @@ export class FolderBacking implements BackingStore {
   /** Makes the name of a file, or its removal, survive a loss of power. */
   async #syncFoldersOf(path: string): Promise<void> {
     const folder = dirname(path);
-    await syncFolder(folder).catch((error: NodeJS.ErrnoException) => {
-      // Some network drives cannot sync a folder.
-      if (error.code !== 'EINVAL' && error.code !== 'ENOTSUP') throw error;
-    });
+    await syncFolder(folder);
     if (folder.length > this.#folder.length) await this.#syncFoldersOf(folder);
   }
 
