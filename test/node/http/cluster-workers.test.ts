@@ -23,3 +23,28 @@ it('workers of a Node.js cluster never share an address, because each has a stor
   expect(second).toMatch(/^http:/);
   expect(first).not.toBe(second);
 });
+
+/** Two workers open one data folder. Prints both results. */
+const ONE_FOLDER = `
+  import cluster from 'node:cluster';
+  import { once } from 'node:events';
+  import { mkdtempSync, rmSync } from 'node:fs';
+  import { tmpdir } from 'node:os';
+  import { createNode } from 'merganser';
+
+  if (cluster.isPrimary) {
+    const DATA = mkdtempSync(tmpdir() + '/merganser-');
+    const results = [];
+    for (let i = 0; i < 2; i++) results.push((await once(cluster.fork({ DATA }), 'message'))[0]);
+    for (const worker of Object.values(cluster.workers)) {
+      worker.process.kill('SIGKILL');
+      await once(worker, 'exit');
+    }
+    rmSync(DATA, { recursive: true });
+    process.stdout.write(results.join());
+  } else process.send(await createNode({ data: process.env.DATA }).then(() => 'open', (error) => error.code));
+`;
+
+it('workers of a Node.js cluster never share a data folder', () => {
+  expect(run(ONE_FOLDER)).toBe('open,BAD_DATA_FOLDER');
+});

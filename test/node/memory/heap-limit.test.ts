@@ -35,3 +35,7 @@ it('uses the limit of a worker thread', () => {
 it.each([512, 8192])('ignores a limit of %i MB that was added to NODE_OPTIONS after the start', (ineffective) => {
   expect(oldGenerationMb({ heapMb: 4144, machineMb: LARGE, flags: `--max-old-space-size=${ineffective}` })).toBe(4096);
 });
+
+it('assumes at least half of --max-heap-size for the old generation', () => {
+  expect(oldGenerationMb({ heapMb: 200, machineMb: LARGE, flags: '--max-heap-size=200' })).toBe(100);
+});
