@@ -268,11 +268,13 @@ it('SWAPDB waits for a source that an import begins to replace meanwhile', async
 
 it('SWAPDB keeps both values of a name if the second write fails', async () => {
   await call('SET a 0', 'SELECT 1', 'SET a 1');
-  afterCopyTo(`${markOf(1)}a`, () => {
-    vi.spyOn(engineOf(store), 'importKeys').mockImplementationOnce(() => {
+  const engine = engineOf(store);
+  const importKeys = engine.importKeys.bind(engine);
+  vi.spyOn(engine, 'importKeys')
+    .mockImplementationOnce(importKeys)
+    .mockImplementationOnce(() => {
       throw new MerganserError('OUT_OF_MEMORY', 'the node is full');
     });
-  });
   expect(String(await call('SWAPDB 0 1'))).toMatch('the node is full');
   expect([await call('GET a'), await call('SELECT 0', 'GET a')]).toEqual(['1', '0']);
 });
