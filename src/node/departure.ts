@@ -114,7 +114,7 @@ export class Departure {
     this.#loggedAt = Number.NEGATIVE_INFINITY;
     const areUploaded = (): boolean => {
       if (isDone()) return true;
-      this.waitReason = `writing ${countUploads(objects)} changes of objects to their backing stores`;
+      this.waitReason = `writing ${describeChanges(countUploads(objects))} to backing stores`;
       if (this.#tryLog()) log.info({}, this.waitReason);
       return false;
     };
@@ -126,7 +126,7 @@ export class Departure {
   logPendingUploads(objects: Objects): void {
     const left = countUploads(objects);
     if (left === 0) return;
-    const message = `stopping although backing stores lack ${left} changes of objects; those that no other node has are lost`;
+    const message = `stopping although backing stores lack ${describeChanges(left)}; changes that no other node has are lost`;
     this.#options.log.error({ uploads: objects.status.uploads }, message);
   }
 
@@ -184,6 +184,10 @@ export class Departure {
 /** The number of changes of objects that their backing stores lack. */
 export function countUploads({ status }: Objects): number {
   return Object.values(status.uploads).reduce((sum, { waiting }) => sum + waiting, 0);
+}
+
+function describeChanges(count: number): string {
+  return count === 1 ? '1 change of an object' : `${count} changes of objects`;
 }
 
 function names(members: readonly Member[]): string {

@@ -480,5 +480,5 @@ export class NodeExit {
 
 function describeMissing(slices: number): string {
   const remedy = 'repeat the command to continue; if the number stays, check the room and --advertise of the others';
-  return `no other node has taken ${slices} slices of its objects: ${remedy}`;
+  return `no other node has taken ${slices} ${slices === 1 ? 'slice' : 'slices'} of its objects: ${remedy}`;
 }

@@ -420,7 +420,7 @@ describe.each(['leave', 'drain'] as const)('a %s', (command) => {
     const bytes = bytesOf(1000);
     await put(first, 'a', bytes);
     await allServe(first);
-    await expect(first[command]()).rejects.toThrow('no other node has taken 1 slices');
+    await expect(first[command]()).rejects.toThrow('no other node has taken 1 slice of');
     const far = await aNode({ node: 'c', region: 'eu', secret: SECRET, join: [urlOf(first)] });
     await first[command]();
     expect(far.status().objects.bytesInMemory).toBe(bytes.length);

@@ -229,7 +229,7 @@ it('reports changes that a backing store does not accept', async () => {
   } finally {
     await node.close();
   }
-  expect(errors.join()).toContain('stopping although backing stores lack 1 changes of objects');
+  expect(errors.join()).toContain('stopping although backing stores lack 1 change of an object;');
   for (const address of [
     's3:',
     'http://a',
