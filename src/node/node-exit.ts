@@ -156,7 +156,8 @@ export class NodeExit {
     if (areObjectsAtRisk) await this.#finishUploads(requestedAt + stopMs);
     if (areObjectsAtRisk || replicator.membership.own.state === 'closed') departure.logPendingUploads(objects);
     this.stopObjects();
-    driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
+    // The last uploader keeps its buckets, so that nodes without their backing stores continue to refuse them.
+    if (objects.hasOtherUploader) driver.changeMembership((membership, now) => membership.withdrawBuckets(now));
     return areObjectsAtRisk;
   }
 

@@ -20,7 +20,7 @@ import { BackedCollections } from './backed-collections.js';
 import type { StoredObject } from './backing/whole-object.js';
 import { BlobChecks, type BlobOrigin } from './blob-checks.js';
 import { CHUNK_BYTES, joinSlices, storeBody } from './body.js';
-import { ALONE, type Cluster, Copies, describeUploaders } from './copies.js';
+import { ALONE, type Cluster, Copies, describeUploaders, otherUploaders } from './copies.js';
 import { CopyQueue } from './copy-queue.js';
 import { checkCondition } from './condition.js';
 import { type BlobSource, Fetches } from './fetches.js';
@@ -375,6 +375,11 @@ export class Objects implements ObjectStore {
       // The copies of a node without an address do not count.
       ...(failure !== undefined && this.#cluster.hasAddress(this.#cluster.self) && { copyProblem: failure.message }),
     };
+  }
+
+  /** Whether another running node can write to one of this node's backing stores. */
+  get hasOtherUploader(): boolean {
+    return [...this.#backed.keys()].some((bucket) => otherUploaders(this.#cluster, bucket).length > 0);
   }
 
   /** The buckets with waiting changes that no node which stays could upload in place of this one. */

@@ -38,12 +38,13 @@ it.each(['saved', 'written again'])('a node without a cache keeps the object of 
   expect(await readdir(`${folder}/box`)).toHaveLength(1);
 });
 
-it('a node refuses a bucket whose backing store only another member has', async () => {
+it.each(['running', 'stopped'])('a node refuses a bucket whose backing store only a %s member has', async (state) => {
   const first = await aNode({ node: 'a' });
   const { objects } = first;
   await objects.buckets.create('box');
-  await aNodeAt(await testFolder(), { node: 'b', join: [urlOf(first)] });
+  const second = await aNodeAt(await testFolder(), { node: 'b', join: [urlOf(first)] });
   await vi.waitUntil(() => first.members().length === 2);
+  if (state === 'stopped') await second.close();
   for (const request of [
     () => objects.open('box', 'a'),
     () => objects.delete('box', 'a'),

@@ -176,8 +176,7 @@ export class Membership {
 
   /** Announces that this process writes to no backing store any more. */
   withdrawBuckets(now: number): void {
-    if (this.own.buckets !== undefined && !hasLeftOrWasEvicted(this.own))
-      this.#ownRow.announce({ buckets: undefined }, now);
+    if (this.own.buckets !== undefined) this.#ownRow.announce({ buckets: undefined }, now);
   }
 
   /** Announces that this node has left the cluster. */
