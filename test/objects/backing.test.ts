@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { readdir, stat } from 'node:fs/promises';
+import { link, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CreateBucketCommand } from '@aws-sdk/client-s3';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -43,6 +43,22 @@ it('keeps every key within the folder of the backing store, where other users ca
   expect(await readdir(folder)).toEqual(['box']);
   for (const name of await readdir(folder, { recursive: true }))
     expect([name, (await stat(join(folder, name))).mode & 0o077]).toEqual([name, 0]);
+});
+
+it('neither serves, replaces nor deletes the object of another key in a folder that ignores case', async () => {
+  const folder = join(await testFolder(), 'box');
+  const store = new FolderBacking(folder);
+  const bytes = bytesOf(5);
+  const parts = [{ size: 5, md5: md5(bytes), read: () => inChunks(bytes) }];
+  const etag = await store.write('a', parts, { headers: {}, signal: never });
+  // Both names lead to one file, on any file system.
+  await stat(join(folder, 'A')).catch(() => link(join(folder, 'a'), join(folder, 'A')));
+  expect(await store.read('A', 0, undefined)).toBeUndefined();
+  expect((await store.list({ prefix: 'A', delimiter: '', after: '', limit: 9 })).objects).toEqual([]);
+  for (const condition of [{}, { ifNoneMatch: ['*'] }, { ifMatch: [etag] }])
+    await expect(store.write('A', parts, { headers: {}, signal: never, ...condition })).rejects.toThrow('only in case');
+  for (const condition of [undefined, etag]) await store.delete('A', never, condition);
+  expect((await stat(join(folder, 'A'))).ino).toBe((await stat(join(folder, 'a'))).ino);
 });
 
 it('sends S3 no key that a server could resolve to another bucket or key', async () => {

@@ -7,12 +7,16 @@
  * A process checks the condition of a write and replaces the file in one step. Between processes, only "if the object
  * does not exist" is safe, and only if the file system has hard links.
  *
+ * If the file system ignores case, `a` and `A` are *twins*: they lead to one file, whose description tells its key. The
+ * other key counts as missing, and cannot be written.
+ *
  * Cost: a listing reads the names of all files, and the descriptions of those that it returns.
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { type FileHandle, link, mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isPlainObject } from '../../base/argument.js';
+import { MerganserError } from '../../base/error.js';
 import { checkCondition } from '../condition.js';
 import { InOrder } from '../in-order.js';
 import type { Condition, ListOptions, ObjectPage } from '../object-store.js';
@@ -32,7 +36,7 @@ const NAMES_AT_ONCE = 1000;
 
 export class FolderBacking implements BackingStore {
   readonly #folder: string;
-  /** The changes of files, by key. */
+  /** The changes of files, by key in lower case. */
   readonly #changes = new InOrder();
   #place: string | undefined;
 
@@ -59,6 +63,12 @@ export class FolderBacking implements BackingStore {
   }
 
   async info(key: string): Promise<BackedInfo | undefined> {
+    const info = await this.#infoAt(key);
+    return isTwin(info, key) ? undefined : info;
+  }
+
+  /** The description in the file to which a key leads. It may be that of a twin. */
+  async #infoAt(key: string): Promise<BackedInfo | undefined> {
     const file = await open(this.#pathOf(key), 'r').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'EACCES') throw new UnreadableObjectError(error.message);
       return ignoreMissing(error);
@@ -116,7 +126,7 @@ export class FolderBacking implements BackingStore {
       length.writeUInt32LE(description.length);
       await file.writeFile(Buffer.concat([description, length]));
       await file.datasync();
-      await this.#changes.run(key, () => this.#publish(key, unfinished, condition, signal));
+      await this.#changes.run(key.toLowerCase(), () => this.#publish(key, unfinished, condition, signal));
       await this.#syncFoldersOf(path);
       return info.etag;
     } finally {
@@ -125,12 +135,12 @@ export class FolderBacking implements BackingStore {
     }
   }
 
-  /** Makes a finished file the object, if the condition holds. Errors: VERSION_CHANGED. */
+  /** Makes a finished file the object, if the condition holds. Errors: VERSION_CHANGED, BAD_KEY. */
   async #publish(key: string, file: string, condition: Condition, signal: AbortSignal): Promise<void> {
     const path = this.#pathOf(key);
     signal.throwIfAborted();
-    // Unlike `rename`, `link` fails if another process has created the file. The check below then refuses the write.
-    if (condition.ifMatch === undefined && condition.ifNoneMatch?.includes('*') === true) {
+    // Unlike `rename`, `link` fails if another process has created the file. The checks below then decide.
+    if (condition.ifMatch === undefined) {
       try {
         return await link(file, path);
       } catch {
@@ -138,22 +148,27 @@ export class FolderBacking implements BackingStore {
       }
     }
     // Without a condition, the write also replaces a file that cannot be read.
-    if ((condition.ifMatch ?? condition.ifNoneMatch) !== undefined)
-      checkCondition(key, await this.info(key), condition);
+    const hasCondition = (condition.ifMatch ?? condition.ifNoneMatch) !== undefined;
+    const present = await this.#infoAt(key).catch(hasCondition ? undefined : ignoreUnreadable);
+    if (isTwin(present, key))
+      throw new MerganserError(
+        'BAD_KEY',
+        'the backing folder ignores case, and has a key that differs only in case; use another key or file system',
+      );
+    checkCondition(key, present, condition);
     signal.throwIfAborted();
     await rename(file, path);
   }
 
   async delete(key: string, signal: AbortSignal, etag?: string): Promise<void> {
     const path = this.#pathOf(key);
-    await this.#changes.run(key, async () => {
+    await this.#changes.run(key.toLowerCase(), async () => {
       await this.findFolder();
-      if (etag !== undefined) {
-        const present = await this.info(key);
-        if (present !== undefined) checkCondition(key, present, { ifMatch: [etag] });
-      }
+      const present = await this.#infoAt(key).catch(etag === undefined ? ignoreUnreadable : undefined);
+      if (isTwin(present, key)) return;
+      if (present !== undefined && etag !== undefined) checkCondition(key, present, { ifMatch: [etag] });
       signal.throwIfAborted();
-      return rm(path, { force: true });
+      await rm(path, { force: true });
     });
     await this.#syncFoldersOf(path).catch(ignoreMissing);
   }
@@ -167,7 +182,11 @@ export class FolderBacking implements BackingStore {
 
   async list(options: ListOptions): Promise<ObjectPage> {
     await this.findFolder();
-    return listKeys(this.#keysIn(this.#folder), options, (key) => this.info(key));
+    return listKeys(this.#keysIn(this.#folder), options, async (key) => {
+      // The folders in the path of a long key may have the case of another key.
+      const info = await this.#infoAt(key);
+      return isTwin(info, key) && info?.key.startsWith(options.prefix) === false ? undefined : info;
+    });
   }
 
   /** The keys of all objects in a folder and its subfolders. */
@@ -191,6 +210,14 @@ export class FolderBacking implements BackingStore {
     const parts = name.match(new RegExp(`.{1,${NAME_CHARACTERS}}`, 'g')) ?? [];
     return join(this.#folder, ...parts.map((part, i) => (i < parts.length - 1 ? `-${part}` : part)));
   }
+}
+
+function isTwin(info: Partial<BackedInfo> | undefined, key: string): boolean {
+  return typeof info?.key === 'string' && info.key !== key && info.key.toLowerCase() === key.toLowerCase();
+}
+
+function ignoreUnreadable(error: unknown): undefined {
+  if (!(error instanceof UnreadableObjectError)) throw error;
 }
 
 async function infoIn(file: FileHandle): Promise<BackedInfo> {
