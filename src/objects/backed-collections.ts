@@ -50,10 +50,9 @@ import {
   writeFrom,
 } from './document-objects.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
-import { StorePlaces } from './store-places.js';
+import { StorePlaces, versionOf } from './store-places.js';
 import { Turn } from './turn.js';
 import { type QueueState, UploadQueue } from './upload-queue.js';
-import { timestampIn } from './write-order.js';
 
 /** The policies of collections are reserved keys. Their names begin with this, after the character that marks them. */
 const POLICIES = POLICY_PREFIX.slice(1);
@@ -251,7 +250,7 @@ export class BackedCollections {
       const loaded = objectAt(store, key);
       // After a recent deletion, the object may be an old write that a tombstone deletes. So it counts as unsaved.
       const mayVanish = loaded !== undefined && records.saved(bucket, key).values().some(isMarker);
-      const origin = { place: this.#storage.backed.get(bucket)?.place, timestamp: found && timestampIn(found.headers) };
+      const origin = { place: this.#storage.backed.get(bucket)?.place, ...(found && versionOf(found)) };
       this.#noteSaved(bucket, key, mayVanish ? { ...loaded, md5: NO_MD5 } : loaded, expires, origin);
     });
   }
@@ -552,7 +551,7 @@ export class BackedCollections {
     if (object === undefined)
       return register.values().some(isMarker) ? this.#noteDeleted(bucket, key) : register.delete();
     const { md5, isRegister, isCached } = object;
-    const { place, timestamp } = origin ?? register.get() ?? {};
+    const { place, timestamp, crc } = origin ?? register.get() ?? {};
     register.set({
       md5,
       ...(isRegister && { isRegister }),
@@ -560,6 +559,7 @@ export class BackedCollections {
       ...(expires !== undefined && { expires }),
       ...(place !== undefined && { place }),
       ...(timestamp !== undefined && { timestamp }),
+      ...(crc !== undefined && { crc }),
     });
   }
 

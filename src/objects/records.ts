@@ -88,6 +88,8 @@ export interface SavedOrigin {
   readonly place?: number | undefined;
   /** That of the object; undefined if another program has written it. */
   readonly timestamp?: number | undefined;
+  /** The CRC-32 of an object without a timestamp. */
+  readonly crc?: number | undefined;
 }
 
 export interface SavedRecord extends SavedOrigin {

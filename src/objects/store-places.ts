@@ -4,12 +4,13 @@
  *
  * Each saved record names a *place*: a hash of the address at which a node has saved or loaded the object. Nodes may
  * reach one store by different addresses, so another place is only *in doubt*. The doubt ends when this node finds one
- * object of that place in its own store, with the recorded timestamp. Nothing is written to the store for this.
+ * object of that place in its own store, with the recorded version. Nothing is written to the store for this.
  *
- * Invariant: a document of a place in doubt is neither deleted by a load, nor replaced with an earlier version.
+ * Invariant: a document of a place in doubt is neither deleted by a load, nor replaced with an earlier timestamp.
  * Cost: usually one read for each other place; up to SAMPLES for each `check` while a wrong place receives documents.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { crc32 } from 'node:zlib';
 import { MerganserError } from '../base/error.js';
 import type { BackedBucket } from './backed-bucket.js';
 import type { StoredObject } from './backing/whole-object.js';
@@ -19,6 +20,12 @@ import { timestampIn } from './write-order.js';
 
 /** The most documents of one place that wait for `check`. */
 const SAMPLES = 16;
+
+/** What tells an object from another one with its key. */
+export function versionOf({ headers, bytes }: StoredObject): Omit<SavedOrigin, 'place'> {
+  const timestamp = timestampIn(headers);
+  return timestamp === undefined ? { crc: crc32(bytes) } : { timestamp };
+}
 
 export class StorePlaces {
   readonly #bucket: string;
@@ -55,16 +62,19 @@ export class StorePlaces {
 
   /** Looks for the samples in the store. Never rejects: after a failure of the store, the next call continues. */
   check(): Promise<void> {
-    this.#checking ??= this.#readSamples()
-      .catch(() => undefined)
-      .finally(() => (this.#checking = undefined));
+    this.#checking ??= this.#readPlaces().finally(() => (this.#checking = undefined));
     return this.#checking;
   }
 
-  async #readSamples(): Promise<void> {
+  async #readPlaces(): Promise<void> {
+    // An object that cannot be read must not keep other places in doubt.
+    for (const keys of this.#samples.values()) await this.#readSamples(keys).catch(() => undefined);
+  }
+
+  async #readSamples(keys: Set<string>): Promise<void> {
     // A copy, so that new samples do not prolong the check.
-    const samples = [...this.#samples.values()].flatMap((keys) => [...keys].map((key) => ({ keys, key })));
-    for (const { keys, key } of samples) {
+    const samples = [...keys];
+    for (const key of samples) {
       keys.delete(key);
       if (this.#placeInDoubt(key) === undefined) continue;
       // A sample without an answer stays, as the last one.
@@ -82,9 +92,10 @@ export class StorePlaces {
     const place = this.#placeInDoubt(key);
     if (place === undefined) return undefined;
     if (found !== undefined) {
-      const [stored, saved] = [timestampIn(found.headers), this.#originOf(key).timestamp];
-      if (stored === saved) this.#confirmed.set(place, this.#backed.place);
-      if (stored === undefined || saved === undefined || stored >= saved) return undefined;
+      const [stored, saved] = [versionOf(found), this.#originOf(key)];
+      if (stored.timestamp === saved.timestamp && stored.crc === saved.crc)
+        this.#confirmed.set(place, this.#backed.place);
+      if ((stored.timestamp ?? Infinity) >= (saved.timestamp ?? 0)) return undefined;
     }
     this.#missing.set(place, key);
     return new MerganserError('BACKING_STORE_FAILED', this.#describe(key));

@@ -1,10 +1,11 @@
-import { readdir, rename, rm, symlink } from 'node:fs/promises';
+import { readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { expect, it, vi } from 'vitest';
 import type { MerganserNode, NodeOptions } from '../../src/node/index.js';
 import { silentLog } from '../../src/node/log.js';
+import { FolderBacking } from '../../src/objects/backing/folder.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { engineOf } from '../../src/store/engine.js';
-import { bytesOf, inChunks, plain, testFolder } from '../objects/an-object-store.js';
+import { bytesOf, inChunks, md5, never, plain, testFolder } from '../objects/an-object-store.js';
 import { aNode, urlOf } from './nodes.js';
 
 /** A node that saves the collection `calls` in the bucket `box` within a folder. */
@@ -104,6 +105,41 @@ it('a node with another address of the same store loads a deletion', async () =>
   await follow(second);
   expect(await second.backing('calls').fresh('a')).toBeUndefined();
   expect(second.status().objects.storeProblem).toBeUndefined();
+});
+
+/** Writes the document `c` as another program would. */
+async function writeForeign(folder: string, n: number): Promise<void> {
+  const bytes = Buffer.from(`{ "n": ${n} }`);
+  const part = { size: bytes.length, md5: md5(bytes), read: () => inChunks(bytes) };
+  await new FolderBacking(`${folder}/box`).write('calls/c.json', [part], { headers: {}, signal: never });
+}
+
+it.each([true, false])('an object of another program proves a store only by its bytes (equal: %s)', async (isEqual) => {
+  const [folder, other] = [await testFolder(), await testFolder()];
+  await writeForeign(folder, 1);
+  await writeForeign(other, isEqual ? 1 : 2);
+  const first = await withSavedCalls(folder);
+  await first.backing('calls').fresh('c');
+  const second = await aNodeAt(other, { node: 'b', join: [urlOf(first)] });
+  await second.backing('calls').fresh('c');
+  const [{ status }] = await Promise.allSettled([second.backing('calls').fresh('a')]);
+  expect(status).toBe(isEqual ? 'fulfilled' : 'rejected');
+});
+
+it('a damaged object of one address keeps no other address in doubt', async () => {
+  const folder = await testFolder();
+  for (const name of ['x', 'y']) await symlink(folder, `${folder}/${name}`);
+  const first = await withSavedCalls(folder);
+  first.store.collection('calls').set('c', { n: 1 });
+  await first.backing('calls').save();
+  const second = await aNodeAt(`${folder}/x`, { node: 'b', join: [urlOf(first)] });
+  await second.backing('calls').save('a');
+  await first.waitFor(second.store.token());
+  await writeFile(`${folder}/box/calls%2Fa%2Ejson`, '');
+  await rm(`${folder}/box/calls%2Fb%2Ejson`);
+  const third = await aNodeAt(`${folder}/y`, { node: 'c', join: [urlOf(first)] });
+  await follow(third);
+  expect(await third.backing('calls').fresh('b')).toBeUndefined();
 });
 
 it('a folder that has disappeared, or another one at its path, deletes no document', async () => {
