@@ -21,6 +21,7 @@
  * Three things are handed over, each by a `handOver` of its own: the data (departure.ts), the rights to bounded
  * counters (store/escrow/rights.ts), and the bytes of objects (objects/slice-handover.ts).
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
 import type { HandoverOptions } from '../objects/slice-handover.js';
 import { within } from '../objects/within.js';
@@ -36,6 +37,8 @@ import { keepAlive } from './timers.js';
 const LAST_WRITES_MS = 2_000;
 /** How long a node with the only copy of some data continues its transfer, although its stop timeout is shorter. */
 const ONLY_COPY_MS = 600_000;
+/** The pause before a stopping node offers its objects again. */
+const RETRY_MS = 500;
 /** The timeout for completing writes that take several steps and have begun (clients/long-writes.ts). */
 const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
@@ -433,8 +436,21 @@ export class NodeExit {
    * @param longestMs how long the transfer may take while it makes progress
    */
   async #handOverObjects(timeoutMs: number, longestMs = 0): Promise<void> {
-    const { objects } = this.#parts;
-    const undeliveredSlices = await objects.handOver({ timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs });
+    const { driver, objects } = this.#parts;
+    const deadline = driver.now() + timeoutMs;
+    const attempt = (): Promise<number> =>
+      objects.handOver({ timeoutMs: Math.max(deadline - driver.now(), LAST_WRITES_MS), longestMs });
+    let undeliveredSlices = await attempt();
+    // The cause can pass, as that of a broken connection or a busy receiver does.
+    while (
+      undeliveredSlices > 0 &&
+      this.isClosing &&
+      this.#isOtherServing &&
+      driver.now() + RETRY_MS + LAST_WRITES_MS < deadline
+    ) {
+      await pause(RETRY_MS);
+      undeliveredSlices = await attempt();
+    }
     if (undeliveredSlices > 0)
       this.#options.log.warn(
         { slices: undeliveredSlices },

@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, it, vi } from 'vitest';
+import { MerganserError } from '../../src/base/error.js';
 import type { AccessControl } from '../../src/node/access/access-control.js';
 import { ClusterSecret } from '../../src/node/access/secret.js';
 import { Departure } from '../../src/node/departure.js';
@@ -481,6 +482,16 @@ it('a node that is stopped in the last phase of its leave still hands over its o
   const handOver = vi.spyOn(first.objects as Objects, 'handOver').mockReturnValueOnce(new Promise(() => undefined));
   void first.leave({ force: true });
   await vi.waitFor(() => expect(handOver).toHaveBeenCalled());
+  await first.close();
+  expect(second.status().objects.bytesInMemory).toBe(1000);
+});
+
+it('a stopping node sends an object again after a failed transfer', async () => {
+  const first = await aNode({ node: 'a', copies: 1, stopMs: 60_000 });
+  const second = await aNode({ node: 'b', copies: 1, join: [urlOf(first)] });
+  await allServe(first);
+  await put(first, 'a', bytesOf(1000));
+  vi.spyOn(second.objects as Objects, 'keepSlice').mockRejectedValueOnce(new MerganserError('OVER_BUDGET', 'busy'));
   await first.close();
   expect(second.status().objects.bytesInMemory).toBe(1000);
 });
