@@ -301,8 +301,7 @@ export class NodeParts {
       addressesOf: (name) => this.#addressesOf(name),
       canUpload: (name, bucket) => this.replicator.membership.hasServed(name) && this.#hasBackingStore(name, bucket),
       access: this.access,
-      onSilence: (address) =>
-        log.warn({ address }, 'a node does not answer requests for objects; check its --advertise'),
+      onFailure: (address, cause) => log.warn({ address, cause }, 'objects cannot be exchanged with a node'),
     });
     const freshWait = new SharedFreshWait({ fresh: (options) => this.waits.fresh(options) });
     return new Objects({

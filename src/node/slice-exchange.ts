@@ -28,6 +28,8 @@ const LONGEST_MS = 600_000;
 /** A silent address is probed at most this often, by a request for a slice that does not exist. */
 const PROBE_MS = 15_000;
 const NO_SLICE = sliceName('0'.repeat(32), 0);
+/** The log quotes at most this much of a refusal. */
+const MAX_CAUSE_BYTES = 400;
 /** Connections stay open for the next slice. */
 const KEEP_ALIVE = { keepAlive: true, timeout: 2 * SILENCE_MS };
 /** The path of slices at every node. */
@@ -44,8 +46,8 @@ export interface SliceExchangeOptions {
   /** Whether a node has the backing store of a bucket. By default, none has. */
   readonly canUpload?: Cluster['canUpload'];
   readonly access: AccessControl;
-  /** Called when an address becomes silent. */
-  readonly onSilence?: (address: string) => void;
+  /** Called when an address cannot be reached or refuses this node; again only after it has worked. */
+  readonly onFailure?: (address: string, cause: string) => void;
 }
 
 interface SliceRequest {
@@ -63,6 +65,8 @@ export class SliceExchange implements Cluster {
   readonly #agents = { plain: new Agent(KEEP_ALIVE), encrypting: new EncryptingAgent(KEEP_ALIVE) };
   /** Silent address → its last timeout or probe. */
   readonly #silent = new Map<string, number>();
+  /** The addresses whose failure was reported. */
+  readonly #failing = new Set<string>();
 
   constructor(options: SliceExchangeOptions) {
     this.self = options.self;
@@ -112,9 +116,16 @@ export class SliceExchange implements Cluster {
   /** Returns the content of the node's receipt; undefined if there is no valid one. */
   async #put(node: string, name: string, pieces: readonly Buffer[]): Promise<Buffer | undefined> {
     const { secret } = this.#options.access;
-    const body = encryptSlice(secret, name, pieces);
-    const receipt = await this.#request(node, { name, method: 'PUT', body });
-    return receipt && decryptSlice(secret, receiptLabel(name, node, body[0] as Buffer), receipt);
+    // While an operator replaces the secret, the other node may have only one of the two.
+    for (const fingerprint of secret?.fingerprints ?? [undefined]) {
+      const wasRemoved = fingerprint !== undefined && secret?.fingerprints.includes(fingerprint) === false;
+      if (wasRemoved) continue;
+      const body = encryptSlice(secret, name, pieces, fingerprint);
+      const receipt = await this.#request(node, { name, method: 'PUT', body });
+      if (receipt !== undefined) return decryptSlice(secret, receiptLabel(name, node, body[0] as Buffer), receipt);
+      if (this.isSilent(node)) break;
+    }
+    return undefined;
   }
 
   async release(node: string, name: string): Promise<boolean> {
@@ -144,7 +155,7 @@ export class SliceExchange implements Cluster {
       access.secret && administratorHeader(access.secret, { method, target: url.pathname, channel });
     const ended = new AbortController();
     const timer = setTimeout(() => {
-      if (!this.#silent.has(address)) this.#options.onSilence?.(address);
+      this.#reportFailure(address, 'it does not answer; check its --advertise');
       this.#silent.set(address, performance.now());
       ended.abort();
     }, SILENCE_MS).unref();
@@ -158,11 +169,22 @@ export class SliceExchange implements Cluster {
       const answer = await sendToNode(url, request, () => access.peerTls);
       this.#silent.delete(address);
       const content = await contentOf(answer, noteProgress);
+      const isRefused = answer.statusCode === 401 || answer.statusCode === 403;
+      if (isRefused) this.#reportFailure(address, content?.toString('utf8', 0, MAX_CAUSE_BYTES) ?? 'it refuses');
+      else this.#failing.delete(address);
       return answer.statusCode === 200 ? content : undefined;
+    } catch (error) {
+      if (!ended.signal.aborted) this.#reportFailure(address, (error as Error).message);
+      throw error;
     } finally {
       clearTimeout(timer);
       unfollow?.();
     }
+  }
+
+  #reportFailure(address: string, cause: string): void {
+    if (!this.#failing.has(address)) this.#options.onFailure?.(address, cause);
+    this.#failing.add(address);
   }
 }
 

@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, request, type Server, type ServerRe
 import type { AddressInfo } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import type { AccessControl } from '../../src/node/access/access-control.js';
+import { ClusterSecret, newSecret } from '../../src/node/access/secret.js';
 import { SILENCE_MS, SliceExchange, SLICES_PATH } from '../../src/node/slice-exchange.js';
 import { Copies } from '../../src/objects/copies.js';
 import { seal } from '../../src/objects/slices/slice.js';
@@ -74,4 +75,40 @@ it.each([
   const copies = new Copies(exchange, 2, () => Promise.resolve());
   for (let i = 0; i < 3; i++) expect(await copies.send({ id: '0', size: 1, node: 'b' }, NAME, Buffer.alloc(1))).toBe(1);
   expect(delays).toBe(1);
+});
+
+const [OLD, NEW] = [newSecret(), newSecret()];
+
+/** An exchange with the node `b`, and the failures that it has reported. */
+async function withSecrets(own: string[], theirs: string[]): Promise<[SliceExchange, string[]]> {
+  const keeper = await aNode({ node: 'b', secret: theirs, tls: false });
+  const failures: string[] = [];
+  const exchange = new SliceExchange({
+    self: 'a',
+    others: () => [],
+    addressesOf: () => [`${urlOf(keeper).replace('http', 'ws')}/peer`],
+    access: { secret: new ClusterSecret(own) } as AccessControl,
+    onFailure: (_address, cause) => failures.push(cause),
+  });
+  return [exchange, failures];
+}
+
+it.each([
+  { state: 'only the sender has the new secret', own: [NEW, OLD], theirs: [OLD] },
+  { state: 'only the receiver has the new secret', own: [OLD], theirs: [NEW, OLD] },
+  { state: 'only the sender has the old secret', own: [NEW, OLD], theirs: [NEW] },
+  { state: 'only the receiver has the old secret', own: [NEW], theirs: [NEW, OLD] },
+])('nodes exchange slices while $state', async ({ own, theirs }) => {
+  const [exchange, failures] = await withSecrets(own, theirs);
+  const sealed = seal(NAME, Buffer.alloc(10));
+  expect(await exchange.send('b', NAME, sealed)).toBe(true);
+  expect(await exchange.keep('b', [NAME])).toEqual([NAME]);
+  expect(await exchange.read('b', NAME, new AbortController().signal)).toEqual(Buffer.concat(sealed));
+  expect(failures).toEqual([]);
+});
+
+it('reports once why a node refuses its requests', async () => {
+  const [exchange, failures] = await withSecrets([NEW], [OLD]);
+  for (let i = 0; i < 2; i++) expect(await exchange.send('b', NAME, seal(NAME, Buffer.alloc(10)))).toBe(false);
+  expect(failures).toEqual([expect.stringContaining('NOT_AUTHENTICATED')]);
 });

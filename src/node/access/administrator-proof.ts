@@ -115,6 +115,11 @@ export function checkProvenBody(authorization: string, body: string | Uint8Array
   if (!isEqual(digest, digestOf(body))) throw refusal('another program has changed the body of this request');
 }
 
+/** The fingerprint of the first secret that the sender of a proof has too. */
+export function sharedFingerprint(secret: ClusterSecret | undefined, { headers }: IncomingMessage): string | undefined {
+  return secret?.fingerprints.find((fingerprint) => words(headers.authorization).includes(fingerprint));
+}
+
 export function isAdministratorProof(authorization = ''): boolean {
   return words(authorization)[0] === PROOF_SCHEME;
 }

@@ -17,13 +17,14 @@ const USE = 'slices';
  * Encrypts bytes that are given in pieces. The first piece of the result has the IV and the tag. Without a secret,
  * returns the pieces as they are.
  * @param label names the bytes. Decryption needs the same label, so one slice cannot be passed off as another
+ * @param fingerprint selects a secret, which the receiver must have too; the first one by default
  */
 export function encryptSlice(
   secret: ClusterSecret | undefined,
   label: string,
   pieces: readonly Buffer[],
+  fingerprint: string | undefined = secret?.fingerprints[0],
 ): readonly Buffer[] {
-  const [fingerprint] = secret?.fingerprints ?? [];
   if (secret === undefined || fingerprint === undefined) return pieces;
   const iv = randomBytes(IV_BYTES);
   const cipher = createCipheriv('aes-256-gcm', secret.derive(USE, fingerprint), iv).setAAD(Buffer.from(label));

@@ -10,7 +10,7 @@ import type { Objects } from '../../objects/objects.js';
 import { NAMES_AT_ONCE } from '../../objects/slice-handover.js';
 import { MAX_SEALED_BYTES } from '../../objects/slices/slice.js';
 import type { AccessControl } from '../access/access-control.js';
-import { isAdministratorProof } from '../access/administrator-proof.js';
+import { isAdministratorProof, sharedFingerprint } from '../access/administrator-proof.js';
 import { decryptSlice, ENCRYPTION_BYTES, encryptSlice } from '../access/slice-encryption.js';
 import { contentOf, KEPT_NAMES, receiptLabel, SILENCE_MS, SLICES_PATH } from '../slice-exchange.js';
 import { endWithPieces } from './node-request.js';
@@ -48,7 +48,7 @@ export async function answerSlice(
     } else
       endWithPieces(
         response,
-        await (request.method === 'GET' ? read(source, name) : keep(source, name, request, response)),
+        await (request.method === 'GET' ? read(source, name, request) : keep(source, name, request, response)),
       );
   } catch (error) {
     const { code, message } = source.reportError(error);
@@ -68,13 +68,17 @@ function release({ objects, access }: SlicesSource, name: string, { headers }: I
 }
 
 /** Returns the encrypted slice. Errors: NOT_FOUND, DISK_FAILED. */
-async function read({ objects, access }: SlicesSource, name: string): Promise<readonly Uint8Array[]> {
+async function read(
+  { objects, access }: SlicesSource,
+  name: string,
+  request: IncomingMessage,
+): Promise<readonly Uint8Array[]> {
   const sealed = await objects.readOwnSlice(name);
   if (sealed === undefined) throw new MerganserError('NOT_FOUND', 'this node lacks the slice');
-  return encryptSlice(access.secret, name, sealed);
+  return encryptSlice(access.secret, name, sealed, sharedFingerprint(access.secret, request));
 }
 
-/** Stores the slice in a request, and returns the receipt. Errors: MESSAGE_TOO_LARGE, and those of `keepSlice`. */
+/** Stores the slice in a request, and returns the receipt. Errors: MESSAGE_TOO_LARGE, BAD_ARGUMENT, and those of `keepSlice`. */
 async function keep(
   { node, objects, access }: SlicesSource,
   name: string,
@@ -86,14 +90,21 @@ async function keep(
     const message = `a slice has at most ${MAX_SEALED_BYTES} bytes, and the request names its length`;
     throw new MerganserError('MESSAGE_TOO_LARGE', message);
   }
-  // An incomplete or forged body becomes an empty one, which `keepSlice` refuses as damaged.
+  // An incomplete body becomes an empty one, which is refused as damaged.
   const encrypted = (await contentOf(request, progressReporter(response))) ?? NO_BYTES;
-  const content = decryptSlice(access.secret, name, encrypted) ?? NO_BYTES;
+  const content = decryptSlice(access.secret, name, encrypted);
+  if (content === undefined)
+    throw new MerganserError('BAD_ARGUMENT', 'the slice is damaged, or encrypted with a secret that this node lacks');
   const receipt: Buffer[] = [];
   if (name === KEPT_NAMES)
     receipt.push(Buffer.from(objects.keepOwnSlices(content.toString().split(',', NAMES_AT_ONCE)).join()));
   else await objects.keepSlice(name, content);
-  return encryptSlice(access.secret, receiptLabel(name, node, encrypted), receipt);
+  return encryptSlice(
+    access.secret,
+    receiptLabel(name, node, encrypted),
+    receipt,
+    sharedFingerprint(access.secret, request),
+  );
 }
 
 /**
