@@ -20,9 +20,11 @@
  *              repetition could overwrite them (`#isOvertaken`)
  */
 import type { MerganserError } from '../base/error.js';
-import { errorOf, type Welcome } from '../protocol/answer.js';
+import { IN_PAGE } from '../base/in-page.js';
+import { errorOf, type Welcome, WRITES_AWAITING_DISK } from '../protocol/answer.js';
 import { isShare, Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
+import { ON_DISK } from '../protocol/request.js';
 import { type Call, PendingCalls } from './pending.js';
 import { applyPolicy, applyShare, applySum, type Repetition, SUM_CODES, WriteRecord } from './shares.js';
 import type { Target } from './target.js';
@@ -68,6 +70,8 @@ export class PendingWrites extends PendingCalls {
   }
 
   writeFailed(id: number, code: string, message: string): void {
+    if (!IN_PAGE && id === WRITES_AWAITING_DISK)
+      return this.drop('TIMEOUT', message, (call) => call.durable === ON_DISK && call.id <= this.executedUpTo);
     const write = this.forget(id);
     write?.reject(() => errorOf(code, message));
     if (write?.operation.code === Op.store.declareCollection)

@@ -42,6 +42,12 @@ const WRITE_RESULT = 14;
 const PARTS_FOR_NEW_IDS = 15;
 const SESSION_TOKEN = 16;
 
+/**
+ * In WRITE_FAILED, stands for all executed writes that wait for the disk: they are done, but this node has no disk. No
+ * write has this number, so a client that does not know it waits for its timeout, and never takes them for refused.
+ */
+export const WRITES_AWAITING_DISK = 0;
+
 /** Consecutive writes that were refused with the same error. */
 export interface FailedRun {
   readonly from: number;

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { aClient, aCluster, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 import { finish } from '../../src/base/steps.js';
 import { Gateway } from '../../src/node/clients/gateway.js';
@@ -166,6 +166,24 @@ describe('a durable write', () => {
     });
     expect([us, eu].map(({ store }) => store.counter('c').value())).toEqual([1, 1]);
     expect(us.store.gauge('g').value()).toBe(0);
+  });
+
+  it('rejects at once, as done, after a move to a node that has the write and no disk', async () => {
+    const us = await aNode({ region: 'us', data: await aFolder() });
+    const eu = await aNode({ region: 'eu', join: [urlOf(us)] });
+    const wire = await Wire.to(urlOf(us));
+    const db = await aClientAt(wire.url, urlOf(eu), { durable: 'disk', durableTimeout: Infinity });
+    wire.deaf = wire.refusing = true;
+    const write = db.counter('c').increment();
+    await vi.waitFor(() => expect(eu.store.counter('c').value()).toBe(1));
+    wire.cut();
+    const message = expect.stringContaining('the write is done') as string;
+    await expect(write).rejects.toMatchObject({ code: 'TIMEOUT', mayBeDone: true, message });
+    const waits = vi.spyOn(Gateway.prototype, 'awaitDurability');
+    atTheEnd(() => waits.mockRestore());
+    await expect(db.counter('c').increment()).rejects.toMatchObject({ code: 'NO_DATA_FOLDER', mayBeDone: false });
+    expect(waits).not.toHaveBeenCalled();
+    expect(await db.counter('c').value()).toBe(1);
   });
 
   it('waits for a region that is down, without delaying other writes', async () => {

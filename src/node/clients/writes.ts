@@ -26,6 +26,7 @@ import { MerganserError } from '../../base/error.js';
 import { isSteps, type Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import type { Counter } from '../../store/handles/counter.js';
+import { WRITES_AWAITING_DISK } from '../../protocol/answer.js';
 import { isShare, Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { checkOperation } from '../access/operations.js';
@@ -152,6 +153,11 @@ export class ClientWrites {
   confirm(from: number, to: number): void {
     const { done, doneElsewhere } = this.session;
     if (to > done) throw new MerganserError('MALFORMED_MESSAGE', `write ${to} was not executed here`);
+    if (this.#lacksDisk) {
+      // The code of a refusal would say that nothing was done.
+      const message = 'the write is done, but may not be on a disk: the client is now at a node without --data';
+      return this.#connection.answers.writeFailed(WRITES_AWAITING_DISK, 'TIMEOUT', message);
+    }
     // Another region executed these writes, so two regions have them already.
     if (this.#durable === 1 && to <= doneElsewhere) this.#connection.answers.writesDone(from, to);
     else this.#answerWhenDurable(from, to);
@@ -249,8 +255,13 @@ export class ClientWrites {
     if (code !== undefined) this.#connection.answers.writeFailed(number, code, describeCode(code));
   }
 
+  /** Whether the batch requires a disk that this node does not have. Unlike a region, none can be added later. */
+  get #lacksDisk(): boolean {
+    return this.#durabilityError?.code === 'NO_DATA_FOLDER';
+  }
+
   #answerWhenDurable(from: number, to: number): void {
     if (this.#durable === 0) this.#connection.answers.writesDone(from, to);
-    else this.#gateway.awaitDurability(this.#durable, this.#connection, from, to);
+    else if (!this.#lacksDisk) this.#gateway.awaitDurability(this.#durable, this.#connection, from, to);
   }
 }

@@ -61,7 +61,7 @@ export class WriteRequest {
   readonly #body: Buffer;
   readonly #address: Address;
 
-  /** Errors: BAD_ARGUMENT; those of durability. */
+  /** Errors: BAD_ARGUMENT. */
   constructor(gateway: Gateway, request: IncomingMessage, permissions: Permissions, body: Buffer) {
     this.#gateway = gateway;
     this.#request = request;
@@ -70,14 +70,11 @@ export class WriteRequest {
     this.#address = addressIn(request.url as string);
     applyCacheControl(request, this.#address);
     this.copies = copiesIn(this.#address);
-    const level = this.copies === 'disk' ? ON_DISK : this.copies;
-    const refusal = level === 0 ? undefined : gateway.checkDurability(level);
-    if (refusal !== undefined) throw refusal;
   }
 
   /**
    * Returns the reply, or for long work a generator that pauses and then returns it. Errors: those of the address, the
-   * body, the conditions and the write; then nothing has changed.
+   * body, the conditions, durability and the write; then nothing has changed.
    */
   execute(): Steps<Reply> | Reply {
     const body = this.#readBody();
@@ -210,8 +207,14 @@ export class WriteRequest {
     return bodyValue(this.#body, headers['content-type']);
   }
 
-  /** Translates the request, and checks the permission. Errors: those of address, body and conditions; NOT_ALLOWED. */
+  /**
+   * Translates and checks a request that was not executed before. Errors: those of durability, address, body and
+   * conditions; NOT_ALLOWED.
+   */
   #command(body: unknown): Command {
+    const level = this.copies === 'disk' ? ON_DISK : this.copies;
+    const refusal = level === 0 ? undefined : this.#gateway.checkDurability(level);
+    if (refusal !== undefined) throw refusal;
     const command = this.#translate(body);
     const { target, operation } = command;
     checkOperation(this.#permissions, target.key, operation);

@@ -423,6 +423,22 @@ describe('data over HTTP', () => {
     expect((await http('GET /v1/counters/a')).json).toBe(1);
   });
 
+  it.each([
+    ['disk', 'NO_DATA_FOLDER'],
+    ['1', 'TOO_FEW_REGIONS'],
+  ])('says that a repeated write is done although durable=%s is impossible', async (durable, code) => {
+    const http = httpTo(urlOf(await aNode()));
+    const post = (level: string): ReturnType<typeof http> =>
+      http(`POST /v1/counters/a?durable=${level}`, '{"increment":1}', { 'idempotency-key': 'k' });
+    expect(shown(await post(durable))[1]).toBe(code);
+    expect((await post('0')).status).toBe(204);
+    expect(await post(durable)).toMatchObject({
+      status: 504,
+      json: { detail: expect.stringContaining('the write is done') as string },
+    });
+    expect((await http('GET /v1/counters/a')).json).toBe(1);
+  });
+
   it('lets pages of allowed origins send requests', async () => {
     const node = await aNode({ allowOrigins: ['https://shop.example'] });
     const http = httpTo(urlOf(node));
