@@ -27,14 +27,15 @@ export const NO_TLS = 'the server does not accept TLS; begin its address with ws
 /** Statuses with which a proxy answers while its node starts or is busy, besides 500 and above. */
 const TEMPORARY: ReadonlySet<number> = new Set([408, 425, 429]);
 
-export function handshakeFailure(error: HandshakeError): HandshakeFailure {
+/** @param caOption where the caller takes the authorities that it trusts */
+export function handshakeFailure(error: HandshakeError, caOption: string = '--ca or the option ca'): HandshakeFailure {
   const { errors = [error], code = '' } = error;
   const message = errors.map((one) => one.message).join(', ');
   const status = httpStatusIn(message);
   const certificate =
     status === CERTIFICATE_STATUS
       ? 'the other node requires a certificate from its authority; see --tls-ca'
-      : certificateProblem(message, code);
+      : certificateProblem(message, code, caOption);
   if (certificate !== undefined) return { code: 'BAD_CERTIFICATE', reason: certificate };
   if (status === TLS_REQUIRED_STATUS)
     return { code: 'TLS_REQUIRED', reason: 'the node accepts only encrypted connections; use wss:// or https://' };
@@ -50,16 +51,18 @@ function httpStatusIn(message: string): number {
 }
 
 /** What is wrong with the certificate of the node; undefined if that is not the cause. */
-function certificateProblem(message: string, code: string): string | undefined {
+function certificateProblem(message: string, code: string, caOption: string): string | undefined {
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
     return `${message}; renew the certificate of the node, or correct the clock that is wrong`;
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
     const remedy = 'use one of them, or add the name to the certificate';
     return `the certificate of the node is for other names: ${message}; ${remedy}`;
   }
-  if (!/CERT|SELF_SIGNED|LEAF_SIGNATURE|INVALID_CA|INVALID_PURPOSE/.test(code)) return undefined;
+  if (code === 'INVALID_PURPOSE')
+    return `${message}; the certificate of the node and its issuers must allow the usage serverAuth`;
+  if (!/CERT|SELF_SIGNED|LEAF_SIGNATURE|INVALID_CA/.test(code)) return undefined;
   const cause = `the certificate of the node comes from an unknown authority or another cluster (${message})`;
-  return `${cause}; pass its authority in --ca or the option ca. A new secret of the cluster also changes its authority`;
+  return `${cause}; pass its authority in ${caOption}. A new secret of the cluster also changes its authority`;
 }
 
 /** Why the server cannot be a node; undefined if it can be one. */

@@ -20,6 +20,7 @@ import { FailedAttempts } from './failed-attempts.js';
 import { Invitations } from './invitations.js';
 import { Permissions, UNLIMITED } from './permissions.js';
 import type { Credentials } from './credentials.js';
+import { withoutIPv6Prefix } from './recipient.js';
 import type { ClusterSecret } from './secret.js';
 import { noteRequestCredentials } from './strangers.js';
 import type { Tokens, ValidToken } from './tokens.js';
@@ -74,6 +75,8 @@ export class AccessControl {
   readonly #dependants = new Dependants();
   /** The identities of accepted HTTP requests, except at an open node. */
   readonly #requesters = new WeakMap<IncomingMessage, Identity>();
+  /** The IP addresses from which nodes have proved the secret without TLS. */
+  readonly #plainPeers = new Set<string>();
   readonly #log: NodeLog;
   #unwatchSecret: (() => void) | undefined;
 
@@ -142,6 +145,16 @@ export class AccessControl {
    */
   get requiresPeerTls(): boolean {
     return this.secret !== undefined && this.credentials.certificates !== undefined;
+  }
+
+  /** Records that a node at this IP address has proved the secret without TLS, which needs `--no-tls` at this node. */
+  notePlainPeer(address: string): void {
+    this.#plainPeers.add(withoutIPv6Prefix(address));
+  }
+
+  /** Whether this node has accepted a link without TLS, and with the secret, from this IP address. */
+  isPlainPeer(address: string): boolean {
+    return this.#plainPeers.has(withoutIPv6Prefix(address));
   }
 
   /**

@@ -15,8 +15,8 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { isIP } from 'node:net';
-import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import { isIP, type Socket } from 'node:net';
+import { createSecureContext, type SecureContextOptions, TLSSocket } from 'node:tls';
 import { MerganserError } from '../../base/error.js';
 import { type ListenAddress, peerAddress } from '../config.js';
 import type { NodeOptions } from '../node-options.js';
@@ -53,6 +53,8 @@ interface Content {
   /** For `NODE_NAME`. Undefined if the node has no secret. */
   readonly commandContext: SecureContextOptions | undefined;
   readonly status: CertificateStatus;
+  /** The extended key usages; undefined if the certificate allows all. */
+  readonly usages: readonly string[] | undefined;
 }
 
 const [OPENSSL_MAJOR = 0, OPENSSL_MINOR = 0] = process.versions.openssl.split('.').map(Number);
@@ -72,6 +74,9 @@ const SECURE_TLS = {
   // By default a stranger could choose Diffie-Hellman with 8,192 bits, which stops the node for 0.2 s per handshake.
   ecdhCurve: `${POST_QUANTUM}X25519:P-256:P-384:P-521`,
 } as const;
+
+/** The extended key usage clientAuth (RFC 5280). */
+const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
 
 export class Certificates {
   /** Whether other nodes need a certificate. */
@@ -142,6 +147,14 @@ export class Certificates {
 
   get status(): CertificateStatus {
     return this.#content.status;
+  }
+
+  /** Why other nodes will refuse the certificate. The node still uses it, because they can dial this one. */
+  get usageProblem(): string | undefined {
+    const { usages, status } = this.#content;
+    if (!this.isMutual || usages === undefined || usages.includes(CLIENT_AUTH)) return undefined;
+    const cause = `the certificate ${status.file} lacks the extended key usage clientAuth`;
+    return `${cause}, so this node cannot dial nodes with --tls-ca; issue it for serverAuth and clientAuth`;
   }
 
   /** Whether the clock is outside the validity of the certificates that the node has issued, all at the same time. */
@@ -227,6 +240,21 @@ export function nodesIn(certificate: X509Certificate | undefined): ReadonlySet<s
   return nodes.length === 0 ? undefined : new Set(nodes);
 }
 
+/** The code with which TLS has refused the certificate of the other side, if that has shown one. */
+export function verificationCode(socket: Socket): string | undefined {
+  if (!(socket instanceof TLSSocket) || socket.authorized || socket.getPeerX509Certificate() === undefined)
+    return undefined;
+  return String(socket.authorizationError);
+}
+
+/** Adds the remedy to a result of `verificationCode`. */
+export function explainVerification(code: string): string {
+  if (code === 'INVALID_PURPOSE') return `${code}; it and its issuers must allow the usage clientAuth`;
+  if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
+    return `${code}; renew it, or correct the clock that is wrong`;
+  return `${code}; it must come from an authority in --tls-ca`;
+}
+
 /** Reads or issues the certificates, and checks them. Errors: BAD_CERTIFICATE. */
 async function read(source: Source, secret: ClusterSecret | undefined): Promise<Content> {
   const [file] = source.files;
@@ -244,6 +272,7 @@ async function read(source: Source, secret: ClusterSecret | undefined): Promise<
       context,
       authorities: authorities.map((text) => new X509Certificate(text)),
       commandContext: issued && { ...issued, ...SECURE_TLS },
+      usages: certificate.keyUsage,
       status: { fingerprint, file, until: Date.parse(validTo) },
     };
   } catch (error) {

@@ -65,7 +65,9 @@ export class Credentials {
     const secret = texts && new ClusterSecret(texts);
     if (secretFile !== undefined) await warnIfPublic(secretFile, options.log);
     if (secret === undefined && listen !== undefined && insecure !== true) checkLoopback(listen);
-    return new Credentials(options, secret, await Certificates.open(options, secret, listen));
+    const credentials = new Credentials(options, secret, await Certificates.open(options, secret, listen));
+    credentials.#warnOfUsage();
+    return credentials;
   }
 
   get status(): CredentialsStatus {
@@ -76,9 +78,19 @@ export class Credentials {
   problems(): string[] {
     const problems = [...this.#failures.values()];
     const { until = Number.POSITIVE_INFINITY, file } = this.certificates?.status ?? {};
+    const ends = until < Date.now() ? 'expired' : 'ends';
     if (until - Date.now() < WARNING_MS)
-      problems.push(`BAD_CERTIFICATE: the certificate ${file} ends on ${new Date(until).toISOString().slice(0, 10)}`);
+      problems.push(
+        `BAD_CERTIFICATE: the certificate ${file} ${ends} on ${new Date(until).toISOString().slice(0, 10)}`,
+      );
+    const usage = this.certificates?.usageProblem;
+    if (usage !== undefined) problems.push(`BAD_CERTIFICATE: ${usage}`);
     return problems;
+  }
+
+  #warnOfUsage(): void {
+    const problem = this.certificates?.usageProblem;
+    if (problem !== undefined) this.#log.warn({ code: 'BAD_CERTIFICATE' }, problem);
   }
 
   /** Begins to watch the files. A certificate that the node issues by itself is renewed every day. */
@@ -116,6 +128,7 @@ export class Credentials {
       await this.certificates.renew();
       // Also for an unchanged file, because the certificate for the command line is new.
       this.renewed();
+      this.#warnOfUsage();
       const { fingerprint, file } = this.certificates.status;
       if (file !== undefined && fingerprint !== before.fingerprint)
         this.#log.info({ audit: 'certificate', fingerprint }, 'the certificate was replaced');

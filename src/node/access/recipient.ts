@@ -61,7 +61,7 @@ function addressOf(host = '', port = 0): string {
 }
 
 /** Removes the prefix of an IPv4 address at a listener that also accepts IPv6. */
-function withoutIPv6Prefix(address: string): string {
+export function withoutIPv6Prefix(address: string): string {
   return address.replace(/^::ffff:/, '');
 }
 

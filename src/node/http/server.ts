@@ -232,13 +232,20 @@ export function closeWhenIdle(response: ServerResponse): void {
 }
 
 /** Answers a request with a problem document, and closes the connection. */
-export function refuse(socket: Duplex, status: number, code: ErrorCode, detail: string): void {
+export function refuse(
+  socket: Duplex,
+  status: number,
+  code: ErrorCode,
+  detail: string,
+  headers: readonly string[] = [],
+): void {
   const body = problemText(code, status, detail);
   const head = [
     `HTTP/1.1 ${status} ${REASONS[status] ?? 'Error'}`,
     'Content-Type: application/problem+json',
     `Content-Length: ${Buffer.byteLength(body)}`,
     'Connection: close',
+    ...headers,
     ...(status === TLS_REQUIRED_STATUS ? ['Upgrade: TLS/1.2'] : []),
   ];
   endWith(socket, `${head.join('\r\n')}\r\n\r\n${body}`);

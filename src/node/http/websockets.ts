@@ -10,14 +10,15 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
-import type { MerganserError } from '../../base/error.js';
+import { MerganserError } from '../../base/error.js';
 import { CERTIFICATE_STATUS, TLS_REQUIRED_STATUS } from '../../base/handshake-failure.js';
 import { MAX_CLIENT_MESSAGE_BYTES, MAX_EDITOR_MESSAGE_BYTES, MAX_PEER_MESSAGE_BYTES } from '../../base/limits.js';
 import type { AccessControl } from '../access/access-control.js';
+import { explainVerification, verificationCode } from '../access/certificates.js';
 import { noteCredentials } from '../access/strangers.js';
 import { isToken } from '../access/tokens.js';
 import { type Answer, answer as answerPeer, PROOF_HEADER } from '../peers/peer-proof.js';
-import { MEMBER_HEADER, PEER_SOCKET } from '../peers/peer-socket.js';
+import { CERTIFICATE_HEADER, MEMBER_HEADER, PEER_SOCKET } from '../peers/peer-socket.js';
 import type { Hosts } from './hosts.js';
 import type { Origins } from './origins.js';
 import type { RefusalLog } from './refusal-log.js';
@@ -122,17 +123,19 @@ export class WebSocketEndpoints {
 
   /** Connects another node once it has proved that it belongs to the cluster. */
   #upgradePeer(request: IncomingMessage, socket: Duplex, head: Buffer, handlers: WebSocketHandlers): void {
-    const { secret, failures, timers } = handlers.access;
+    const { secret, failures, timers, credentials } = handlers.access;
     const from = request.socket.remoteAddress ?? '?';
     if (request.headers[MEMBER_HEADER] !== undefined) handlers.memberDialled(from);
+    const isPlain = !(request.socket instanceof TLSSocket);
+    // The other node can show its certificate only after this answer has made it use TLS.
+    if (isPlain && credentials.certificates?.isMutual === true)
+      return refuse(socket, TLS_REQUIRED_STATUS, 'TLS_REQUIRED', 'nodes with --tls-ca link with wss://');
     let certifiedNodes: ReadonlySet<string> | undefined;
     try {
       certifiedNodes = handlers.access.admitCertificate(request.socket);
     } catch (error) {
-      const { code, message } = error as MerganserError;
-      failures.noteFailure(from, code);
-      refuse(socket, CERTIFICATE_STATUS, code, message);
-      return;
+      failures.noteFailure(from, 'BAD_CERTIFICATE');
+      return this.#refuseCertificate(request.socket, from, error as MerganserError);
     }
     /** Completes the handshake of the WebSocket. The peer is admitted only afterwards. */
     const open = (opened: (peer: WebSocket) => void): void =>
@@ -142,6 +145,7 @@ export class WebSocketEndpoints {
       });
     const admit = (peer: WebSocket): void => {
       noteCredentials(request.socket);
+      if (isPlain && secret !== undefined) handlers.access.notePlainPeer(from);
       handlers.peer(peer, from, certifiedNodes);
     };
     if (secret === undefined) {
@@ -150,7 +154,7 @@ export class WebSocketEndpoints {
     }
     try {
       const proof = answerPeer(secret, request);
-      if (handlers.access.requiresPeerTls && !(request.socket instanceof TLSSocket))
+      if (handlers.access.requiresPeerTls && isPlain)
         return refuse(socket, TLS_REQUIRED_STATUS, 'TLS_REQUIRED', 'nodes with a secret link with wss://');
       this.#proofs.set(request, proof);
       const refused = ({ code }: MerganserError): void => void failures.noteFailure(from, code);
@@ -162,6 +166,15 @@ export class WebSocketEndpoints {
       const delayMs = failures.noteFailure(from, code);
       timers.after(delayMs, () => refuse(socket, 401, code, message));
     }
+  }
+
+  /** Refuses another node. If TLS has found a fault in its certificate, tells it to that node and to the log. */
+  #refuseCertificate(socket: Socket, from: string, { code, message }: MerganserError): void {
+    const fault = verificationCode(socket);
+    if (fault === undefined) return refuse(socket, CERTIFICATE_STATUS, code, message);
+    const reason = `refused the certificate of a node at ${from}: ${explainVerification(fault)}`;
+    this.#rules.refusals.note(new MerganserError(code, reason));
+    refuse(socket, CERTIFICATE_STATUS, code, reason, [`${CERTIFICATE_HEADER}: ${fault}`]);
   }
 }
 

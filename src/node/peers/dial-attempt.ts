@@ -6,12 +6,13 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { ErrorCode, MerganserError } from '../../base/error.js';
-import { handshakeFailure, NO_TLS } from '../../base/handshake-failure.js';
+import { CERTIFICATE_STATUS, handshakeFailure, NO_TLS } from '../../base/handshake-failure.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../../base/limits.js';
 import type { AccessControl } from '../access/access-control.js';
+import { explainVerification } from '../access/certificates.js';
 import type { DialTarget } from './dial-target.js';
 import { type Challenge, challenge } from './peer-proof.js';
-import { MEMBER_HEADER, MEMBER_PROTOCOLS, PEER_SOCKET, STARTING_STATUS } from './peer-socket.js';
+import { CERTIFICATE_HEADER, MEMBER_HEADER, MEMBER_PROTOCOLS, PEER_SOCKET, STARTING_STATUS } from './peer-socket.js';
 
 /** How long the handshake may take. */
 const HANDSHAKE_MS = 5_000;
@@ -22,10 +23,10 @@ const STARTING = `Unexpected server response: ${STARTING_STATUS}`;
 const TIMED_OUT = 'Opening handshake has timed out';
 /** Replaces NO_TLS if the address does not ask for TLS, so that a change of the address would not help. */
 const NO_TLS_ANY_MORE =
-  'the node required TLS before, and no longer accepts it; start it with the secret of the cluster and without --no-tls';
+  'the node required TLS before, and no longer accepts it; start it with the secret of the cluster and without --no-tls, or restart this node if the change is intended';
 
 /** The credentials for other nodes. */
-export type DialCredentials = Pick<AccessControl, 'secret' | 'peerTls' | 'admitCertificate'>;
+export type DialCredentials = Pick<AccessControl, 'secret' | 'peerTls' | 'admitCertificate' | 'isPlainPeer'>;
 
 export interface AttemptEvents {
   /** @param certifiedNodes the names of the nodes that the certificate of the other side is for */
@@ -55,7 +56,7 @@ export class DialAttempt {
     this.#challenge = credentials?.secret && challenge(credentials.secret);
     const socket = this.#openSocket(credentials?.peerTls);
     this.#socket = socket;
-    socket.on('error', (error) => this.#noteError(error));
+    socket.on('error', (error) => this.#noteError(error, credentials));
     socket.once('upgrade', (response: IncomingMessage) => {
       this.#checkCredentials(response, credentials);
     });
@@ -92,6 +93,8 @@ export class DialAttempt {
       generateMask: (mask) => mask.fill(0),
       finishRequest: (request) => {
         request.once('socket', (socket) => socket.once('connect', () => this.#noteReached(socket)));
+        // Runs before the listener of `ws`, whose error has only the status.
+        request.prependOnceListener('response', (response) => this.#noteCertificateFault(response));
         request.end();
       },
     });
@@ -104,14 +107,28 @@ export class DialAttempt {
     this.#target.isSilent = true;
   }
 
-  #noteError(error: Error): void {
+  #noteCertificateFault({ statusCode, headers }: IncomingMessage): void {
+    const fault = String(headers[CERTIFICATE_HEADER]);
+    // The other side has proved nothing, so it must not write arbitrary text into the status.
+    if (statusCode !== CERTIFICATE_STATUS || !/^[A-Z_]{1,64}$/.test(fault)) return;
+    this.#noteRefusal(
+      'BAD_CERTIFICATE',
+      `the other node refuses the certificate of this one: ${explainVerification(fault)}`,
+    );
+  }
+
+  #noteError(error: Error, credentials: DialCredentials | undefined): void {
     // After a refusal, the error only reports that this node has terminated the socket.
     if (this.#refusalCode === undefined) {
-      const { code, reason } = handshakeFailure(error);
+      const { code, reason } = handshakeFailure(error, '--tls-ca, once every node has a --tls-cert');
       this.#reason = this.#wasOpen ? error.message : reason;
-      if (reason === NO_TLS && this.#target.isEncrypted) this.#reason = NO_TLS_ANY_MORE;
+      if (reason === NO_TLS && this.#target.isEncrypted) {
+        // An attacker can fake this failure, so it counts only if links with that address are in plain text already.
+        if (credentials?.isPlainPeer(this.#target.ipAddress ?? '') === true) this.#target.isEncrypted = false;
+        this.#reason = NO_TLS_ANY_MORE;
+      }
       if (code === 'BAD_CERTIFICATE') this.#noteRefusal(code, reason);
-      // Encrypts all further attempts. Nothing turns this off again, so an attacker cannot force plain text later.
+      // Encrypts further attempts, so that an attacker cannot force plain text later.
       if (code === 'TLS_REQUIRED') this.#target.isEncrypted = true;
     }
     if (error.message === STARTING) this.#noteRefusal('NOT_READY', 'the other node is starting');

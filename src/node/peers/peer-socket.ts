@@ -19,3 +19,6 @@ export const MEMBER_PROTOCOLS: readonly string[] = ['http/1.1', MEMBER_HEADER];
 
 /** The HTTP status Too Early, with which a starting node refuses links. A stopping node and a proxy answer 503. */
 export const STARTING_STATUS = 425;
+
+/** The header with which a node tells a dialling one why it refuses its certificate, as a code of OpenSSL. */
+export const CERTIFICATE_HEADER = 'merganser-certificate';

@@ -38,9 +38,10 @@ const tls = (name: string): { tlsCert: string; tlsKey: string } => ({
 });
 
 /** Makes a certificate for loopback, and for `uris`, that is signed by `issuer`, or by itself. */
-async function certify(name: string, days: string, issuer?: string, uris = ''): Promise<void> {
+async function certify(name: string, days: string, issuer?: string, uris = '', usage?: string): Promise<void> {
   const { cert, key } = files(name);
   const subject = ['-subj', `/CN=${name}`, '-addext', `subjectAltName=IP:127.0.0.1,DNS:localhost${uris}`];
+  if (usage !== undefined) subject.push('-addext', `extendedKeyUsage=${usage}`);
   const by = issuer === undefined ? [] : ['-CA', files(issuer).cert, '-CAkey', files(issuer).key];
   const kind = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
   await openssl('req', '-x509', ...kind, '-keyout', key, '-out', cert, '-days', days, ...subject, ...by);
@@ -247,6 +248,40 @@ describe('a node with a certificate', () => {
     expect(await db.keys()).toEqual([]);
   });
 
+  it.each([{}, { secret: SECRET }])(
+    'links with mutual TLS although the address begins with ws:// (%#)',
+    async (secret) => {
+      const own = { ...tls('member'), tlsCa: files('ours').cert, ...secret };
+      const us = await aNode({ region: 'us', ...own });
+      const eu = await aNode({ region: 'eu', ...own, join: [urlOf(us).replace('https', 'ws')] });
+      expect(eu.members()).toHaveLength(2);
+    },
+  );
+
+  it('reports at both nodes that a certificate for mutual TLS is only for servers', async () => {
+    await certify('server', '30', 'ours', '', 'serverAuth');
+    const warn = vi.fn<NodeLog['warn']>();
+    const own = { ...tls('server'), tlsCa: files('ours').cert };
+    const us = await aNode({ region: 'us', ...own, log: { ...silentLog, warn } });
+    const problem = expect.stringContaining('lacks the extended key usage clientAuth') as string;
+    expect(us.status().problems).toEqual([problem]);
+    await us.reloadCredentials();
+    expect(warn.mock.calls.map(([, message]) => message)).toEqual([problem, problem]);
+    await expect(createNode({ region: 'eu', ...own, join: [urlOf(us)] })).rejects.toThrow(
+      /INVALID_PURPOSE.*clientAuth/,
+    );
+    expect(warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('INVALID_PURPOSE'));
+    await certify('server', '30', 'ours', '', 'serverAuth,clientAuth');
+    await us.reloadCredentials();
+    expect(us.status().problems).toEqual([]);
+  });
+
+  it('names the option of nodes if it does not know the authority of another one', async () => {
+    const us = await aNode({ region: 'us', ...tls('stranger') });
+    const eu = createNode({ region: 'eu', ...tls('member'), tlsCa: files('ours').cert, join: [urlOf(us)] });
+    await expect(eu).rejects.toThrow(/unknown authority.*--tls-ca/);
+  });
+
   it('ends its links when the authority is replaced, and opens them again with nodes of the new one', async () => {
     const current = { ...files('current'), ca: file('current-ca.crt') };
     const use = async (certificate: string, authority: string): Promise<void> => {
@@ -430,6 +465,10 @@ describe('a node with a certificate', () => {
     vi.useRealTimers();
     const node = await aNode({ ...tls('short') });
     expect(node.status().problems).toContainEqual(expect.stringMatching(/^BAD_CERTIFICATE: .* ends on/));
+    vi.setSystemTime(Date.now() + 6 * 86_400_000);
+    const { problems } = node.status();
+    vi.useRealTimers();
+    expect(problems).toContainEqual(expect.stringMatching(/^BAD_CERTIFICATE: .* expired on/));
   });
 
   it.each([

@@ -70,3 +70,17 @@ it('a node names the secret if a peer that required TLS has returned without it'
   await aNode({ node: 'us', listen });
   await vi.waitFor(() => expect(eu.status().seeds[0]?.trouble).toContain('start it with the secret of the cluster'));
 });
+
+it('a node without TLS stops requiring it of a peer only after a link without TLS from that address', async () => {
+  const us = await aClosedNode({ node: 'us' });
+  const eu = await aClosedNode({ node: 'eu', tls: false, advertise: [], join: [urlOf(us)] });
+  const listen = new URL(urlOf(us)).host;
+  await us.close();
+  const unproven = await aClosedNode({ node: 'us', listen, tls: false });
+  await expect(aNode({ secret: newSecret(), join: [urlOf(eu)] })).rejects.toMatchObject({ code: 'WRONG_SECRET' });
+  await vi.waitFor(() => expect(eu.status().seeds[0]?.trouble).toContain('restart this node'));
+  expect(unproven.members()).toHaveLength(1);
+  await unproven.close();
+  await aClosedNode({ node: 'us', listen, tls: false, join: [urlOf(eu)] });
+  await vi.waitFor(() => expect(eu.status().problems).toEqual([]));
+});
