@@ -125,10 +125,13 @@ export class ReadPace {
     this.#unsentBytes += bytes;
   }
 
-  /** Like `noteUnsent`, for a connection whose socket has the whole answer. */
-  noteUnsentIn(socket: Socket): void {
-    if (socket.writableLength < LONG_ANSWER_BYTES) return;
-    this.noteUnsent(socket, () => (socket.destroyed ? 0 : socket.writableLength));
+  /**
+   * Like `noteUnsent`, for a connection whose socket has the whole answer.
+   * @param writer the response, if it is sent in chunks: Node.js 26 passes these to the socket only in the next tick
+   */
+  noteUnsentIn(socket: Socket, writer: Pick<Socket, 'writableLength'> = socket): void {
+    if (writer.writableLength < LONG_ANSWER_BYTES) return;
+    this.noteUnsent(socket, () => (socket.destroyed ? 0 : writer.writableLength));
   }
 
   /** Measures the unsent answers. Must be called regularly, so that closed connections are forgotten. */

@@ -42,7 +42,7 @@ export class EventStreams {
       operation.code === Op.log.since
         ? new LiveLog(store, this.#memory, target, operation, changed, lastId)
         : new LiveValue(topics, this.#memory, command, changed, lastId);
-    const onEvent = (): void => this.#memory.readPace.noteUnsentIn(request.socket);
+    const onEvent = (): void => this.#memory.readPace.noteUnsentIn(request.socket, response);
     const stream = new EventStream({ internalErrors, turnQueue, onEvent }, response, requestTurns, open);
     // The stream ends when the credentials of its request do.
     const unfollow = access.followRequest(request, 'event stream', () => stream.end());
