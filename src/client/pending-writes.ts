@@ -73,7 +73,7 @@ export class PendingWrites extends PendingCalls {
     if (!IN_PAGE && id === WRITES_AWAITING_DISK)
       return this.drop('TIMEOUT', message, (call) => call.durable === ON_DISK && call.id <= this.executedUpTo);
     const write = this.forget(id);
-    write?.reject(() => errorOf(code, message));
+    write?.reject(() => errorOf(code, message, write.mayBeDone));
     if (write?.operation.code === Op.store.declareCollection)
       this.#refusedPolicies.set(write.promise, errorOf(code, message));
   }
@@ -87,7 +87,10 @@ export class PendingWrites extends PendingCalls {
     this.drop('DISCONNECTED', message, (write) => write.id > done && this.#isOvertaken(write));
     this.#noteExecuted(done);
     this.executedUpTo = done;
-    for (const write of this.all()) if (write.isCancelled) this.forget(write.id);
+    for (const write of this.all()) {
+      write.mayBeDone = write.sent;
+      if (write.isCancelled) this.forget(write.id);
+    }
   }
 
   /** Whether a write that the new node lacks would do harm if it were repeated there. */

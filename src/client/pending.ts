@@ -41,6 +41,8 @@ export class Call {
   timeout: number = Number.POSITIVE_INFINITY;
   /** Whether the call was ever passed to a socket. */
   sent = false;
+  /** Whether an earlier connection has carried this write. Its node may have executed it, even if the next refuses. */
+  mayBeDone = false;
   /** Whether the call was rejected before its answer, so that it is not sent again. */
   isCancelled = false;
   /** Whether this is a read that the session makes for its own use (session-reads.ts), not one of the application. */

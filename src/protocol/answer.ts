@@ -264,9 +264,9 @@ export function readGreeting(bytes: Uint8Array): MerganserError | undefined {
  * check against the table of codes would also add its texts to the client, a sixth of its size in a browser.
  * Pages accept any code.
  */
-export function errorOf(code: string, message: string): MerganserError {
+export function errorOf(code: string, message: string, mayBeDone?: boolean): MerganserError {
   return IN_PAGE || /^[A-Z_]+$/.test(code)
-    ? new MerganserError(code as ErrorCode, message)
+    ? new MerganserError(code as ErrorCode, message, mayBeDone)
     : new MerganserError('MALFORMED_MESSAGE', `${code}: ${message}`);
 }
 

@@ -186,6 +186,17 @@ describe('a durable write', () => {
     expect(await db.counter('c').value()).toBe(1);
   });
 
+  it('may be done although the next node, which lacks it, refuses it', async () => {
+    const [us, eu] = [await aNode({ region: 'us', data: await aFolder() }), await aNode({ region: 'eu' })];
+    const wire = await Wire.to(urlOf(us));
+    const db = await aClientAt(wire.url, urlOf(eu), { durable: 'disk' });
+    wire.deaf = wire.refusing = true;
+    const write = db.counter('c').increment();
+    await vi.waitFor(() => expect(us.store.counter('c').value()).toBe(1));
+    wire.cut();
+    await expect(write).rejects.toMatchObject({ code: 'NO_DATA_FOLDER', mayBeDone: true });
+  });
+
   it('waits for a region that is down, without delaying other writes', async () => {
     const us = await aNode({ region: 'us' });
     const down = await aNode({ region: 'eu', node: 'eu', join: [urlOf(us)] });
