@@ -200,15 +200,22 @@ export class Endpoints implements Transport {
     };
   }
 
-  /** Returns the handler for S3 clients, which loads the S3 modules with the first request. */
+  /** Returns the handler for S3 clients, which loads the S3 modules only if they are needed. */
   #s3Handler(store: ObjectStore, gateway: Gateway): ListenerHandlers['s3'] {
     const { internalErrors, options } = this.#host;
     let loading: Promise<S3Requests> | undefined;
-    const load = async (): Promise<S3Requests> =>
-      new (await import('./s3/s3-requests.js')).S3Requests(store, gateway, transferBudget(options.maxMemory));
+    const load = (): Promise<S3Requests> =>
+      (loading ??= import('./s3/s3-requests.js').then(
+        (s3) => new s3.S3Requests(store, gateway, transferBudget(options.maxMemory)),
+        (error: unknown) => {
+          loading = undefined;
+          throw error;
+        },
+      ));
+    // Later, the process may lack file descriptors, and Node.js never repeats a failed import of an ES module.
+    if (options.s3Port !== undefined || (options.objects ?? []).length > 0) internalErrors.watch(load());
     return (request, response, sender) => {
-      loading ??= load();
-      loading
+      load()
         .then((s3) => s3.answer(request, response, sender))
         .catch((error: unknown) => {
           internalErrors.report(error);

@@ -102,9 +102,9 @@ export class Credentials {
     ];
   }
 
-  /** A wrong clock makes the node refuse a file, or issue certificates that are invalid after its correction. */
+  /** A failure can pass. A wrong clock also makes the node issue certificates that are invalid after its correction. */
   #reloadIfInvalid(): void {
-    if (this.certificates?.areIssuedInvalid === true || this.#failures.has('certificate')) this.#reload();
+    if (this.certificates?.areIssuedInvalid === true || this.#failures.size > 0) this.#reload();
   }
 
   unwatch(): void {
