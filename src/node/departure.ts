@@ -58,6 +58,8 @@ export class Departure {
   readonly #options: DepartureOptions;
   /** When the present wait last logged its reason. */
   #loggedAt = Number.NEGATIVE_INFINITY;
+  /** When a member was last receiving the only copy of some data. */
+  #transferringAt = Number.NEGATIVE_INFINITY;
   /** The reason why the node still runs, for logs and status. */
   waitReason: string | undefined;
 
@@ -154,12 +156,16 @@ export class Departure {
   #whyWaiting({ receivers, absent }: Handover, vv: VersionVector, timeouts: StopTimeouts): string | undefined {
     const { requestedAt, linkedMs, absentMs, transferMs = 0 } = timeouts;
     const waitedMs = this.#now() - requestedAt;
-    if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
     const lacking = receivers.filter(({ acknowledged }) => !acknowledged.covers(vv));
     const able = waitedMs < transferMs ? lacking.filter((member) => this.#canTakeData(member)) : [];
+    if (able.length > 0) this.#transferringAt = this.#now();
+    if (receivers.length > 0 && waitedMs < linkedMs) return `handing over data to ${names(receivers)}`;
     if (able.length > 0)
       return `handing over data to ${names(able)} beyond the timeout, because no member has confirmed all of it`;
-    if (waitedMs >= absentMs) return undefined;
+    // After a transfer, the timeout begins again: its link may have broken, or its confirmation is on the way.
+    const followsTransfer = waitedMs < transferMs && this.#now() - this.#transferringAt < absentMs;
+    if (followsTransfer && receivers.length > lacking.length) return `handing over data to ${names(receivers)}`;
+    if (waitedMs >= absentMs && !followsTransfer) return undefined;
     const expected = absent.filter((member) => this.#mayReturn(member, requestedAt));
     if (expected.length === 0) return undefined;
     return `no other node has all data: waiting for ${names(expected)} to return and take it over`;

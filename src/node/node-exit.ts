@@ -25,7 +25,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
 import type { HandoverOptions } from '../objects/slice-handover.js';
 import { within } from '../objects/within.js';
-import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../sync/membership/member-table.js';
+import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../sync/membership/member-table.js';
 import { membersLacking, type MemberStatus } from './cluster.js';
 import { countUploads } from './departure.js';
 import type { ResolvedOptions } from './node-options.js';
@@ -39,6 +39,8 @@ const LAST_WRITES_MS = 2_000;
 const ONLY_COPY_MS = 600_000;
 /** The pause before a stopping node offers its objects again. */
 const RETRY_MS = 500;
+/** How long it does so at most. */
+const RETRIES_MS = 5_000;
 /** The timeout for completing writes that take several steps and have begun (clients/long-writes.ts). */
 const LONG_WRITES_MS = 10_000;
 /** Time for the announcement that a node is drained to reach all others, in milliseconds. */
@@ -226,6 +228,12 @@ export class NodeExit {
     }
     await this.#redirectClients();
     this.#isDrained = true;
+  }
+
+  /** Whether another member has not announced its end. Its link may be broken for a moment. */
+  get #isOtherStaying(): boolean {
+    const { members, table } = this.#parts.replicator.membership;
+    return [...members.others()].some(({ node, down }) => !down && !isEnding(table.get(node) as MemberRow));
   }
 
   get #isOtherServing(): boolean {
@@ -437,19 +445,14 @@ export class NodeExit {
    */
   async #handOverObjects(timeoutMs: number, longestMs = 0): Promise<void> {
     const { driver, objects } = this.#parts;
-    const deadline = driver.now() + timeoutMs;
-    const attempt = (): Promise<number> =>
-      objects.handOver({ timeoutMs: Math.max(deadline - driver.now(), LAST_WRITES_MS), longestMs });
-    let undeliveredSlices = await attempt();
-    // The cause can pass, as that of a broken connection or a busy receiver does.
-    while (
-      undeliveredSlices > 0 &&
-      this.isClosing &&
-      this.#isOtherServing &&
-      driver.now() + RETRY_MS + LAST_WRITES_MS < deadline
-    ) {
+    const options = { timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs };
+    let undeliveredSlices = await objects.handOver(options);
+    // The cause can pass, as that of a broken connection or a busy receiver does. So at least one repetition follows.
+    let retryUntil = Number.POSITIVE_INFINITY;
+    while (undeliveredSlices > 0 && this.#isOtherStaying && driver.now() < retryUntil) {
+      retryUntil = Math.min(retryUntil, driver.now() + Math.min(timeoutMs, RETRIES_MS));
       await pause(RETRY_MS);
-      undeliveredSlices = await attempt();
+      undeliveredSlices = await objects.handOver(options);
     }
     if (undeliveredSlices > 0)
       this.#options.log.warn(

@@ -486,13 +486,13 @@ it('a node that is stopped in the last phase of its leave still hands over its o
   expect(second.status().objects.bytesInMemory).toBe(1000);
 });
 
-it('a stopping node sends an object again after a failed transfer', async () => {
-  const first = await aNode({ node: 'a', copies: 1, stopMs: 60_000 });
+it.each(['stop', 'forced leave'])('a %s sends an object again after a failed transfer', async (end) => {
+  const first = await aNode({ node: 'a', copies: 1 });
   const second = await aNode({ node: 'b', copies: 1, join: [urlOf(first)] });
   await allServe(first);
   await put(first, 'a', bytesOf(1000));
   vi.spyOn(second.objects as Objects, 'keepSlice').mockRejectedValueOnce(new MerganserError('OVER_BUDGET', 'busy'));
-  await first.close();
+  await (end === 'stop' ? first.close() : first.leave({ force: true }));
   expect(second.status().objects.bytesInMemory).toBe(1000);
 });
 

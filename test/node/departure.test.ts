@@ -1,6 +1,7 @@
 /** Tests that a node never stops or leaves with the only copy of data, and never waits in vain. */
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { Departure } from '../../src/node/departure.js';
 import { createNode, DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { OpenJournal } from '../../src/node/storage/open-journal.js';
@@ -94,6 +95,32 @@ describe('a stopping node', () => {
     const closing = us.close();
     await vi.waitFor(() => expect(us.stoppingReason).toMatch(/^handing over data to eu beyond the timeout/));
     advance.mockRestore();
+    await closing;
+    expect(eu.store.counter('key 9999').value()).toBe(1);
+  });
+
+  it('waits for a member whose link breaks during a transfer beyond its timeout', async () => {
+    // The stop was requested a whole timeout ago.
+    const handOver = Reflect.get(Departure.prototype, 'handOver');
+    const late = vi.spyOn(Departure.prototype, 'handOver').mockImplementationOnce(function (this: Departure, timeouts) {
+      return handOver.call(this, { ...timeouts, requestedAt: timeouts.requestedAt - timeouts.linkedMs });
+    });
+    atTheEnd(() => late.mockRestore());
+    const us = await aNode({ node: 'us', advertise: [], stopMs: 60_000 });
+    const link = new DelayedLink({ oneWayMs: 1 });
+    atTheEnd(() => link.close());
+    const door = await link.portTo(Number(new URL(urlOf(us)).port));
+    const eu = await aNode({ node: 'eu', advertise: [], join: [`127.0.0.1:${door}`] });
+    const advance = vi.spyOn(Sender.prototype, 'advance').mockReturnValue();
+    atTheEnd(() => advance.mockRestore());
+    for (let i = 0; i < 10_000; i++) us.store.increment(`key ${i}`);
+    const closing = us.close();
+    await vi.waitFor(() => expect(us.stoppingReason).toMatch('beyond the timeout'));
+    link.cut();
+    await vi.waitFor(() => expect(String(us.stoppingReason)).not.toMatch(/^handing over/));
+    expect(us.stoppingReason).toMatch('waiting for eu to return');
+    advance.mockRestore();
+    link.heal();
     await closing;
     expect(eu.store.counter('key 9999').value()).toBe(1);
   });
