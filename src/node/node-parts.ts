@@ -14,6 +14,7 @@
  * run only after the constructor has returned. `#finishStep` lists the parts that run after each step of the driver.
  */
 import { MerganserError } from '../base/error.js';
+import type { VersionVector } from '../crdt/version-vector.js';
 import { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
 import { hashText } from '../base/hash.js';
@@ -157,7 +158,10 @@ export class NodeParts {
       secret: credentials.secret,
       log,
       connectionMemory: this.connectionMemory,
-      onRestored: () => this.endUnknownNodes(),
+      onRestored: (writes, timestamp) => {
+        this.endUnknownNodes();
+        this.noteOldData(writes, timestamp);
+      },
     });
 
     // Replication, and the connections to peers and clients.
@@ -198,6 +202,13 @@ export class NodeParts {
    */
   endUnknownNodes(): void {
     this.driver.changeMembership((membership, now) => membership.endUnknown(now));
+  }
+
+  /** Calls `BackedCollections.noteOldData`, unless the node knows of other members. */
+  noteOldData(writes: VersionVector, timestamp: number): void {
+    const { members, savedMembers } = this.replicator.membership;
+    if ([...members.others(), ...savedMembers.unmet].length === 0)
+      this.objects.collections.noteOldData(writes, timestamp);
   }
 
   /** The status of the other members, except those that have been down for long. */

@@ -20,7 +20,9 @@
  *
  * Invariant: a change record is deleted only when the store has the change or a later one, or an operator discards it.
  */
+import { hash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
+import { Readable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { onAbort } from '../base/abort.js';
 import { MerganserError } from '../base/error.js';
@@ -57,6 +59,8 @@ export interface BackedBucketOptions extends BackedCacheOptions {
 interface Storage extends CacheStorage, TombstoneStorage {
   /** Reads a blob from this node or another one. */
   read(this: void, record: ObjectRecord, blob: Blob, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** The bytes that the document of an object has now; undefined if there is no such document. */
+  readDocument(this: void, bucket: string, key: string): Promise<Buffer | undefined>;
   /** Whether the node has received the records of its cluster since its start. */
   readonly isReady: () => boolean;
   uploadFailed(this: void, bucket: string, key: string, error: MerganserError): void;
@@ -204,22 +208,23 @@ export class BackedBucket {
   /**
    * The uploader and the timestamp for the next change record of an object. If an earlier change still waits and its
    * uploader is up, that node stays the uploader, so that the two uploads do not overlap. Otherwise it is this node.
+   * @param madeAt the timestamp of a change that was made earlier. It need not follow the version in the cache
    */
-  planUpload(key: string): Required<UploadPlan> {
+  planUpload(key: string, madeAt?: number): Required<UploadPlan> {
     const { cluster } = this.#storage;
     const previous = this.#changeOf(key)?.uploader;
     const staysUploader = previous !== undefined && otherUploaders(cluster, this.#options.bucket).includes(previous);
-    return { uploader: staysUploader ? previous : cluster.self, timestamp: this.#nextTimestamp(key) };
+    return { uploader: staysUploader ? previous : cluster.self, timestamp: this.#nextTimestamp(key, madeAt) };
   }
 
   /** A timestamp after those of all known versions of an object, even if one came from a clock that was ahead. */
-  #nextTimestamp(key: string): number {
+  #nextTimestamp(key: string, madeAt?: number): number {
     const known = [
       this.#changeOf(key)?.timestamp,
-      this.cache.recordOf(key)?.timestamp,
+      madeAt === undefined ? this.cache.recordOf(key)?.timestamp : undefined,
       this.tombstones.timestampOf(key),
     ];
-    return Math.max(this.#storage.records.nextTimestamp(), ...known.map((timestamp = 0) => timestamp + 1));
+    return Math.max(madeAt ?? this.#storage.records.nextTimestamp(), ...known.map((timestamp = 0) => timestamp + 1));
   }
 
   // Step 2: choosing the uploader.
@@ -294,8 +299,29 @@ export class BackedBucket {
       await this.#order.delete(key, timestamp, signal, (deleted) => this.tombstones.add(key, deleted));
       return undefined;
     }
-    const backedEtag = await this.#order.write(key, this.#partsOf(change, signal), change.headers, timestamp, signal);
+    const backedEtag = await this.#write(key, change, timestamp, signal);
     return backedEtag === undefined ? undefined : { ...change, backedEtag, checked: Date.now() };
+  }
+
+  /** Like `WriteOrder.write`. A record can outlive its bytes, as in a backup; the store or a document may have them. */
+  async #write(key: string, change: ObjectRecord, timestamp: number, signal: AbortSignal): Promise<string | undefined> {
+    const { size, etag, headers } = change;
+    try {
+      return await this.#order.write(key, this.#partsOf(change, signal), headers, timestamp, signal);
+    } catch (error) {
+      if (!(error instanceof MerganserError) || error.code !== 'OBJECT_UNAVAILABLE') throw error;
+      if (await this.#order.has(key, etag, timestamp, signal)) return etag;
+      const bytes = await this.#storage.readDocument(this.#options.bucket, key);
+      // If the document has changed, its next save replaces this record.
+      if (bytes === undefined || hash('md5', bytes) !== etag) throw error;
+      return this.#order.write(
+        key,
+        [{ size, md5: etag, read: () => Readable.from(bytes) }],
+        headers,
+        timestamp,
+        signal,
+      );
+    }
   }
 
   #partsOf(record: ObjectRecord, signal: AbortSignal): BackedPart[] {

@@ -18,6 +18,7 @@
  * Invariants: loading never replaces an unsaved change, and the expiry of a document never deletes its object.
  * Cost: some microseconds for each changed document, and for each of all documents after a node has come or gone.
  */
+import { unescape } from 'node:querystring';
 import { isDeepStrictEqual } from 'node:util';
 import {
   type BackingRequest,
@@ -29,6 +30,7 @@ import {
 import { MerganserError } from '../base/error.js';
 import { checkKey } from '../base/key.js';
 import { LATER, type Steps } from '../base/steps.js';
+import type { VersionVector } from '../crdt/version-vector.js';
 import { ChangedKeys } from '../store/changed-keys.js';
 import { POLICY_PREFIX } from '../store/collections/policy.js';
 import type { Engine } from '../store/engine.js';
@@ -49,6 +51,7 @@ import {
   valueInSteps,
   writeFrom,
 } from './document-objects.js';
+import { OldDocuments } from './old-documents.js';
 import type { Records, SavedOrigin, SavedRecord } from './records.js';
 import { StorePlaces, versionOf } from './store-places.js';
 import { Turn } from './turn.js';
@@ -67,21 +70,32 @@ const MAX_UPLOADS = 1000;
 /** A checksum that no document has. */
 const NO_MD5 = '';
 
+/** Accompanies the change of a document's object. Both functions are called when its record is written. */
+export interface DocumentSave {
+  /** The timestamp of the change; undefined for a new one. */
+  readonly madeAt: () => number | undefined;
+  /** Runs in the same transaction as the write of the record. */
+  readonly otherChanges: () => void;
+}
+
 /** The parts of the object storage that collections use. */
 interface Storage extends Replication {
   readonly store: Engine;
   readonly records: Records;
   readonly cluster: Cluster;
   readonly backed: ReadonlyMap<string, BackedBucket>;
+  readonly hasMembers: () => boolean;
   uploadFailed(bucket: string, key: string, error: MerganserError): void;
-  /** Writes an object, or deletes it if `object` is undefined. @param otherChanges runs in the same transaction */
-  change(bucket: string, key: string, object: StoredObject | undefined, otherChanges: () => void): Promise<void>;
+  /** Writes an object, or deletes it if `object` is undefined. */
+  change(bucket: string, key: string, object: StoredObject | undefined, save: DocumentSave): Promise<void>;
 }
 
 /** A document at one moment. A deleted one has no object. */
 interface Version {
   readonly object: DocumentObject | undefined;
   readonly expires: number | undefined;
+  /** The timestamp of that moment. */
+  readonly readAt: number;
 }
 
 export class BackedCollections {
@@ -100,6 +114,8 @@ export class BackedCollections {
   readonly #toExamine = new Set<string>();
   /** The saved records of this node's documents that consist of deletion markers only. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
+  /** Set until the documents of a backup or the data folder are saved. `areSaved` follows once they are queued. */
+  #old: { readonly documents: OldDocuments; areSaved?: (() => boolean)[] } | undefined;
   #hasNewPolicy = true;
   /** The other nodes that were up at the last `follow`. */
   #processes = '';
@@ -289,9 +305,26 @@ export class BackedCollections {
     if (this.#changes !== undefined) this.#toExamine.add(key);
   }
 
+  /**
+   * Call it when a node without members has read a backup or its data folder. With members, a later object may come
+   * from one that lacks these writes. The parameters are those of `OldDocuments`.
+   */
+  noteOldData(writes: VersionVector, timestamp: number): void {
+    if (this.#storage.backed.size === 0 || !writes.dots.some((dot) => dot > 0)) return;
+    this.#old?.documents.close();
+    this.#old = { documents: new OldDocuments(this.#storage.store.replica, writes, timestamp) };
+  }
+
+  /** The bytes that the document of an object has now; undefined if there is no such document. */
+  async bytesOf(bucket: string, objectKey: string): Promise<Buffer | undefined> {
+    const key = documentKeyOf(unescape(objectKey.split('/')[0] ?? ''), objectKey);
+    if (key === undefined || this.#storage.records.saved(bucket, key).get() === undefined) return undefined;
+    return (await this.#run(key, objectAtInSteps(this.#storage.store, key)))?.bytes;
+  }
+
   /** Begins to save the documents that have changed. Call it every second while this node has its cluster's data. */
   follow(): Promise<void> {
-    const followed = this.#following.then(() => this.#follow());
+    const followed = this.#following.then(() => this.#followAndForgetOld());
     this.#following = followed.catch(() => undefined);
     return followed.catch((error: unknown) => {
       if (!this.#isStopped) throw error;
@@ -317,6 +350,17 @@ export class BackedCollections {
     }
   }
 
+  async #followAndForgetOld(): Promise<void> {
+    // Only a search that began after the arrival of old documents has queued all of them.
+    const old = this.#old;
+    await this.#follow();
+    if (old === undefined || old !== this.#old) return;
+    old.areSaved ??= [...this.#queues.values()].map((queue) => queue.track());
+    if (!old.areSaved.every((isSaved) => isSaved())) return;
+    old.documents.close();
+    this.#old = undefined;
+  }
+
   async #follow(): Promise<void> {
     const { store, cluster } = this.#storage;
     const hasNewBuckets = this.#hasNewPolicy && (await this.#readPolicies());
@@ -327,11 +371,20 @@ export class BackedCollections {
     }
     const turn = new Turn();
     if (this.#changes === undefined || store.isFenced) return;
+    // Deletions and increments do not advance the clock, and would seem old after a restart.
+    this.#advanceClock();
     const further = [...this.#toExamine];
     this.#toExamine.clear();
     await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...further]));
     // A silent store must not delay the next call.
     if (!this.#isStopped) for (const places of this.#places.values()) void places.check();
+  }
+
+  /** Returns a new timestamp. The data folder stores at least this one with the next writes. */
+  #advanceClock(): number {
+    const timestamp = this.#storage.records.nextTimestamp();
+    this.#storage.store.replica.clock.observe(timestamp);
+    return timestamp;
   }
 
   #readNodes(): void {
@@ -492,10 +545,25 @@ export class BackedCollections {
         `${key} has more than ${MAX_DOCUMENT_BYTES} bytes as JSON; divide it`,
       );
     const origin = (): SavedOrigin => ({ place: backed.place, timestamp: backed.timestampOf(objectKeyOf(key)) });
-    await this.#storage.change(bucket, objectKeyOf(key), object, () =>
-      object === undefined ? this.#noteDeleted(bucket, key) : this.#noteSaved(bucket, key, object, expires, origin()),
-    );
+    await this.#storage.change(bucket, objectKeyOf(key), object, {
+      madeAt: () => this.#timestampFor(bucket, key, version, isRequested),
+      otherChanges: () =>
+        object === undefined ? this.#noteDeleted(bucket, key) : this.#noteSaved(bucket, key, object, expires, origin()),
+    });
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
+  }
+
+  /**
+   * The timestamp with which a node without members saves a version. Usually that is the moment of reading it. So after
+   * a crash, an object that is later than the data folder lacks none of the writes in that folder.
+   */
+  #timestampFor(bucket: string, key: string, { readAt }: Version, isRequested: boolean): number | undefined {
+    const { backed, records, hasMembers } = this.#storage;
+    if (hasMembers()) return undefined;
+    const old = isRequested ? undefined : this.#old?.documents.timestampOf(key);
+    if (old === undefined) return Math.max(readAt, (backed.get(bucket)?.timestampOf(objectKeyOf(key)) ?? 0) + 1);
+    const versions = records.saved(bucket, key).values();
+    return Math.max(old, ...versions.map(({ timestamp = 0 }) => timestamp + 1));
   }
 
   /** Reads the version that a bucket must receive. If there is none, updates the saved record and returns undefined. */
@@ -503,6 +571,7 @@ export class BackedCollections {
     const { store, records } = this.#storage;
     for (;;) {
       const savedBefore = this.#savedChecksum(bucket, key);
+      const readAt = this.#advanceClock();
       // Each expiry is read before the document, which can expire at any moment.
       const expiresBefore = store.expiryTime(key);
       const object = yield* objectAtInSteps(store, key);
@@ -513,7 +582,8 @@ export class BackedCollections {
       const isDeleted = isGone && (expires ?? Number.POSITIVE_INFINITY) > store.replica.expiryIndex.clock.now();
       if (isDeleted || savedBefore !== this.#savedChecksum(bucket, key)) continue;
       if (object === undefined && this.#isExpiryInDoubt(bucket, key)) return void this.#toExamine.add(key);
-      if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined)) return { object, expires };
+      if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined))
+        return { object, expires, readAt };
       // Each write of the record queues a large document again.
       const versions = records.saved(bucket, key).values();
       if (object === undefined || versions.some((record) => record.expires !== expires))

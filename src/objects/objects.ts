@@ -16,7 +16,7 @@ import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
 import type { Engine } from '../store/engine.js';
 import { BackedBucket, type BackedBucketOptions } from './backed-bucket.js';
-import { BackedCollections } from './backed-collections.js';
+import { BackedCollections, type DocumentSave } from './backed-collections.js';
 import type { StoredObject } from './backing/whole-object.js';
 import { BlobChecks, type BlobOrigin } from './blob-checks.js';
 import { CHUNK_BYTES, joinSlices, storeBody } from './body.js';
@@ -187,6 +187,7 @@ export class Objects implements ObjectStore {
       records: this.#records,
       read: (record: ObjectRecord, blob: Blob, signal: AbortSignal) =>
         joinSlices([blob], 0, blob.size, signal, (_, index) => this.#readSlice(record, blob, index), this.#readers),
+      readDocument: (bucket: string, key: string) => this.collections.bytesOf(bucket, key),
       fetch: (blob: Blob, source: BlobSource) => this.#fetches.begin(blob, source),
       release: (blobs: readonly Blob[]) => this.#release(blobs),
       cluster: this.#cluster,
@@ -207,7 +208,7 @@ export class Objects implements ObjectStore {
       ...storage,
       store: options.store,
       backed: this.#backed,
-      change: (bucket, key, object, otherChanges) => this.#changeDocument(bucket, key, object, otherChanges),
+      change: (bucket, key, object, save) => this.#changeDocument(bucket, key, object, save),
     });
   }
 
@@ -783,13 +784,13 @@ export class Objects implements ObjectStore {
 
   // Writing.
 
-  /** @param otherChanges only for the object of a document. Runs in the same transaction as the write of the record */
+  /** @param save only for the object of a document */
   async put(
     bucket: string,
     key: string | (() => string),
     body: AsyncIterable<Uint8Array>,
     { headers, ifMatch, ifNoneMatch, ...bodyOptions }: PutOptions,
-    otherChanges?: () => void,
+    save?: DocumentSave,
   ): Promise<ObjectInfo> {
     if (!this.#hasBucket(bucket)) await this.#options.caughtUp();
     this.#checkTarget(bucket, typeof key === 'string' ? key : undefined);
@@ -800,9 +801,9 @@ export class Objects implements ObjectStore {
     return this.#storeBody(bucket, checked, { ...bodyOptions, headers }, async (blob, areBytesUnsaved) => {
       const record = { size: blob.size, etag: blob.md5, modified: this.#options.now(), headers, blobs: [blob] };
       const name = typeof key === 'string' ? key : key();
-      const isDocument = otherChanges !== undefined;
+      const isDocument = save !== undefined;
       try {
-        return await this.#writeObject(bucket, name, record, { condition, areBytesUnsaved, isDocument, otherChanges });
+        return await this.#writeObject(bucket, name, record, { condition, areBytesUnsaved, isDocument, ...save });
       } catch (error) {
         // An error can also follow after the record was written. The bytes must stay then.
         const isRecorded = this.#objectRecord(bucket, name)?.blobs[0]?.id === blob.id;
@@ -873,7 +874,13 @@ export class Objects implements ObjectStore {
     bucket: string,
     key: string,
     record: ObjectRecord,
-    { condition, areBytesUnsaved, isDocument = false, otherChanges = () => undefined }: WriteOptions,
+    {
+      condition,
+      areBytesUnsaved,
+      isDocument = false,
+      otherChanges = () => undefined,
+      madeAt,
+    }: WriteOptions & Partial<Pick<DocumentSave, 'madeAt'>>,
   ): Promise<ObjectInfo> {
     const backed = this.#backed.get(bucket);
     const register = this.#records.object(bucket, key);
@@ -890,7 +897,7 @@ export class Objects implements ObjectStore {
     } else {
       const previous = register.get();
       if (backed === undefined) this.#checkCondition(bucket, key, condition);
-      const plan = backed?.planUpload(key);
+      const plan = backed?.planUpload(key, madeAt?.());
       this.#records.write(() => {
         register.set({ ...record, ...plan });
         otherChanges();
@@ -905,16 +912,16 @@ export class Objects implements ObjectStore {
     bucket: string,
     key: string,
     object: StoredObject | undefined,
-    otherChanges: () => void,
+    save: DocumentSave,
   ): Promise<void> {
-    if (object === undefined) return this.delete(bucket, key, otherChanges);
+    if (object === undefined) return this.delete(bucket, key, save);
     const { bytes, headers } = object;
     const options = { headers, size: bytes.length, signal: this.#stopped.signal };
-    await this.put(bucket, key, Readable.from(bytes), options, otherChanges);
+    await this.put(bucket, key, Readable.from(bytes), options, save);
   }
 
-  /** @param otherChanges only for the object of a document, as in `put` */
-  async delete(bucket: string, key: string, otherChanges?: () => void): Promise<void> {
+  /** @param save only for the object of a document */
+  async delete(bucket: string, key: string, save?: DocumentSave): Promise<void> {
     this.#checkTarget(bucket, key);
     const register = this.#records.object(bucket, key);
     const record = register.get();
@@ -923,13 +930,13 @@ export class Objects implements ObjectStore {
     else {
       // A record marks the deletion until it is uploaded.
       this.#records.write(() => {
-        register.set({ isDeleted: true, modified: this.#options.now(), ...backed.planUpload(key) });
-        otherChanges?.();
+        register.set({ isDeleted: true, modified: this.#options.now(), ...backed.planUpload(key, save?.madeAt()) });
+        save?.otherChanges();
       });
       // The store may never see the replaced write, but a node that is cut off can still upload it.
       if (record?.timestamp !== undefined && !isDeletion(record)) backed.tombstones.add(key, record.timestamp);
     }
-    await this.#finishChange(bucket, key, record, otherChanges !== undefined);
+    await this.#finishChange(bucket, key, record, save !== undefined);
   }
 
   async deleteIf(

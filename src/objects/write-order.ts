@@ -82,6 +82,12 @@ export class WriteOrder {
     });
   }
 
+  /** Whether the store has the very write with this ETag and timestamp. */
+  async has(key: string, etag: string, timestamp: number, signal: AbortSignal): Promise<boolean> {
+    const stored = await this.#describe(key, signal);
+    return stored?.etag === etag && timestampIn(stored.headers) === timestamp;
+  }
+
   /**
    * Deletes an object, unless the deletion is overtaken.
    * @param beforeRequest receives the timestamp of the object that is about to be deleted, if it has one

@@ -45,6 +45,8 @@ interface ReplicaParts {
 }
 
 export class Ghosts {
+  /** Called with each cell that is about to be dropped, while it still has its state. */
+  readonly beforeDrop: Set<(cell: number) => void> = new Set();
   readonly #replica: ReplicaParts;
   /**
    * The ghosts form a queue: `#front` from the index `#next` on, then `#back`. New ghosts come last, because members
@@ -129,6 +131,7 @@ export class Ghosts {
     const { cells, onDrop } = this.#replica;
     // The loop also visits the containers that `#unlinkFromParent` adds to the set.
     for (const cell of dropped) {
+      for (const notify of this.beforeDrop) notify(cell);
       this.#freeState(cell);
       if (cells.isChild(cell)) this.#unlinkFromParent(cell, dropped);
     }

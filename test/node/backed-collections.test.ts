@@ -1,4 +1,7 @@
 import { randomUUID } from 'node:crypto';
+import { cp } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import {
   CreateBucketCommand,
   DeleteObjectCommand,
@@ -8,12 +11,13 @@ import {
 } from '@aws-sdk/client-s3';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { DelayedLink, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
+import { BackedCollections } from '../../src/objects/backed-collections.js';
 import type { Objects } from '../../src/objects/objects.js';
 import { Records } from '../../src/objects/records.js';
 import { Collection } from '../../src/store/collections/collection.js';
 import { engineOf } from '../../src/store/engine.js';
 import { run } from '../cli/run.js';
-import { testFolder } from '../objects/an-object-store.js';
+import { never, plain, testFolder } from '../objects/an-object-store.js';
 import { type S3Server, startS3InNewFolder } from '../objects/minio.js';
 import { holdNext, type Proxy, startProxy } from '../objects/proxy.js';
 import { aClosedNode, aToken } from './access/credentials.js';
@@ -352,6 +356,68 @@ describe('a collection with a backing store', () => {
       expect(node.status().problems.join()).toContain('start all nodes with --objects s3://other');
     });
     node.store.collection('jobs').configure({});
+  });
+});
+
+describe('data that is older than its backing store', () => {
+  it.each(['backup', 'folder'])('in a %s replaces later objects only with new changes', async (source) => {
+    const follow = vi.spyOn(BackedCollections.prototype, 'follow').mockResolvedValue();
+    onTestFinished(() => follow.mockRestore());
+    const [data, copy] = [await testFolder(), await testFolder()];
+    let node = await aBackedNode({ node: 'a', data });
+    let calls = node.store.collection('calls');
+    const ids = ['changed', 'deleted', 'changedAgain', 'deletedLater', 'requested'];
+    for (const id of ['deleted', 'deletedLater', 'last']) calls.set(id, { n: 0 });
+    await node.backing('calls').save();
+    for (const id of [...ids, 'last']) calls.set(id, { n: 1 });
+    calls.delete('deleted');
+    const backup = await buffer(node.backup());
+    await node.close();
+    await cp(data, copy, { recursive: true });
+    node = await aBackedNode({ node: 'a', data });
+    for (const id of ids) node.store.collection('calls').set(id, { n: 2 });
+    await Promise.all(ids.map((id) => node.backing('calls').save(id)));
+    await node.close();
+
+    node = await aBackedNode({ node: 'a', ...(source === 'folder' && { data: copy }) });
+    if (source === 'backup') await node.restore(Readable.from(backup));
+    await node.objects.open(backing, 'calls/changed.json', 'describe');
+    calls = node.store.collection('calls');
+    node.store.map('calls:changedAgain').increment('tries');
+    calls.delete('deletedLater');
+    const { ghosts, vv } = engineOf(node.store).replica;
+    ghosts.collect(vv, vv);
+    await node.backing('calls').save('requested');
+    follow.mockRestore();
+    await reaches([node], {
+      'calls/changed.json': '{"n":2}',
+      'calls/deleted.json': '{"n":2}',
+      'calls/changedAgain.json': '{"n":1,"tries":1}',
+      'calls/requested.json': '{"n":1}',
+      'calls/last.json': '{"n":1}',
+    });
+    await node.backing('calls').load();
+    expect([calls.get('changed'), calls.get('deleted')]).toEqual([{ n: 2 }, { n: 2 }]);
+  });
+
+  it('ends the uploads without bytes that the store has received, or whose document it has', async () => {
+    const first = await aBackedNode({ data: await testFolder() });
+    proxy.refusesWrites = true;
+    for (const key of ['sent', 'lost']) await first.objects.put(backing, key, Readable.from(Buffer.from('x')), plain);
+    first.store.collection('calls').set('a', { n: 1 });
+    await expect(first.backing('calls').save('a')).rejects.toMatchObject({ code: 'BACKING_STORE_FAILED' });
+    const backup = await buffer(first.backup());
+    proxy.refusesWrites = false;
+    const all = { sent: 'x', lost: 'x', 'calls/a.json': '{"n":1}' };
+    await reaches([first], all);
+    // The same bytes, but not the same write.
+    await storeElsewhere('lost', 'x');
+    await server.client.send(new DeleteObjectCommand({ Bucket: backing, Key: 'calls/a.json' }));
+    const second = await aBackedNode();
+    await second.restore(Readable.from(backup));
+    await vi.waitFor(() => (second.objects as Objects).discardUpload(backing, 'lost'));
+    await reaches([second], all);
+    expect(String(await buffer((await second.objects.open(backing, 'sent'))!.read(0, 1, never)))).toBe('x');
   });
 });
 

@@ -1,5 +1,7 @@
 /** Writes backups of a running node, and merges them into it. backup.ts has their format. */
 import { MerganserError } from '../../base/error.js';
+import { toTimestamp } from '../../base/hlc.js';
+import { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
 import type { ClusterSecret } from '../access/secret.js';
 import type { NodeLog } from '../log.js';
@@ -18,8 +20,11 @@ export interface BackupsOptions {
   readonly secret: ClusterSecret | undefined;
   readonly log: NodeLog;
   readonly connectionMemory: ConnectionMemory;
-  /** Called in the turn of the event loop in which a backup has been merged. */
-  readonly onRestored: () => void;
+  /**
+   * Called in the turn of the event loop in which a backup has been merged.
+   * @param writes of the other actors of which the store had nothing before @param timestamp follows the backup's moment
+   */
+  readonly onRestored: (writes: VersionVector, timestamp: number) => void;
 }
 
 export class Backups {
@@ -63,9 +68,16 @@ export class Backups {
     const released = new AbortController();
     const file = new StreamedFile(backup, released.signal);
     const merge = async (): Promise<BackupSummary> => {
+      const { replica } = store;
+      const before = replica.vv.clone();
       const summary = await restoreBackup(store, file, unsigned ? undefined : secret);
       log.info({ ...summary }, 'merged a backup');
-      onRestored();
+      const writes = new VersionVector();
+      for (const [actor, dot] of replica.vv.dots.entries())
+        if (dot > 0 && actor !== replica.self && before.get(actor) === 0) writes.set(actor, dot);
+      // The time of the file may be invalid, or come from a clock that was ahead.
+      const time = Date.parse(summary.time);
+      onRestored(writes, time < replica.clock.wall ? toTimestamp(time + 1) : replica.clock.next());
       return summary;
     };
     return connectionMemory.countDuring('a restore', () => file.bufferedBytes, merge(), released);
