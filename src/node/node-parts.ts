@@ -314,7 +314,7 @@ export class NodeParts {
       access: this.access,
       onFailure: (address, cause) => log.warn({ address, cause }, 'objects cannot be exchanged with a node'),
     });
-    const freshWait = new SharedFreshWait({ fresh: (options) => this.waits.fresh(options) });
+    const freshWait = new SharedFreshWait({ catchUp: (options) => this.waits.catchUp(options) });
     return new Objects({
       store: this.engine,
       ...storage,
@@ -328,7 +328,8 @@ export class NodeParts {
       saved: (urgency) => this.#waitUntilSaved(urgency === 'background'),
       hasMembers: () => [...this.replicator.membership.members.others()].length > 0,
       isReady: () => this.readiness.isReady,
-      caughtUp: () => freshWait.wait(),
+      caughtUp: async () => (await freshWait.wait()).unreachable.length === 0,
+      caughtUpWithLinked: async () => !(await freshWait.wait()).hasTimedOut,
       trackDelivery: () => {
         const vv = this.engine.replica.vv.clone();
         return () => this.replicator.membership.members.membersLacking(vv).length === 0;

@@ -16,30 +16,29 @@ const TIMEOUT_MS = 2_000;
 /** How long the next wait is put off while the present one continues. */
 const PAUSE_MS = 10;
 
+type Outcome = Awaited<ReturnType<Waits['catchUp']>>;
+
 export class SharedFreshWait {
-  readonly #waits: Pick<Waits, 'fresh'>;
+  readonly #waits: Pick<Waits, 'catchUp'>;
   /** Resolves when the next wait may begin. */
   #pause: Promise<unknown> = Promise.resolve();
   /** The wait that has not begun yet. */
-  #next: Promise<boolean> | undefined;
+  #next: Promise<Outcome> | undefined;
 
-  constructor(waits: Pick<Waits, 'fresh'>) {
+  constructor(waits: Pick<Waits, 'catchUp'>) {
     this.#waits = waits;
   }
 
-  /**
-   * Resolves once this node has what the linked members have now, or after the timeout. Returns whether it has the
-   * writes of all members, linked or not. Errors: SHUTTING_DOWN.
-   */
-  wait(): Promise<boolean> {
+  /** Resolves once this node has what the linked members have now, or after the timeout. Errors: SHUTTING_DOWN. */
+  wait(): Promise<Outcome> {
     // The turn in between lets a request to a backing store go first.
     return (this.#next ??= this.#pause.then(() => nextTurn()).then(() => this.#begin()));
   }
 
-  async #begin(): Promise<boolean> {
+  #begin(): Promise<Outcome> {
     this.#next = undefined;
-    const fresh = this.#waits.fresh({ timeoutMs: TIMEOUT_MS });
+    const fresh = this.#waits.catchUp({ timeoutMs: TIMEOUT_MS });
     this.#pause = Promise.race([fresh.catch(() => undefined), delay(PAUSE_MS, undefined, { ref: false })]);
-    return (await fresh).unreachable.length === 0;
+    return fresh;
   }
 }

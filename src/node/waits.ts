@@ -206,11 +206,17 @@ export class Waits {
 
   /** Resolves once this node has all writes of the reachable members. Errors: BAD_ARGUMENT, SHUTTING_DOWN. */
   async fresh(options: WaitOptions): Promise<Fresh> {
+    const { unreachable } = await this.catchUp(options);
+    return { unreachable };
+  }
+
+  /** Like `fresh`, and tells whether the time ran out for a member that had a link. */
+  async catchUp(options: WaitOptions): Promise<Fresh & { readonly hasTimedOut: boolean }> {
     const { vv } = this.#store.replica;
     const barrier = this.#replication.beginBarrier();
     try {
       await this.#wait(() => barrier.isOver(vv), resolveAnyway, options);
-      return { unreachable: barrier.missing(vv) };
+      return { unreachable: barrier.missing(vv), hasTimedOut: !barrier.isOver(vv) };
     } finally {
       this.#replication.endBarrier(barrier);
     }

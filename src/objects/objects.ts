@@ -111,6 +111,8 @@ export interface ObjectsOptions {
    * member is down or has not answered.
    */
   readonly caughtUp: () => Promise<boolean>;
+  /** Like `caughtUp`, but members without a link do not count. */
+  readonly caughtUpWithLinked: () => Promise<boolean>;
   /** Returns a function that tells whether all members have received the records that this node has now. */
   readonly trackDelivery: () => () => boolean;
   /** Receives the errors that a changed record causes in the background. A restored backup can contain any value. */
@@ -516,18 +518,27 @@ export class Objects implements ObjectStore {
     this.#checkBucket(name);
     if (this.#backed.has(name))
       throw new MerganserError('BAD_ARGUMENT', `the bucket ${name} has a backing store; remove it from --objects`);
-    const hasObjects = (): Promise<boolean> => this.#options.caughtUp().then(() => this.#records.hasObjects(name));
-    const notEmpty = new MerganserError('BUCKET_NOT_EMPTY', `the bucket ${name} contains objects`);
-    if (await hasObjects()) throw notEmpty;
+    const refusal = await this.#whyBucketStays(name);
+    if (refusal !== undefined) throw refusal;
     for (const { id } of await this.uploads.list(name)) await this.uploads.abort(name, id);
     const register = this.#records.bucket(name);
     const record = register.get();
     register.delete();
-    // Each node accepts objects until it has the deletion. If one did, the bucket comes back.
-    const isRestored = record !== undefined && (await hasObjects());
-    if (isRestored) register.set(record);
+    // Each node accepts objects until it has the deletion. If one may have done so, the bucket comes back.
+    const lateRefusal = record && (await this.#whyBucketStays(name));
+    if (record !== undefined && lateRefusal !== undefined) register.set(record);
     await this.#options.saved();
-    if (isRestored) throw notEmpty;
+    if (lateRefusal !== undefined) throw lateRefusal;
+  }
+
+  /** The error for the deletion of a bucket; undefined if neither this node nor a linked one has objects in it. */
+  async #whyBucketStays(name: string): Promise<MerganserError | undefined> {
+    const hasAllRecords = await this.#options.caughtUpWithLinked();
+    if (await this.#records.hasObjects(name))
+      return new MerganserError('BUCKET_NOT_EMPTY', `the bucket ${name} contains objects`);
+    if (hasAllRecords) return undefined;
+    const cause = 'the latest writes of another node have not arrived, and may include objects';
+    return new MerganserError('TIMEOUT', `the bucket ${name} was not deleted, because ${cause}; try again`);
   }
 
   /**

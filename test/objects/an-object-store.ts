@@ -13,7 +13,7 @@ import { Engine } from '../../src/store/engine.js';
 export const never: AbortSignal = new AbortController().signal;
 export const plain: PutOptions = { headers: {}, signal: never };
 
-type Replication = 'cluster' | 'isReady' | 'hasMembers' | 'caughtUp' | 'trackDelivery';
+type Replication = 'cluster' | 'isReady' | 'hasMembers' | 'caughtUp' | 'caughtUpWithLinked' | 'trackDelivery';
 
 export interface Storage extends Partial<Pick<ObjectsOptions, Replication | 'orderUnprotected' | 'recordFailed'>> {
   readonly store?: Engine;
@@ -46,6 +46,7 @@ export async function objectStore({
     saved: () => Promise.resolve(false),
     hasMembers: () => false,
     caughtUp: () => Promise.resolve(true),
+    caughtUpWithLinked: () => Promise.resolve(true),
     trackDelivery: () => () => true,
   };
   const objects = new Objects({ store, copies: 1, slices, backed, maxCached, isReady, ...defaults, ...others });

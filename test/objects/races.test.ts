@@ -402,13 +402,25 @@ describe('the room for objects', () => {
 });
 
 describe('a request that needs the records of other nodes', () => {
+  it.each([1, 2])('deletes no bucket if a linked node lags in wait %i, but does while one is down', async (wait) => {
+    let waits = 0;
+    const [{ buckets }] = await started({
+      caughtUp: async () => false,
+      caughtUpWithLinked: async () => ++waits !== wait,
+    });
+    await expect(buckets.delete('box')).rejects.toMatchObject({ code: 'TIMEOUT' });
+    expect(await buckets.list()).toHaveLength(1);
+    await buckets.delete('box');
+    expect(await buckets.list()).toEqual([]);
+  });
+
   it.each([1, 2])('deletes no bucket whose object arrives with wait %i', async (wait) => {
     let waits = 0;
     const caughtUp = async (): Promise<boolean> => {
       if (++waits === wait) records.object('box', 'k').set(await sendBytes(objects, 1));
       return true;
     };
-    const [objects, records] = await started({ caughtUp });
+    const [objects, records] = await started({ caughtUpWithLinked: caughtUp });
     await expect(objects.buckets.delete('box')).rejects.toMatchObject({ code: 'BUCKET_NOT_EMPTY' });
     expect(await read(objects, 'k')).toHaveLength(1);
   });
