@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../base/error.js';
-import { createNode, replaceEvicted } from '../node/create-node.js';
+import { closeFailureOf, createNode, replaceEvicted } from '../node/create-node.js';
 import { DEFAULT_HOST, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/config.js';
 import { readLocalNode } from '../node/http/node-request.js';
 import type { NodeLog } from '../node/log.js';
@@ -12,7 +12,7 @@ import type { MerganserNode } from '../node/node.js';
 import type { NodeEnd, NodeOptions } from '../node/node-options.js';
 import type { Settings } from './settings/settings.js';
 
-/** Interval between attempts to listen on an address that is in use. */
+/** Interval between attempts to listen on an address that is in use, or to set evicted data aside. */
 const RETRY_MS = 200;
 /** The number of further attempts after a stopping node at the address no longer answers. */
 const MAX_RETRIES = 10;
@@ -59,10 +59,16 @@ export class ServerNode {
     }
   }
 
-  /** Stops the node for good. Does nothing if the node has not opened its listener yet. */
+  /**
+   * Stops the node for good. Does nothing if the node has not opened its listener yet. Errors: DISK_FAILED, after all
+   * resources are released.
+   */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    await this.node?.close();
+    const { node } = this;
+    await node?.close();
+    const failure = closeFailureOf(node);
+    if (failure !== undefined) throw failure;
   }
 
   async #open(evicted?: MerganserNode): Promise<MerganserNode> {
@@ -98,8 +104,20 @@ export class ServerNode {
 
   /** Starts a new incarnation at the same address. */
   async #restart(): Promise<void> {
-    await this.node?.close();
-    await this.#open(this.node);
+    const evicted = this.node;
+    await evicted?.close();
+    for (let attempt = 0; !this.#isStopping; attempt++) {
+      try {
+        await this.#open(evicted);
+        return;
+      } catch (error) {
+        const isReplaced = error instanceof MerganserError && error.code === 'ADDRESS_IN_USE';
+        if (closeFailureOf(evicted) === undefined || isReplaced) throw error;
+        // Perhaps only this process knows of the eviction. The next one would then start with the evicted data.
+        if (attempt === 0) this.#log.error({ error: String(error) }, 'cannot restart yet; the node tries again');
+        await pause(RETRY_MS);
+      }
+    }
   }
 }
 

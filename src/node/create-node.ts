@@ -23,6 +23,7 @@ import { MerganserNode } from './node.js';
 import { type NodeOptions, type ResolvedOptions, resolveOptions } from './node-options.js';
 import { openObjectStorage } from './object-storage.js';
 import { Folder } from './storage/disk.js';
+import { finishSettingAside } from './storage/evicted-files.js';
 import { incarnationIn, MemberFile } from './storage/member-file.js';
 import { keepAlive } from './timers.js';
 
@@ -46,6 +47,11 @@ export async function replaceEvicted(evicted: MerganserNode, options: NodeOption
   return keepAlive(startNode(resolveOptions(options), evicted));
 }
 
+/** The harm that a failed disk has done when a node was closed. For the server, because `close` only logs it. */
+export function closeFailureOf(node: MerganserNode | undefined): Error | undefined {
+  return node?.closeFailure;
+}
+
 async function startAndAwaitReady(options: NodeOptions): Promise<MerganserNode> {
   const node = await startNode(resolveOptions(options));
   if (options.eager === true) return node;
@@ -67,6 +73,7 @@ async function startNode(options: ResolvedOptions, evicted?: MerganserNode): Pro
   let folder: Folder | undefined;
   try {
     if (options.data !== undefined) folder = await Folder.open(options.data);
+    if (folder !== undefined) await finishSettingAside(folder, evicted?.closeFailure !== undefined);
     // Unlike `address`, this has the port that the system has selected.
     const listening = listener?.address;
     const saved = folder && (await MemberFile.read(folder));

@@ -72,6 +72,8 @@ export class NodeExit {
   #leaves = 0;
   /** Why a `leave` has failed after the node had sent its clients away. */
   #lateFailure: string | undefined;
+  /** The harm that a failed disk has done when the node was closed; undefined if there is none. */
+  closeFailure: MerganserError | undefined;
   /** Ends the background work of the object storage. The node sets it when that work starts. */
   stopObjects: () => void = () => undefined;
 
@@ -136,7 +138,7 @@ export class NodeExit {
     driver.sayGoodbye();
     driver.stop();
     waits.close();
-    await this.#releaseResources();
+    await this.#releaseResources(isSaved);
     engine.refuseReads(closedError);
   }
 
@@ -181,13 +183,20 @@ export class NodeExit {
     await waits.waitForPeers(LAST_WRITES_MS);
   }
 
-  /** Releases the data folder and the sockets. */
-  async #releaseResources(): Promise<void> {
+  /** Releases the data folder and the sockets. @param isSaved whether the disk or another member has all data */
+  async #releaseResources(isSaved: boolean): Promise<void> {
     const { access, endpoints, memory, replicator, stored } = this.#parts;
     const isEvicted = replicator.membership.own.state === 'evicted';
     // Closing the folder can take seconds. A peer that linked again meanwhile would take this node for a running one.
     endpoints.refusePeers();
-    await stored?.close(isEvicted);
+    const hasDiskFailed = (await stored?.close(isEvicted)) === false;
+    if (hasDiskFailed && isEvicted)
+      this.closeFailure = new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');
+    else if (hasDiskFailed && !isSaved)
+      this.closeFailure = new MerganserError(
+        'DISK_FAILED',
+        'neither the disk nor another node has confirmed the last writes',
+      );
     memory.close();
     access.unwatch();
     await endpoints.closeAll();

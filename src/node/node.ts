@@ -356,6 +356,11 @@ export class MerganserNode {
     return this.#exit.close();
   }
 
+  /** Set by `close` if a failed disk has lost writes, or has kept those of an evicted node. @internal */
+  get closeFailure(): Error | undefined {
+    return this.#exit.closeFailure;
+  }
+
   /** The members that this evicted node knew. The table is not complete, because others may have joined since. */
   get #lastMembers(): SavedTable {
     return { ...this.#parts.replicator.membership.savedMembers.tableToSave, complete: false };

@@ -43,7 +43,6 @@ import type { DiskPort } from '../../sync/options.js';
 import type { Timers } from '../timers.js';
 import { runAsBackground } from '../work-clock.js';
 import type { FsyncPolicy } from './fsync-policy.js';
-import { numberOf } from './journal-file.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
 import { budgetOfCheckpoint, JournalPace, PAUSE_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
@@ -288,14 +287,6 @@ export class Journal implements DiskPort {
     await this.#running;
     await this.#files.close();
     if (!isSaved) throw new MerganserError('DISK_FAILED', this.#problem ?? 'not all is written');
-  }
-
-  /** After an eviction of the node: renames all files, so that its next start ignores them. Call it after `close`. */
-  async setAside(): Promise<void> {
-    const { disk } = this.#options;
-    for (const name of await disk.names())
-      if (numberOf(name) !== undefined) await disk.rename(name, name.replace('.journal', '.evicted'));
-    await disk.sync();
   }
 
   get #waitsAfterFailure(): boolean {

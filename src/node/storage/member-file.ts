@@ -84,6 +84,10 @@ export class MemberFile {
     }
   }
 
+  static remove(disk: Disk): Promise<void> {
+    return disk.remove(NAME);
+  }
+
   /** Reads the file, and remembers what later versions of it must keep. */
   async load(): Promise<SavedMembers | undefined> {
     this.#loaded = await MemberFile.read(this.#disk);
@@ -136,11 +140,10 @@ export class MemberFile {
     this.#writtenEssentials = '';
   }
 
-  /** Finishes writing. Removes the file if this incarnation was evicted. */
-  async close(isEvicted: boolean): Promise<void> {
+  /** Finishes writing. */
+  async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
-    if (isEvicted) await this.#disk.remove(NAME);
   }
 
   async #save(members: SavedMembers, essentials: string, now: number): Promise<void> {

@@ -8,6 +8,7 @@ import type { NodeLog } from '../log.js';
 import type { StorageStatus } from '../status.js';
 import { realTimers } from '../timers.js';
 import type { Folder } from './disk.js';
+import { setAside } from './evicted-files.js';
 import type { FsyncPolicy } from './fsync-policy.js';
 import { Journal } from './journal.js';
 import { MemberFile, type SavedMembers } from './member-file.js';
@@ -80,16 +81,26 @@ export class StoredData {
   }
 
   /**
-   * Writes the last changes and releases the folder. The data of an evicted incarnation is set aside, because other
-   * nodes may have taken over its rights to bounded counters, so its writes must not return.
+   * Writes the last changes and releases the folder. The data of an evicted incarnation is set aside. Returns whether
+   * the folder is fit for the next start: it has all writes, or none after an eviction.
    */
-  async close(isEvicted: boolean): Promise<void> {
+  async close(isEvicted: boolean): Promise<boolean> {
     const { folder, log } = this.#options;
-    const report = (message: string) => (error: unknown) =>
-      log.error({ code: 'DISK_FAILED', error: String(error) }, message);
-    await this.journal.close().catch(report('the last writes are not on disk'));
-    if (isEvicted) await this.journal.setAside().catch(report('delete the data folder before the next start'));
-    await this.members.close(isEvicted).catch(report('cannot remove the members from the data folder'));
+    const succeeds = async (work: Promise<void>, message: string): Promise<boolean> => {
+      try {
+        await work;
+        return true;
+      } catch (error) {
+        log.error({ code: 'DISK_FAILED', error: String(error) }, message);
+        return false;
+      }
+    };
+    const isSaved = await succeeds(this.journal.close(), 'the last writes are not on disk');
+    await this.members.close();
+    const isFit = isEvicted
+      ? await succeeds(setAside(folder), 'delete the data folder before the next start')
+      : isSaved;
     await folder.close();
+    return isFit;
   }
 }

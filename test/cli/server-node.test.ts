@@ -1,0 +1,80 @@
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ServerNode } from '../../src/cli/server-node.js';
+import { readSettings } from '../../src/cli/settings/settings.js';
+import { createNode, type MerganserNode } from '../../src/node/index.js';
+import { type NodeLog, silentLog } from '../../src/node/log.js';
+import { Folder } from '../../src/node/storage/disk.js';
+import { aNode, urlOf } from '../node/nodes.js';
+import { testFolder } from '../objects/an-object-store.js';
+
+/** Lets these operations of all folders fail. Returns a function that repairs them. */
+function breakDisk(...methods: ('create' | 'rename')[]): () => void {
+  const spies = methods.map((method) => vi.spyOn(Folder.prototype, method).mockRejectedValue(new Error('EIO')));
+  const repair = (): void => {
+    for (const spy of spies) spy.mockRestore();
+  };
+  onTestFinished(repair);
+  return repair;
+}
+
+async function aServer(data: string, log = silentLog): Promise<[ServerNode, MerganserNode]> {
+  const server = new ServerNode(readSettings({ node: 'a', listen: '127.0.0.1:0', stopTimeout: '1ms', data }, {}), log);
+  onTestFinished(() => server.stop().catch(() => undefined));
+  const node = await server.start();
+  await node.ready();
+  return [server, node];
+}
+
+describe('a server whose disk has failed', () => {
+  it.each([false, true])('fails its stop unless a member has its writes (member: %s)', async (hasMember) => {
+    const data = await testFolder();
+    breakDisk('create');
+    const [server, node] = await aServer(data);
+    if (hasMember) await aNode({ node: 'b', join: [urlOf(node)] });
+    node.store.increment('calls');
+    expect(await server.stop().catch(({ code }: { code: string }) => code)).toBe(hasMember ? undefined : 'DISK_FAILED');
+    await node.close();
+    await (await Folder.open(data)).close();
+  });
+
+  /** Evicts a server with a write that only its disk has, and waits until its restart has failed. */
+  async function evicted(data: string, ...failing: ('create' | 'rename')[]): Promise<[ServerNode, () => void]> {
+    let onRetry: (() => void) | undefined;
+    const error: NodeLog['error'] = (_, message) => {
+      if (message.startsWith('cannot restart yet')) onRetry?.();
+    };
+    const [server, a] = await aServer(data, { ...silentLog, error });
+    const b = await aNode({ node: 'b', join: [urlOf(a)] });
+    a.store.increment('calls');
+    await a.durable('disk');
+    const repair = breakDisk(...failing);
+    b.evict('a', { force: true });
+    a.store.increment('late');
+    await new Promise<void>((resolve) => {
+      onRetry = resolve;
+    });
+    return [server, repair];
+  }
+
+  it('restarts after an eviction only when its data is set aside', async () => {
+    const [server, repair] = await evicted(await testFolder(), 'create', 'rename');
+    const previous = server.node;
+    repair();
+    await vi.waitFor(() => expect(server.node === previous).toBe(false));
+    expect(server.node?.store.counter('late').value()).toBe(0);
+  });
+
+  it('leaves no evicted data to the next process', async () => {
+    const data = await testFolder();
+    const [server, repair] = await evicted(data, 'rename');
+    await expect(server.stop()).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await expect(createNode({ data })).rejects.toMatchObject({ code: 'BAD_DATA_FOLDER' });
+    repair();
+    for (const calls of [0, 1]) {
+      const node = await createNode({ data });
+      expect(node.store.counter('calls').value()).toBe(calls);
+      node.store.increment('calls');
+      await node.close();
+    }
+  });
+});
