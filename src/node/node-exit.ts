@@ -185,10 +185,11 @@ export class NodeExit {
 
   /** Releases the data folder and the sockets. @param isSaved whether the disk or another member has all data */
   async #releaseResources(isSaved: boolean): Promise<void> {
-    const { access, endpoints, memory, replicator, stored } = this.#parts;
+    const { access, endpoints, memory, objects, replicator, stored } = this.#parts;
     const isEvicted = replicator.membership.own.state === 'evicted';
     // Closing the folder can take seconds. A peer that linked again meanwhile would take this node for a running one.
     endpoints.refusePeers();
+    await objects.closeDisk();
     const hasDiskFailed = (await stored?.close(isEvicted)) === false;
     if (hasDiskFailed && isEvicted)
       this.closeFailure = new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');

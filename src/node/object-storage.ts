@@ -43,10 +43,15 @@ export async function openObjectStorage(options: ResolvedOptions): Promise<Opene
   const { data, maxMemory, objectsMemory = maxMemory * MEMORY_SHARE, objectsDisk = Number.POSITIVE_INFINITY } = options;
   const backed = await openBackingStores(options);
   const maxCached = Math.ceil(maxMemory / BYTES_PER_CACHED);
+  const onFailure = (error: unknown): void =>
+    options.log.error({ code: 'DISK_FAILED', error: String(error) }, 'cannot sync the bytes of objects');
   const disk =
     data === undefined
       ? undefined
-      : await DiskTier.open(join(data, FOLDER), objectsDisk, SLICES_PER_CACHED * maxCached);
+      : await DiskTier.open(join(data, FOLDER), objectsDisk, SLICES_PER_CACHED * maxCached, {
+          fsync: options.fsync,
+          onFailure,
+        });
   return { slices: new Slices({ disk, memoryBytes: objectsMemory, maxCached }), backed, maxCached };
 }
 

@@ -365,6 +365,11 @@ export class Objects implements ObjectStore {
     this.#copies.close();
   }
 
+  /** Syncs the slices that still wait for it. Call it before the data folder is released. */
+  closeDisk(): Promise<void> {
+    return this.#slices.close();
+  }
+
   get status(): ObjectsStatus {
     const { failure } = this.#copyQueue;
     const { storeProblem } = this.collections;
@@ -467,6 +472,11 @@ export class Objects implements ObjectStore {
   /** Allows the eviction of a slice whose upload has failed at another node. Ignores one that has had a record. */
   releaseSlice(name: string): void {
     if (!this.#slices.hadRecord(name)) this.#slices.release(name);
+  }
+
+  /** Resolves once this node may confirm the result of `keepOwnSlices`. Errors: DISK_FAILED. */
+  async syncKept(names: readonly string[]): Promise<void> {
+    for (const name of names) await this.#slices.syncIfDue(name);
   }
 
   /** If this node is an owner of a blob, keeps its slices and copies the missing ones. */

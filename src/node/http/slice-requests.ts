@@ -22,7 +22,7 @@ const NO_BYTES = Buffer.alloc(0);
 interface SlicesSource {
   /** The name of this node. */
   readonly node: string;
-  readonly objects: Pick<Objects, 'readOwnSlice' | 'keepSlice' | 'keepOwnSlices' | 'releaseSlice'>;
+  readonly objects: Pick<Objects, 'readOwnSlice' | 'keepSlice' | 'keepOwnSlices' | 'syncKept' | 'releaseSlice'>;
   readonly access: AccessControl;
   reportError(error: unknown): MerganserError;
 }
@@ -96,9 +96,11 @@ async function keep(
   if (content === undefined)
     throw new MerganserError('BAD_ARGUMENT', 'the slice is damaged, or encrypted with a secret that this node lacks');
   const receipt: Buffer[] = [];
-  if (name === KEPT_NAMES)
-    receipt.push(Buffer.from(objects.keepOwnSlices(content.toString().split(',', NAMES_AT_ONCE)).join()));
-  else await objects.keepSlice(name, content);
+  if (name === KEPT_NAMES) {
+    const kept = objects.keepOwnSlices(content.toString().split(',', NAMES_AT_ONCE));
+    await objects.syncKept(kept);
+    receipt.push(Buffer.from(kept.join()));
+  } else await objects.keepSlice(name, content);
   return encryptSlice(
     access.secret,
     receiptLabel(name, node, encrypted),

@@ -5,7 +5,7 @@
  *
  * Room is also short if the file system has less than a reserve left, which the journal of the node needs.
  *
- * Cost: three system calls more than a plain file. A durable write also waits for the disk.
+ * Cost: three system calls more than a plain file. slice-syncs.ts says which writes also wait for the disk.
  */
 import { existsSync, statSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import { MerganserError } from '../../base/error.js';
 import { InOrder } from '../in-order.js';
 import { CHECKSUM_BYTES, checksumOf, isSliceName, type Retention, unseal } from './slice.js';
 import { SliceTable } from './slice-table.js';
-import { syncFolder } from '../sync-folder.js';
+import { SliceSyncs, type SyncOptions } from './slice-syncs.js';
 import { Turn } from '../turn.js';
 
 /** The end of the names of files that are being written. */
@@ -34,10 +34,10 @@ export class DiskTier {
   #writingBytes = 0;
   /** The writes and deletions, by slice. */
   readonly #changes = new InOrder();
-  /** Folders that survive a loss of power. */
-  readonly #durableFolders = new Set<string>();
+  readonly #syncs: SliceSyncs;
 
-  private constructor(folder: string, limitBytes: number, maxCached: number) {
+  private constructor(folder: string, limitBytes: number, maxCached: number, syncs: SyncOptions) {
+    this.#syncs = new SliceSyncs(syncs);
     this.#slices = new SliceTable(maxCached);
     this.#folder = folder;
     this.limitBytes = limitBytes;
@@ -51,8 +51,9 @@ export class DiskTier {
     folder: string,
     limitBytes: number,
     maxCached: number = Number.POSITIVE_INFINITY,
+    syncs: SyncOptions = { fsync: 'off' },
   ): Promise<DiskTier> {
-    const tier = new DiskTier(folder, limitBytes, maxCached);
+    const tier = new DiskTier(folder, limitBytes, maxCached, syncs);
     return onDisk('open', folder, async () => {
       // The first write creates the folder, because a node that refuses to start must not change its data folder.
       if (existsSync(folder)) for (const subfolder of await readdir(folder)) await tier.#scan(subfolder);
@@ -89,6 +90,7 @@ export class DiskTier {
   }
 
   keep(name: string): boolean {
+    if (this.#slices.isEvictable(name)) this.#syncs.add(this.#pathOf(name));
     return this.#slices.keep(name);
   }
 
@@ -124,7 +126,9 @@ export class DiskTier {
       const isNew = !this.#slices.has(name);
       if (isNew && !(await this.#writeNew(name, bytes, isKept))) return false;
       this.#slices.add(name, { content: undefined, bytes: bytes.length, isKept });
-      if (retention === 'durable') await onDisk('write', this.#pathOf(name), () => this.#sync(name));
+      if (!isKept) return true;
+      this.#syncs.add(this.#pathOf(name));
+      await (retention === 'durable' ? this.#sync(name) : this.syncIfDue(name));
       return true;
     });
   }
@@ -162,20 +166,19 @@ export class DiskTier {
     }
   }
 
-  /** Makes a slice survive a loss of power. */
-  async #sync(name: string): Promise<void> {
+  /** Syncs a kept slice, unless that may happen later. Errors: DISK_FAILED. */
+  async syncIfDue(name: string): Promise<void> {
+    if (this.#syncs.isDue(this.#pathOf(name))) await this.#sync(name);
+  }
+
+  #sync(name: string): Promise<void> {
     const path = this.#pathOf(name);
-    const file = await open(path, 'r+');
-    try {
-      await file.datasync();
-    } finally {
-      await file.close();
-    }
-    const folder = dirname(path);
-    await syncFolder(folder);
-    if (this.#durableFolders.has(folder)) return;
-    for (const above of [this.#folder, dirname(this.#folder)]) await syncFolder(above);
-    this.#durableFolders.add(folder);
+    return onDisk('write', path, () => this.#syncs.sync(path));
+  }
+
+  /** Completes the syncs of the background. */
+  close(): Promise<void> {
+    return this.#syncs.close();
   }
 
   /** Errors: DISK_FAILED. */

@@ -52,6 +52,10 @@ export class SliceTable<Content> {
     return this.#numbers.has(name);
   }
 
+  isEvictable(name: string): boolean {
+    return this.#entries[this.#numbers.get(name) ?? NONE]?.isKept === false;
+  }
+
   /** The content of a slice, without an effect on the order of eviction. */
   peek(name: string): Content | undefined {
     return this.#entries[this.#numbers.get(name) ?? NONE]?.content;

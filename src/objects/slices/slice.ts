@@ -21,7 +21,7 @@ const MAX_BLOB_BYTES: number = 5 * 2 ** 40;
  * How firmly a node stores a slice:
  *
  *   cached    it may be evicted, and is not stored at all if there is no room
- *   kept      it stays until it is released
+ *   kept      it stays until it is released, and is synced as the policy says (slice-syncs.ts)
  *   durable   it is kept, and survives a loss of power if the node has a disk
  */
 export type Retention = 'cached' | 'kept' | 'durable';

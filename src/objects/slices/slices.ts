@@ -131,6 +131,16 @@ export class Slices {
     await this.#disk?.delete(name);
   }
 
+  /** Syncs a kept slice, unless that may happen later. Errors: DISK_FAILED. */
+  async syncIfDue(name: string): Promise<void> {
+    await this.#disk?.syncIfDue(name);
+  }
+
+  /** Completes the syncs of the background. */
+  async close(): Promise<void> {
+    await this.#disk?.close();
+  }
+
   /** Adds a slice to memory, and evicts others if room is short. Returns false if there is no room even then. */
   #putInMemory(name: string, bytes: Buffer, retention: Retention): boolean {
     while (this.#memory.bytes + bytes.length > this.#memoryBytes || this.#memory.isCrowded)

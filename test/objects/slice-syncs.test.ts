@@ -1,0 +1,79 @@
+import { type FileHandle, open } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { DiskTier } from '../../src/objects/slices/disk-tier.js';
+import { MAX_UNSYNCED, SliceSyncs, type SyncOptions } from '../../src/objects/slices/slice-syncs.js';
+import { aNode, urlOf } from '../node/nodes.js';
+import { bytesOf, inChunks, plain, testFolder } from './an-object-store.js';
+
+const BYTES = bytesOf(50_000);
+const nameOf = (n: number): string => `${String(n).repeat(32)}.0`;
+
+/** Returns a mock that is called for each sync of a slice. No other file is as large. */
+async function watchSyncs() {
+  const file = await open(import.meta.filename);
+  await file.close();
+  const synced = vi.fn<() => Promise<void>>();
+  const spy = vi.spyOn(Object.getPrototypeOf(file) as FileHandle, 'datasync');
+  spy.mockImplementation(async function (this: FileHandle) {
+    if ((await this.stat()).size >= BYTES.length) await synced();
+  });
+  onTestFinished(() => spy.mockRestore());
+  return synced;
+}
+
+async function aDisk(options: SyncOptions): Promise<DiskTier> {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  return DiskTier.open(join(await testFolder(), 'objects'), 1e9, 100, options);
+}
+
+it.each(['always', '1s', 'off'] as const)('both copies of an object follow the policy %s', async (fsync) => {
+  const synced = await watchSyncs();
+  const a = await aNode({ node: 'a', fsync, data: await testFolder() });
+  const b = await aNode({ node: 'b', fsync, data: await testFolder(), join: [urlOf(a)] });
+  await b.objects.buckets.create('box');
+  await b.objects.put('box', 'k', inChunks(BYTES), plain);
+  if (fsync !== 'always') await Promise.all([a.close(), b.close()]);
+  // A round can repeat a sync that is in progress.
+  expect(Math.min(2, synced.mock.calls.length)).toBe(fsync === 'off' ? 0 : 2);
+});
+
+it('kept slices are synced in the background, and again after a failure', async () => {
+  const [synced, onFailure] = [await watchSyncs(), vi.fn<() => void>()];
+  const disk = await aDisk({ fsync: '1s', onFailure });
+  for (const n of [0, 1, 2, 3]) await disk.write(nameOf(n), BYTES, n < 2 ? 'kept' : 'cached');
+  await disk.delete(nameOf(1));
+  disk.keep(nameOf(2));
+  expect(synced).not.toHaveBeenCalled();
+  synced.mockRejectedValueOnce(new Error('EIO'));
+  await new Promise<void>((resolve) => {
+    onFailure.mockImplementation(resolve);
+    vi.advanceTimersByTime(1000);
+  });
+  expect([synced.mock.calls.length, vi.getTimerCount()]).toEqual([2, 1]);
+  await disk.close();
+  expect([synced.mock.calls.length, vi.getTimerCount()]).toEqual([3, 0]);
+});
+
+it('with the policy always, a cached slice is synced once before it is confirmed as kept', async () => {
+  const synced = await watchSyncs();
+  const disk = await aDisk({ fsync: 'always' });
+  await disk.write(nameOf(0), BYTES, 'cached');
+  for (let i = 0; i < 2; i++) {
+    expect(synced).toHaveBeenCalledTimes(i);
+    disk.keep(nameOf(0));
+    await disk.syncIfDue(nameOf(0));
+  }
+  expect(synced).toHaveBeenCalledOnce();
+});
+
+it('writes wait for their sync once the disk has fallen behind', () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const syncs = new SliceSyncs({ fsync: '1s' });
+  for (let i = 0; i < MAX_UNSYNCED; i++) syncs.add(`${i}`);
+  expect(syncs.isDue('0')).toBe(false);
+  syncs.add('next');
+  expect(syncs.isDue('next')).toBe(true);
+});
