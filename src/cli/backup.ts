@@ -40,6 +40,7 @@ export async function backup(
     progress.clear();
     const text = `${file === STDIO ? 'backup' : file}: ${summaryOf(result)}, ${bytes(size)}`;
     report(summaryOutput, json, { file, bytes: size, ...result }, text);
+    warnOfObjects(result);
   } finally {
     progress.clear();
   }
@@ -63,9 +64,16 @@ export async function restore(
     const summary = await upload<BackupSummary>(file, { node: at, path }, progress);
     progress.clear();
     report(process.stdout, json, { file, ...summary }, `merged ${nameOf(file)}: ${summaryOf(summary)}`);
+    warnOfObjects(summary);
   } finally {
     progress.clear();
   }
+}
+
+function warnOfObjects({ lacksObjectBytes }: BackupSummary): void {
+  if (lacksObjectBytes !== true) return;
+  const remedy = 'they need a copy of their own: see "Objects" in docs/backup.md';
+  process.stderr.write(`! the backup lacks the bytes of the objects that are in no backing store; ${remedy}\n`);
 }
 
 function summaryOf({ keys, node, cluster, time }: BackupSummary): string {

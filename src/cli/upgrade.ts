@@ -60,7 +60,9 @@ function obstaclesIn({ node, ready, joining, refused, stopping, members, problem
 export async function drain({ at = DEFAULT_ADDRESS }: UpgradeFlags): Promise<void> {
   const status = await readStatus(at);
   await requestHandover(status, at, '/v1/admin/drain', {});
+  const condition =
+    status.storage === undefined ? '' : ', with the same data folder: it can have the only copy of objects';
   process.stdout.write(
-    `${status.node} is drained: other nodes have its data and its clients. Restart it when you like\n`,
+    `${status.node} is drained: other nodes have its keys and its clients. Restart it when you like${condition}\n`,
   );
 }

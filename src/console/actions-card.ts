@@ -76,7 +76,7 @@ export class ActionsCard {
 
   async #backup(): Promise<string | undefined> {
     const consequence =
-      'The file contains all keys and values, not encrypted: keep it where only operators can read it. The node continues to serve.';
+      'The file contains all keys and values, not encrypted: keep it where only operators can read it. It lacks the bytes of objects. The node continues to serve.';
     if (!(await confirm({ title: 'Save a backup', consequence, action: 'Save' }))) return undefined;
     setText(this.#result, 'Reading all data …');
     const content = await (await request('./v1/backup')).blob();
@@ -94,7 +94,7 @@ export class ActionsCard {
     setText(this.#result, 'Waiting until another node has all data …');
     // `recipient` names this node, because a proxy could pass the request on to another node.
     await request('./v1/admin/drain', { recipient: { node, incarnation } });
-    return `${node} is drained: other nodes have its data and its clients. Restart it when you like.`;
+    return `${node} is drained: other nodes have its keys and its clients. Restart it when you like. If it has a data folder, keep that: it can have the only copy of objects.`;
   }
 
   async #evict({ node, region, silentMs }: Member): Promise<string | undefined> {

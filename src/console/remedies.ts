@@ -9,6 +9,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
   EVICTED: 'remove-a-node',
   DIVERGED_WRITES: 'a-node-does-not-connect',
   NOT_AUTHENTICATED: 'an-access-token-expires',
+  OBJECT_UNAVAILABLE: 'data-on-disk',
   OUT_OF_MEMORY: 'memory',
   OVER_BUDGET: 'memory',
   REPLICAS_DIFFER: 'replicas-differ',

@@ -158,6 +158,7 @@ export class NodeParts {
       secret: credentials.secret,
       log,
       connectionMemory: this.connectionMemory,
+      hasUnbackedObjects: () => this.objects.hasUnbackedObjects(),
       onRestored: (writes, timestamp) => {
         this.endUnknownNodes();
         this.noteOldData(writes, timestamp);

@@ -301,7 +301,8 @@ export class MerganserNode {
   /**
    * Prepares a planned restart: resolves once another member has all data and the clients have moved to other
    * nodes. The node remains a member and receives the writes of others, but serves no clients until it is restarted. If
-   * no member can take the data in time, the node continues to serve. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
+   * no member can take the data in time, the node continues to serve. Objects can remain in its data folder only.
+   * Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN.
    */
   async drain(options: { readonly timeoutMs?: number } = NO_OPTIONS): Promise<void> {
     const { timeoutMs = HAND_OVER_MS } = checkKnown(options, { timeoutMs: true });

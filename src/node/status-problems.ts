@@ -48,7 +48,8 @@ export function scaleProblems(disputed: ReadonlyMap<string, readonly number[]>):
 const LATE_UPLOAD_MS = 60_000;
 
 /** Problems with the copies and the backing stores of objects. @param now in milliseconds since 1970 */
-function objectProblems({ uploads, copyProblem, storeProblem }: ObjectsStatus, now: number): string[] {
+function objectProblems(status: ObjectsStatus, now: number): string[] {
+  const { uploads, copyProblem, storeProblem, bytesProblem, uploadProblem } = status;
   const problems = Object.entries(uploads).flatMap(([bucket, { waiting, oldest = now, failedKey, problem }]) => {
     if (problem === undefined && now - oldest < LATE_UPLOAD_MS) return [];
     const reason =
@@ -59,6 +60,9 @@ function objectProblems({ uploads, copyProblem, storeProblem }: ObjectsStatus, n
     return `BACKING_STORE_FAILED: ${waiting} ${changes} of the bucket ${bucket} since ${timeOfDay(oldest)} ${are} not in its backing store yet${reason}`;
   });
   if (storeProblem !== undefined) problems.push(`BACKING_STORE_FAILED: ${storeProblem}`);
+  if (uploadProblem !== undefined)
+    problems.push(`BACKING_STORE_FAILED: ${uploadProblem}; start a node with the earlier --objects`);
+  if (bytesProblem !== undefined) problems.push(`OBJECT_UNAVAILABLE: ${bytesProblem}`);
   if (copyProblem !== undefined)
     problems.push(
       `NO_SECOND_COPY: this node cannot keep its share of the objects, so some may have too few copies: ${copyProblem}`,

@@ -42,6 +42,7 @@ import type {
   PutOptions,
 } from './object-store.js';
 import { PartUploads, type WriteOptions } from './part-uploads.js';
+import { RecordProblems } from './record-problems.js';
 import {
   type BackedRecord,
   type ChangeRecord,
@@ -139,6 +140,7 @@ export class Objects implements ObjectStore {
   readonly #copies: Copies;
   readonly #backed: ReadonlyMap<string, BackedBucket>;
   readonly #copyQueue = new CopyQueue((blob) => this.#copy(blob));
+  readonly #problems = new RecordProblems((bucket) => this.#isBackedAnywhere(bucket));
   readonly #listings = new WorkQueue(MAX_LISTINGS);
   readonly #stopped = new AbortController();
   /** The other nodes that were up at the last call of `follow`. */
@@ -379,10 +381,22 @@ export class Objects implements ObjectStore {
       hits: this.#hits,
       misses: this.#misses,
       uploads: joinQueues(this.#queues.map(([bucket, { status }]) => [bucket, status])),
+      ...this.#problems.status,
       ...(storeProblem !== undefined && { storeProblem }),
       // The copies of a node without an address do not count.
       ...(failure !== undefined && this.#cluster.hasAddress(this.#cluster.self) && { copyProblem: failure.message }),
     };
+  }
+
+  /** Whether a bucket without a backing store has objects. */
+  async hasUnbackedObjects(): Promise<boolean> {
+    for (const bucket of await this.#records.bucketNames())
+      if (!this.#isBackedAnywhere(bucket) && (await this.#records.hasObjects(bucket))) return true;
+    return false;
+  }
+
+  #isBackedAnywhere(bucket: string): boolean {
+    return this.#backed.has(bucket) || this.#options.memberBacking?.(bucket) !== undefined;
   }
 
   /** Whether another running node can write to one of this node's backing stores. */
@@ -418,7 +432,7 @@ export class Objects implements ObjectStore {
   }
 
   /**
-   * Copies the blobs that this node must keep because another node was lost, and deletes the bytes to which no record
+   * Copies the blobs that this node lacks because a node or a file was lost, and deletes the bytes to which no record
    * has referred for an hour. Takes over the uploads of lost nodes, and aborts abandoned uploads in parts. Call it
    * every minute, but only while this node has all records of the cluster. Cost: reads all records.
    * @param now milliseconds of a monotonic clock
@@ -426,18 +440,23 @@ export class Objects implements ObjectStore {
   async maintain(now: number): Promise<void> {
     const earlierFailure = this.#copyQueue.failure;
     const search = (note: (blob: Blob) => void): Promise<void> =>
-      this.#records.eachBlobAndReport((blob, isBacked) => {
-        note(blob);
-        // A slice can arrive from another node, and be kept, after the backed record has released its blob.
-        if (isBacked) this.#release([blob]);
-        else this.#keepIfOwner(blob);
-      });
+      this.#records.eachBlobAndReport(
+        (blob, isBacked) => {
+          note(blob);
+          // A slice can arrive from another node, and be kept, after the backed record has released its blob.
+          if (isBacked) this.#release([blob]);
+          else this.#keepIfOwner(blob);
+        },
+        (name, record) => this.#problems.noteRecord(name, record),
+      );
+    await this.#slices.forgetMissing();
     await this.#garbage.collect(search, now);
     await this.#takeOver();
     for (const { name } of await this.#listBuckets()) await this.uploads.abortAbandoned(name);
     await this.uploads.deleteStrayParts();
     await this.#copyQueue.attempted();
     if (this.#copyQueue.failure === earlierFailure) this.#copyQueue.failure = undefined;
+    await this.#problems.endRound(this.#options.caughtUp);
   }
 
   // Other nodes.
@@ -465,8 +484,9 @@ export class Objects implements ObjectStore {
   }
 
   /** Keeps those of the slices that this node has, for another node that ends. Returns their names. */
-  keepOwnSlices(names: readonly string[]): string[] {
-    return this.#isHandingOver ? [] : names.filter((name) => isSliceName(name) && this.#slices.keep(name));
+  async keepOwnSlices(names: readonly string[]): Promise<string[]> {
+    const found = await this.#slices.verify(names.filter(isSliceName));
+    return this.#isHandingOver ? [] : found.filter((name) => this.#slices.keep(name));
   }
 
   /** Allows the eviction of a slice whose upload has failed at another node. Ignores one that has had a record. */
@@ -496,8 +516,10 @@ export class Objects implements ObjectStore {
       let reading: Promise<Buffer | undefined> | undefined;
       const read = (): Promise<Buffer | undefined> => (reading ??= this.#copies.read(blob, name, 'all nodes'));
       try {
-        const bytes = failure === undefined ? await read() : undefined;
+        // Memory can still have a slice whose file is gone.
+        const bytes = failure === undefined ? (this.#slices.inMemory(name) ?? (await read())) : undefined;
         if (bytes !== undefined) await this.#slices.write(name, bytes, 'kept');
+        else if (failure === undefined) this.#problems.noteMissing(blob);
       } catch (error) {
         failure = error as Error;
       }

@@ -108,8 +108,11 @@ export interface SavedRecord extends SavedOrigin {
 /** The kinds of records that can be watched. */
 export type RecordKind = 'object' | 'backed' | 'tombstone' | 'upload' | 'part' | 'saved';
 
-/** The fields of all records that refer to blobs. */
-type AnyRecord = Partial<Pick<ObjectRecord, 'blobs'> & Pick<PartRecord, 'blob'>>;
+/** The fields of all records that a search for blobs reads. */
+export type AnyRecord = Partial<Pick<ObjectRecord, 'blobs' | 'uploader'> & Pick<PartRecord, 'blob'>>;
+
+/** @param name without the kind of the record, such as `BUCKET/KEY` */
+type RecordVisitor = (name: string, record: AnyRecord) => void;
 
 export class Records {
   readonly #store: Engine;
@@ -283,27 +286,36 @@ export class Records {
    * Calls `visit` with each blob to which a record refers, and whether a backing store has it. Clients are served in
    * between. A blob that passes to another record meanwhile is not missed, because that record is read later. Cost:
    * some microseconds per record.
+   * @param visitObject receives each record of the kind `object`
    */
-  async eachBlob(visit: (blob: Blob, isBacked: boolean) => void): Promise<void> {
-    for (const kind of KINDS_WITH_BLOBS) await this.#eachBlobOf(kind, (blob) => visit(blob, kind === 'backed'));
+  async eachBlob(visit: (blob: Blob, isBacked: boolean) => void, visitObject?: RecordVisitor): Promise<void> {
+    for (const kind of KINDS_WITH_BLOBS)
+      await this.#eachBlobOf(
+        kind,
+        (blob) => visit(blob, kind === 'backed'),
+        kind === 'object' ? visitObject : undefined,
+      );
   }
 
   /**
    * Like `eachBlob`, but resolves only after the watcher has received all changes until the end of the search. So no
    * blob with a record is missed, also if its record was written at a place that the search had passed.
    */
-  async eachBlobAndReport(visit: (blob: Blob, isBacked: boolean) => void): Promise<void> {
-    await this.eachBlob(visit);
+  async eachBlobAndReport(visit: (blob: Blob, isBacked: boolean) => void, visitObject?: RecordVisitor): Promise<void> {
+    await this.eachBlob(visit, visitObject);
     const last = this.#unreported.at(-1);
     while (this.#unreported.some((batch) => batch === last)) await nextTurn();
   }
 
-  async #eachBlobOf(kind: RecordKind, visit: (blob: Blob) => void): Promise<void> {
+  async #eachBlobOf(kind: RecordKind, visit: (blob: Blob) => void, visitRecord?: RecordVisitor): Promise<void> {
+    const start = `${ROOT}/${kind}/`;
     const turn = new Turn();
     for (let after = ''; ;) {
-      const names = await turn.run(this.#store.reservedNamesInSteps(`${ROOT}/${kind}/`, after, PAGE));
+      const names = await turn.run(this.#store.reservedNamesInSteps(start, after, PAGE));
       for (const name of names) {
-        const { blobs = [], blob } = this.#store.reservedRegister<AnyRecord>(name).get() ?? {};
+        const record = this.#store.reservedRegister<AnyRecord>(name).get() ?? {};
+        visitRecord?.(name.slice(start.length), record);
+        const { blobs = [], blob } = record;
         for (const referenced of blob === undefined ? blobs : [blob]) visit(referenced);
         if (turn.isOver) await turn.next();
       }

@@ -20,6 +20,10 @@ export interface ObjectsStatus {
   readonly copyProblem?: string;
   /** Why the nodes seem to have different backing stores for one bucket. */
   readonly storeProblem?: string;
+  /** Names an object whose bytes no node gives, although all members are up. */
+  readonly bytesProblem?: string;
+  /** Names a change that waits for a backing store which no member has. */
+  readonly uploadProblem?: string;
 }
 
 /** An upload queue: the writes and deletions that this node must still send to a backing store. */

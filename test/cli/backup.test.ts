@@ -23,6 +23,8 @@ import { beforeEach, expect, it, vi } from 'vitest';
 import { download } from '../../src/cli/files.js';
 import { Folder } from '../../src/node/storage/disk.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import type { Objects } from '../../src/objects/objects.js';
+import { bytesOf, inChunks, plain } from '../objects/an-object-store.js';
 import { COMMAND, giveTo, run, runAs } from './run.js';
 
 let folder: string;
@@ -50,6 +52,18 @@ it('backup writes a file that restore merges into another cluster', async () => 
   expect([merged.code, merged.err]).toEqual([0, '']);
   expect(other.store.size).toBe(5000);
   expect(await readdir(folder)).toEqual(['all.backup']);
+});
+
+it('backup and restore warn that the bytes of objects are left out, and the status reports them', async () => {
+  const [node, other] = [await aNode({ node: 'us-1' }), await aNode()];
+  await node.objects.buckets.create('box');
+  await node.objects.put('box', 'a', inChunks(bytesOf(10)), plain);
+  const file = join(folder, 'all.backup');
+  const warned = { code: 0, err: expect.stringContaining('lacks the bytes of the objects') };
+  expect(await run(['backup', file, '--at', urlOf(node)])).toMatchObject(warned);
+  expect(await run(['restore', file, '--at', urlOf(other)])).toMatchObject(warned);
+  for (const now of [0, 60_000]) await (other.objects as Objects).maintain(now);
+  expect(other.status().problems.join()).toMatch(/OBJECT_UNAVAILABLE: .* "box\/a"/);
 });
 
 it('a download that a signal ends leaves no file', async () => {

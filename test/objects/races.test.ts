@@ -1,4 +1,5 @@
 /** Requests, uploads and records of other nodes that overlap. Most tests write those records themselves. */
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
@@ -436,4 +437,66 @@ describe('a request that needs the records of other nodes', () => {
     );
     expect(await objects.uploads.parts('box', 'id', [first, { number: 2, etag: second.etag }])).toHaveLength(2);
   });
+});
+
+describe('a slice whose folder was deleted', () => {
+  async function afterDeletion(storage: Storage = {}) {
+    const folder = await testFolder();
+    const [objects, records] = await started({ ...storage, folder });
+    const record = await sendBytes(objects, 10);
+    const blob = { ...record.blobs[0]!, node: 'a' };
+    records.object('box', 'a').set({ ...record, blobs: [blob] });
+    await reported();
+    const name = sliceName(blob.id, 0);
+    expect(await objects.keepOwnSlices([name])).toEqual([name]);
+    await rm(folder, { recursive: true });
+    return { objects, name, onDisk: async () => (await DiskTier.open(folder, Infinity)).read(name) };
+  }
+  const sealed = (name: string): Buffer => Buffer.concat(seal(name, Buffer.alloc(10)));
+
+  it('is not confirmed to a node that ends', async () => {
+    const { objects, name } = await afterDeletion();
+    expect(await objects.keepOwnSlices([name])).toEqual([]);
+  });
+
+  it('is written when a node sends it again', async () => {
+    const { objects, name, onDisk } = await afterDeletion();
+    await objects.keepSlice(name, sealed(name));
+    expect(await onDisk()).toHaveLength(10);
+  });
+
+  it.each<[string, Storage]>([
+    ['memory', {}],
+    ['another node', { memoryBytes: 0, cluster: { ...WITH_B, read: (_, name) => Promise.resolve(sealed(name)) } }],
+  ])('is copied from %s', async (_, storage) => {
+    const { objects, onDisk } = await afterDeletion(storage);
+    await objects.maintain(0);
+    expect(await onDisk()).toHaveLength(10);
+  });
+
+  it('is reported after two rounds in which all members were up, until its object is deleted', async () => {
+    let areAllUp = false;
+    const { objects } = await afterDeletion({ memoryBytes: 0, caughtUp: () => Promise.resolve(areAllUp) });
+    const round = () => objects.maintain(0).then(() => objects.status.bytesProblem);
+    expect([await round(), await round()]).toEqual([undefined, undefined]);
+    areAllUp = true;
+    expect([await round(), await round()]).toEqual([undefined, expect.stringContaining('"box/a"')]);
+    await objects.delete('box', 'a');
+    expect(await round()).toBeUndefined();
+  });
+});
+
+it('a waiting change is reported once no member has its backing store', async () => {
+  const [backed, records, store] = await started({ cluster: WITH_B }, await aStore());
+  records.object('box', 'a').set({ isDeleted: true, modified: 0, uploader: 'b' });
+  await backed.maintain(0);
+  expect(backed.status.uploadProblem).toBeUndefined();
+  backed.stop();
+  const objects = await objectStore({ store });
+  expect(await backed.hasUnbackedObjects()).toBe(false);
+  await objects.maintain(0);
+  expect(objects.status.uploadProblem).toContain('"box/a"');
+  await objects.delete('box', 'a');
+  await objects.maintain(0);
+  expect(objects.status.uploadProblem).toBeUndefined();
 });

@@ -97,7 +97,7 @@ async function keep(
     throw new MerganserError('BAD_ARGUMENT', 'the slice is damaged, or encrypted with a secret that this node lacks');
   const receipt: Buffer[] = [];
   if (name === KEPT_NAMES) {
-    const kept = objects.keepOwnSlices(content.toString().split(',', NAMES_AT_ONCE));
+    const kept = await objects.keepOwnSlices(content.toString().split(',', NAMES_AT_ONCE));
     await objects.syncKept(kept);
     receipt.push(Buffer.from(kept.join()));
   } else await objects.keepSlice(name, content);

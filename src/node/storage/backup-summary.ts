@@ -7,6 +7,8 @@ export interface BackupHeader {
   readonly merganserBackup: number;
   readonly cluster: string;
   readonly node: string;
+  /** Set if buckets without a backing store had objects when the backup began. No backup has their bytes. */
+  readonly lacksObjectBytes?: true;
 }
 
 /** The last record. */

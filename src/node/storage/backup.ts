@@ -2,7 +2,7 @@
  * Backups: all data of one moment in one file, in the records and messages of a journal (records.ts,
  * sync/journal/journal-writer.ts).
  *
- *   header: JSON with the format, the cluster and the node
+ *   header: JSON with the format, the cluster, the node, and whether bytes of objects are left out
  *   all data, as one full frame of replication in many messages; JSON records with the progress lie between them
  *   end: JSON with the time of the moment and the number of keys
  *
@@ -52,12 +52,18 @@ export async function* writeBackup(
   replica: Replica,
   cluster: string,
   secret: ClusterSecret | undefined,
+  lacksObjectBytes = false,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const records = new BackupEncoder(secret);
   const writer = new JournalWriter(replica, { frameBytes: FRAME_BYTES, isBackup: true });
   const unread = new UnreadParts(replica);
   try {
-    yield records.json({ merganserBackup: FORMAT, cluster, node: replica.node } satisfies BackupHeader);
+    yield records.json({
+      merganserBackup: FORMAT,
+      cluster,
+      node: replica.node,
+      ...(lacksObjectBytes && { lacksObjectBytes }),
+    } satisfies BackupHeader);
     let bytesSinceProgress = 0;
     const turn = new Turn();
     let end: Partial<BackupEnd> = {};
@@ -233,7 +239,7 @@ function explainError(error: unknown): unknown {
 
 /** Errors: BAD_BACKUP for another file or a newer format. */
 function headerIn(record: Uint8Array | undefined): BackupHeader {
-  const { merganserBackup, cluster, node } = parseJson(record);
+  const { merganserBackup, cluster, node, lacksObjectBytes } = parseJson(record);
   if (typeof merganserBackup !== 'number')
     throw new MerganserError('BAD_BACKUP', 'the file does not begin as a backup of Merganser does');
   if (merganserBackup > FORMAT) {
@@ -241,7 +247,12 @@ function headerIn(record: Uint8Array | undefined): BackupHeader {
     throw new MerganserError('BAD_BACKUP', `${message}: use a newer release`);
   }
   // No other fields, because the header is logged: a field `audit` would imitate a line of the audit log.
-  return { merganserBackup, cluster: checkText('cluster', cluster), node: checkText('node', node) };
+  return {
+    merganserBackup,
+    cluster: checkText('cluster', cluster),
+    node: checkText('node', node),
+    ...(lacksObjectBytes === true && { lacksObjectBytes }),
+  };
 }
 
 /** Returns the value of a field that is logged and printed. Errors: BAD_BACKUP. */

@@ -20,6 +20,8 @@ export interface BackupsOptions {
   readonly secret: ClusterSecret | undefined;
   readonly log: NodeLog;
   readonly connectionMemory: ConnectionMemory;
+  /** Whether a bucket without a backing store has objects. */
+  readonly hasUnbackedObjects: () => Promise<boolean>;
   /**
    * Called in the turn of the event loop in which a backup has been merged.
    * @param writes of the other actors of which the store had nothing before @param timestamp follows the backup's moment
@@ -48,11 +50,11 @@ export class Backups {
   }
 
   async *#write(): AsyncGenerator<Uint8Array, void, undefined> {
-    const { store, cluster, secret, log } = this.#options;
+    const { store, cluster, secret, log, hasUnbackedObjects } = this.#options;
     this.#checkRoom();
     this.#writing++;
     try {
-      yield* writeBackup(store.replica, cluster, secret);
+      yield* writeBackup(store.replica, cluster, secret, await hasUnbackedObjects());
     } catch (error) {
       // A download that has begun cannot tell its reader the reason.
       if (error instanceof MerganserError) log.warn({ code: error.code }, `ended a backup: ${error.message}`);

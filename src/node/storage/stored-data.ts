@@ -98,7 +98,7 @@ export class StoredData {
     const isSaved = await succeeds(this.journal.close(), 'the last writes are not on disk');
     await this.members.close();
     const isFit = isEvicted
-      ? await succeeds(setAside(folder), 'delete the data folder before the next start')
+      ? await succeeds(setAside(folder), 'empty the data folder, except objects/, before the next start')
       : isSaved;
     await folder.close();
     return isFit;

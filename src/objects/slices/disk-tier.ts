@@ -5,10 +5,12 @@
  *
  * Room is also short if the file system has less than a reserve left, which the journal of the node needs.
  *
+ * An operator can delete or move the folder while the node runs, so the table alone does not prove that a file exists.
+ *
  * Cost: three system calls more than a plain file. slice-syncs.ts says which writes also wait for the disk.
  */
 import { existsSync, statSync } from 'node:fs';
-import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { InOrder } from '../in-order.js';
@@ -102,6 +104,34 @@ export class DiskTier {
     return this.#slices.hadRecord(name);
   }
 
+  /** Whether the file of a slice exists. Forgets the slice if not. Errors: DISK_FAILED. */
+  async verify(name: string): Promise<boolean> {
+    return this.#slices.has(name) && this.#changes.run(name, () => this.#verify(name));
+  }
+
+  async #verify(name: string): Promise<boolean> {
+    const path = this.#pathOf(name);
+    if ((await onDisk('read', path, () => stat(path).catch(ignoreMissing))) === undefined) this.#slices.delete(name);
+    return this.#slices.has(name);
+  }
+
+  /** Forgets the slices whose files are gone, but not those that the disk fails to show. Cost: lists each subfolder. */
+  async forgetMissing(): Promise<void> {
+    const turn = new Turn();
+    let listed: string | undefined;
+    let files = new Set<string>();
+    // The table has the names of a subfolder next to each other (split-map.ts).
+    for (const name of this.#slices.names()) {
+      if (listed !== subfolderOf(name)) {
+        listed = subfolderOf(name);
+        files = new Set(await readdir(join(this.#folder, listed)).catch(() => []));
+      }
+      // The file may be newer than the list.
+      if (!files.has(name)) await this.verify(name).catch(() => undefined);
+      if (turn.isOver) await turn.next();
+    }
+  }
+
   /** The bytes of a slice. Returns undefined for a missing or damaged one, and deletes that. Errors: DISK_FAILED. */
   async read(name: string): Promise<Buffer | undefined> {
     if (!this.#slices.has(name)) return undefined;
@@ -122,6 +152,7 @@ export class DiskTier {
     if (!isSliceName(name)) throw new MerganserError('DISK_FAILED', 'the name of a slice is malformed');
     const isKept = retention !== 'cached';
     return this.#changes.run(name, async () => {
+      if (this.#slices.has(name)) await this.#verify(name);
       // The bytes of a slice never change, so an existing file is not written again.
       const isNew = !this.#slices.has(name);
       if (isNew && !(await this.#writeNew(name, bytes, isKept))) return false;
@@ -147,7 +178,7 @@ export class DiskTier {
       // A kept slice may use the reserve.
       if (!(await this.#freeReserve()) && !isKept) return false;
       await onDisk('write', path, async () => {
-        const file = await createFile(path + UNFINISHED);
+        const file = await this.#createFile(path + UNFINISHED);
         try {
           const { bytesWritten } = await file.writev([bytes, checksumOf(name, bytes)]);
           if (bytesWritten < bytes.length + CHECKSUM_BYTES)
@@ -221,16 +252,21 @@ export class DiskTier {
   }
 
   #pathOf(name: string): string {
-    return join(this.#folder, name.slice(0, 2), name);
+    return join(this.#folder, subfolderOf(name), name);
+  }
+
+  /** Creates a file, and its folders if they are missing. */
+  async #createFile(path: string): Promise<FileHandle> {
+    const file = await open(path, 'w', PRIVATE_FILE).catch(ignoreMissing);
+    if (file !== undefined) return file;
+    this.#syncs.noteNewFolder(dirname(path));
+    await mkdir(dirname(path), { recursive: true, mode: PRIVATE_FOLDER });
+    return open(path, 'w', PRIVATE_FILE);
   }
 }
 
-/** Creates a file, and its folders if they are missing. */
-async function createFile(path: string): Promise<FileHandle> {
-  const file = await open(path, 'w', PRIVATE_FILE).catch(ignoreMissing);
-  if (file !== undefined) return file;
-  await mkdir(dirname(path), { recursive: true, mode: PRIVATE_FOLDER });
-  return open(path, 'w', PRIVATE_FILE);
+function subfolderOf(name: string): string {
+  return name.slice(0, 2);
 }
 
 export function ignoreMissing(error: NodeJS.ErrnoException): undefined {

@@ -47,6 +47,11 @@ export class SliceSyncs {
     this.#schedule();
   }
 
+  /** Notes a subfolder that is created, perhaps again. */
+  noteNewFolder(folder: string): void {
+    this.#durableFolders.delete(folder);
+  }
+
   /** Whether a file must be synced before the node confirms that it keeps it. */
   isDue(path: string): boolean {
     const isUrgent = this.#options.fsync === 'always' || this.#isClosed || this.#unsynced.size > MAX_UNSYNCED;

@@ -12,6 +12,8 @@ import { SliceTable } from './slice-table.js';
 
 /** The most reads from the disk at a time. Each takes the memory of a slice, which no request's budget counts yet. */
 const MAX_DISK_READS = 8;
+/** The most files that `verify` looks for at a time. The journal needs the same threads. */
+const VERIFIED_AT_ONCE = 100;
 
 export interface SlicesOptions {
   /** Undefined if the node keeps its data in memory only. */
@@ -114,6 +116,24 @@ export class Slices {
   /** Keeps a slice from now on, because a record refers to it. Returns false if this node lacks it. */
   keep(name: string): boolean {
     return (this.#disk ?? this.#memory).keep(name);
+  }
+
+  /** Leaves out the slices whose files this node does not find, if it has a disk. */
+  async verify(names: readonly string[]): Promise<readonly string[]> {
+    const disk = this.#disk;
+    if (disk === undefined) return names;
+    const found: string[] = [];
+    for (let at = 0; at < names.length; at += VERIFIED_AT_ONCE) {
+      const some = names.slice(at, at + VERIFIED_AT_ONCE);
+      const exists = await Promise.all(some.map((name) => disk.verify(name).catch(() => false)));
+      found.push(...some.filter((_, i) => exists[i]));
+    }
+    return found;
+  }
+
+  /** Forgets the files that have disappeared from the disk, so that `keep` reports their slices as lacking. */
+  async forgetMissing(): Promise<void> {
+    await this.#disk?.forgetMissing();
   }
 
   /** Allows the eviction of a slice when room is short. */

@@ -38,7 +38,7 @@ export class SplitMap<Value> {
     this.#parts.clear();
   }
 
-  /** In any order. Names that are added meanwhile may be missing. */
+  /** One part after the other. Names that are added meanwhile may be missing. */
   *names(): Generator<string, void, undefined> {
     for (const part of this.#parts.values()) yield* part.keys();
   }
