@@ -14,7 +14,6 @@
  * run only after the constructor has returned. `#finishStep` lists the parts that run after each step of the driver.
  */
 import { MerganserError } from '../base/error.js';
-import type { VersionVector } from '../crdt/version-vector.js';
 import { Objects } from '../objects/objects.js';
 import { Engine } from '../store/engine.js';
 import { hashText } from '../base/hash.js';
@@ -161,7 +160,9 @@ export class NodeParts {
       hasUnbackedObjects: () => this.objects.hasUnbackedObjects(),
       onRestored: (writes, timestamp) => {
         this.endUnknownNodes();
-        this.noteOldData(writes, timestamp);
+        const { members, savedMembers } = this.replicator.membership;
+        if ([...members.others(), ...savedMembers.unmet].length === 0)
+          this.objects.collections.noteRestore(writes, timestamp);
       },
     });
 
@@ -203,13 +204,6 @@ export class NodeParts {
    */
   endUnknownNodes(): void {
     this.driver.changeMembership((membership, now) => membership.endUnknown(now));
-  }
-
-  /** Calls `BackedCollections.noteOldData`, unless the node knows of other members. */
-  noteOldData(writes: VersionVector, timestamp: number): void {
-    const { members, savedMembers } = this.replicator.membership;
-    if ([...members.others(), ...savedMembers.unmet].length === 0)
-      this.objects.collections.noteOldData(writes, timestamp);
   }
 
   /** The status of the other members, except those that have been down for long. */

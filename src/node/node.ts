@@ -89,9 +89,6 @@ export class MerganserNode {
     listener?.answerJoining(() => this.#publicJoiningReason);
     await this.#readFolder();
     if (evicted !== undefined) replicator.membership.savedMembers.load(evicted.#lastMembers);
-    // The clock still shows the last timestamp in the folder.
-    const { vv, clock } = this.#parts.engine.replica;
-    if (clock.last > 0) this.#parts.noteOldData(vv.clone(), clock.last + 1);
     if (listener !== undefined) await endpoints.serve(listener, this.#httpSource());
     driver.start();
     for (const url of this.#options.join ?? []) await this.join(url);

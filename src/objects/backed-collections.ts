@@ -94,8 +94,6 @@ interface Storage extends Replication {
 interface Version {
   readonly object: DocumentObject | undefined;
   readonly expires: number | undefined;
-  /** The timestamp of that moment. */
-  readonly readAt: number;
 }
 
 export class BackedCollections {
@@ -114,7 +112,7 @@ export class BackedCollections {
   readonly #toExamine = new Set<string>();
   /** The saved records of this node's documents that consist of deletion markers only. */
   readonly #markers: Deliveries<{ readonly bucket: string; readonly versions: readonly SavedRecord[] }>;
-  /** Set until the documents of a backup or the data folder are saved. `areSaved` follows once they are queued. */
+  /** Set until the documents of a backup are saved. `areSaved` follows once they are queued. */
   #old: { readonly documents: OldDocuments; areSaved?: (() => boolean)[] } | undefined;
   #hasNewPolicy = true;
   /** The other nodes that were up at the last `follow`. */
@@ -306,10 +304,10 @@ export class BackedCollections {
   }
 
   /**
-   * Call it when a node without members has read a backup or its data folder. With members, a later object may come
+   * Call it when a node without members has restored a backup. With members, a later object may come
    * from one that lacks these writes. The parameters are those of `OldDocuments`.
    */
-  noteOldData(writes: VersionVector, timestamp: number): void {
+  noteRestore(writes: VersionVector, timestamp: number): void {
     if (this.#storage.backed.size === 0 || !writes.dots.some((dot) => dot > 0)) return;
     this.#old?.documents.close();
     this.#old = { documents: new OldDocuments(this.#storage.store.replica, writes, timestamp) };
@@ -371,20 +369,11 @@ export class BackedCollections {
     }
     const turn = new Turn();
     if (this.#changes === undefined || store.isFenced) return;
-    // Deletions and increments do not advance the clock, and would seem old after a restart.
-    this.#advanceClock();
     const further = [...this.#toExamine];
     this.#toExamine.clear();
     await this.#examine(new Set([...(await turn.run(this.#changes.take())), ...further]));
     // A silent store must not delay the next call.
     if (!this.#isStopped) for (const places of this.#places.values()) void places.check();
-  }
-
-  /** Returns a new timestamp. The data folder stores at least this one with the next writes. */
-  #advanceClock(): number {
-    const timestamp = this.#storage.records.nextTimestamp();
-    this.#storage.store.replica.clock.observe(timestamp);
-    return timestamp;
   }
 
   #readNodes(): void {
@@ -546,24 +535,22 @@ export class BackedCollections {
       );
     const origin = (): SavedOrigin => ({ place: backed.place, timestamp: backed.timestampOf(objectKeyOf(key)) });
     await this.#storage.change(bucket, objectKeyOf(key), object, {
-      madeAt: () => this.#timestampFor(bucket, key, version, isRequested),
+      madeAt: () => (isRequested ? undefined : this.#restoredTimestamp(bucket, key, version)),
       otherChanges: () =>
         object === undefined ? this.#noteDeleted(bucket, key) : this.#noteSaved(bucket, key, object, expires, origin()),
     });
     if (backed.queue.waiting > MAX_UPLOADS) await backed.uploadAndWait(objectKeyOf(key));
   }
 
-  /**
-   * The timestamp with which a node without members saves a version. Usually that is the moment of reading it. So after
-   * a crash, an object that is later than the data folder lacks none of the writes in that folder.
-   */
-  #timestampFor(bucket: string, key: string, { readAt }: Version, isRequested: boolean): number | undefined {
-    const { backed, records, hasMembers } = this.#storage;
-    if (hasMembers()) return undefined;
-    const old = isRequested ? undefined : this.#old?.documents.timestampOf(key);
-    if (old === undefined) return Math.max(readAt, (backed.get(bucket)?.timestampOf(objectKeyOf(key)) ?? 0) + 1);
-    const versions = records.saved(bucket, key).values();
-    return Math.max(old, ...versions.map(({ timestamp = 0 }) => timestamp + 1));
+  /** The timestamp for saving a version that comes from a backup; undefined for all other versions. */
+  #restoredTimestamp(bucket: string, key: string, { object }: Version): number | undefined {
+    const { records, hasMembers } = this.#storage;
+    const old = this.#old?.documents;
+    if (old === undefined || hasMembers() || !old.has(key)) return undefined;
+    const saved = records.saved(bucket, key);
+    // A deleted document may have no cells. Only its saved record tells whether the node had it before the restore.
+    if (object === undefined && !old.has(saved.key)) return undefined;
+    return Math.max(old.timestamp, ...saved.values().map(({ timestamp = 0 }) => timestamp + 1));
   }
 
   /** Reads the version that a bucket must receive. If there is none, updates the saved record and returns undefined. */
@@ -571,7 +558,6 @@ export class BackedCollections {
     const { store, records } = this.#storage;
     for (;;) {
       const savedBefore = this.#savedChecksum(bucket, key);
-      const readAt = this.#advanceClock();
       // Each expiry is read before the document, which can expire at any moment.
       const expiresBefore = store.expiryTime(key);
       const object = yield* objectAtInSteps(store, key);
@@ -582,8 +568,7 @@ export class BackedCollections {
       const isDeleted = isGone && (expires ?? Number.POSITIVE_INFINITY) > store.replica.expiryIndex.clock.now();
       if (isDeleted || savedBefore !== this.#savedChecksum(bucket, key)) continue;
       if (object === undefined && this.#isExpiryInDoubt(bucket, key)) return void this.#toExamine.add(key);
-      if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined))
-        return { object, expires, readAt };
+      if (this.#isUnsaved(bucket, key, object) || (isRequested && object !== undefined)) return { object, expires };
       // Each write of the record queues a large document again.
       const versions = records.saved(bucket, key).values();
       if (object === undefined || versions.some((record) => record.expires !== expires))

@@ -1,13 +1,15 @@
 /**
- * Tells which documents are still as a backup or the data folder had them. Their backing store may have received later
- * versions since. So an unsaved one is saved with the timestamp of that moment, and replaces no later object
- * (write-order.ts).
+ * Tells which documents are still as a restored backup had them. Their backing store may have received later versions
+ * since. So an unsaved one is saved with the timestamp of the backup, and replaces no later object (write-order.ts).
  *
  * Example: a backup of Monday has an unsaved document, which is changed and saved on Tuesday. On Wednesday a new cluster
  * restores the backup, and saves the document with the timestamp of Monday. The object of Tuesday stays.
  *
+ * This is not done for a data folder. A node cannot tell an old copy from the present folder, whose writes must reach
+ * the store whatever the clocks have shown.
+ *
  * Invariant: dots decide whether a document has changed, not clocks, so no new write counts as old.
- * Cost: `timestampOf` visits the cells of the document.
+ * Cost: `has` visits the cells of the document.
  */
 import { readDocumentKey } from '../base/collection-name.js';
 import { hasDotsBeyond } from '../crdt/chain.js';
@@ -18,26 +20,26 @@ import type { Replica } from '../store/replica.js';
 const MAX_CHANGED = 100_000;
 
 export class OldDocuments {
+  readonly timestamp: number;
   readonly #replica: Replica;
   readonly #writes: VersionVector;
-  readonly #timestamp: number;
   /** The keys whose cells may no longer show a later write, because it was a removal. Undefined after `close`. */
   #changed: Set<string> | undefined = new Set();
 
-  /** @param writes those of the backup or folder @param timestamp later than all of them */
+  /** @param writes those of the backup @param timestamp later than all of them */
   constructor(replica: Replica, writes: VersionVector, timestamp: number) {
     this.#replica = replica;
     this.#writes = writes;
-    this.#timestamp = timestamp;
+    this.timestamp = timestamp;
     replica.ghosts.beforeDrop.add(this.#noteGhost);
   }
 
-  /** The timestamp of the backup or folder; undefined if the document has changed since. */
-  timestampOf(key: string): number | undefined {
-    if (this.#changed?.has(key) !== false) return undefined;
+  /** Whether a key shows no writes other than those of the backup. */
+  has(key: string): boolean {
+    if (this.#changed?.has(key) !== false) return false;
     const cells = this.#replica.cells.cellsOfKey(key);
     for (const cell of cells) this.#replica.resolveTree(cell);
-    return cells.some((cell) => this.#hasLaterWrite(cell)) ? undefined : this.#timestamp;
+    return !cells.some((cell) => this.#hasLaterWrite(cell));
   }
 
   close(): void {

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { cp } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import {
@@ -360,33 +359,30 @@ describe('a collection with a backing store', () => {
 });
 
 describe('data that is older than its backing store', () => {
-  it.each(['backup', 'folder'])('in a %s replaces later objects only with new changes', async (source) => {
+  it('in a backup replaces later objects only with new changes', async () => {
     const follow = vi.spyOn(BackedCollections.prototype, 'follow').mockResolvedValue();
     onTestFinished(() => follow.mockRestore());
-    const [data, copy] = [await testFolder(), await testFolder()];
-    let node = await aBackedNode({ node: 'a', data });
+    let node = await aBackedNode({ node: 'a' });
     let calls = node.store.collection('calls');
-    const ids = ['changed', 'deleted', 'changedAgain', 'deletedLater', 'requested'];
-    for (const id of ['deleted', 'deletedLater', 'last']) calls.set(id, { n: 0 });
+    const ids = ['changed', 'deleted', 'changedAgain', 'deletedLater', 'ghost', 'requested'];
+    for (const id of ['deleted', 'deletedLater', 'ghost', 'last']) calls.set(id, { n: 0 });
     await node.backing('calls').save();
     for (const id of [...ids, 'last']) calls.set(id, { n: 1 });
     calls.delete('deleted');
     const backup = await buffer(node.backup());
-    await node.close();
-    await cp(data, copy, { recursive: true });
-    node = await aBackedNode({ node: 'a', data });
     for (const id of ids) node.store.collection('calls').set(id, { n: 2 });
     await Promise.all(ids.map((id) => node.backing('calls').save(id)));
     await node.close();
 
-    node = await aBackedNode({ node: 'a', ...(source === 'folder' && { data: copy }) });
-    if (source === 'backup') await node.restore(Readable.from(backup));
+    node = await aBackedNode({ node: 'a' });
+    await node.restore(Readable.from(backup));
     await node.objects.open(backing, 'calls/changed.json', 'describe');
     calls = node.store.collection('calls');
     node.store.map('calls:changedAgain').increment('tries');
     calls.delete('deletedLater');
     const { ghosts, vv } = engineOf(node.store).replica;
     ghosts.collect(vv, vv);
+    calls.delete('ghost');
     await node.backing('calls').save('requested');
     follow.mockRestore();
     await reaches([node], {
@@ -398,6 +394,37 @@ describe('data that is older than its backing store', () => {
     });
     await node.backing('calls').load();
     expect([calls.get('changed'), calls.get('deleted')]).toEqual([{ n: 2 }, { n: 2 }]);
+  });
+
+  it('does not include a deletion that the node has made before a restore', async () => {
+    const follow = vi.spyOn(BackedCollections.prototype, 'follow').mockResolvedValue();
+    onTestFinished(() => follow.mockRestore());
+    const backup = await buffer((await aBackedNode()).backup());
+    const node = await aBackedNode();
+    node.store.collection('calls').set('a', { n: 1 });
+    await node.backing('calls').save('a');
+    await node.objects.put(backing, 'calls/a.json', Readable.from(Buffer.from('{"n":2}')), plain);
+    node.store.collection('calls').delete('a');
+    const { ghosts, vv } = engineOf(node.store).replica;
+    ghosts.collect(vv, vv);
+    await node.restore(Readable.from(backup));
+    follow.mockRestore();
+    await reaches([node], {});
+    expect(await stored()).toEqual({});
+  });
+
+  it('does not include the data folder, whose last timestamp can precede an object that lacks its writes', async () => {
+    const follow = vi.spyOn(BackedCollections.prototype, 'follow').mockResolvedValue();
+    onTestFinished(() => follow.mockRestore());
+    const data = await testFolder();
+    const first = await aBackedNode({ node: 'a', data });
+    first.store.collection('calls').set('a', { n: 2 });
+    await first.close();
+    const other = await aBackedNode();
+    await other.objects.put(backing, 'calls/a.json', Readable.from(Buffer.from('{"n":1}')), plain);
+    follow.mockRestore();
+    await reaches([await aBackedNode({ node: 'a', data })], { 'calls/a.json': '{"n":2}' });
+    expect(await stored()).toEqual({ 'calls/a.json': '{"n":2}' });
   });
 
   it('ends the uploads without bytes that the store has received, or whose document it has', async () => {
