@@ -190,6 +190,11 @@ export class Engine extends Store {
     return this.#access.guard.withLastMemory(work);
   }
 
+  /** Runs writes that are never refused for lack of memory. */
+  withReservedMemory<T>(work: () => T): T {
+    return this.#access.guard.withReservedMemory(work);
+  }
+
   /**
    * Refuses every write with this error from now on. Reads and merges continue. The first fence that is not temporary
    * stays for good.

@@ -77,6 +77,19 @@ export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> 
   }
 }
 
+/** Runs steps that write again what a failed command has just replaced. The node had room for that before. */
+export function* restoreDespiteFullMemory(store: Engine, steps: Steps<void>): Steps<void> {
+  try {
+    for (;;) {
+      const step = store.withReservedMemory(() => steps.next());
+      if (step.done === true) return;
+      yield step.value;
+    }
+  } finally {
+    steps.return();
+  }
+}
+
 /** Errors: EXECABORT if memory is full, and the transaction may need some. */
 export function checkMemoryFor(context: Context, queue: readonly Request[]): void {
   const runsScript = (request: Request): boolean => ['eval', 'evalsha', 'fcall'].includes(request.word(0));

@@ -1,5 +1,6 @@
 /** While memory is full, no command, transaction or script removes data and then fails to write its replacement. */
 import { beforeEach, expect, it } from 'vitest';
+import { markOf } from '../../../src/base/databases.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { REMOVALS } from '../../../src/node/redis/full-memory.js';
 import { type Engine, engineOf } from '../../../src/store/engine.js';
@@ -69,6 +70,20 @@ it('a command that moves or replaces data is refused before it removes anything'
     expect.soft(String(await call(command)), command).toMatch(/^Error: OOM/);
     expect.soft(content(), command).toEqual(before);
   }
+});
+
+it.each([1, 1200])('SWAPDB keeps two sets of %i if memory becomes full between its writes', async (size) => {
+  engine.admitWrites = () => 0;
+  const [first, second] = [engine.set(`${markOf(1)}k`), engine.set(`${markOf(2)}k`)];
+  for (let i = 0; i < size; i++) {
+    first.add(`a${i}`);
+    second.add(`b${i}`);
+  }
+  const members = (): unknown => [new Set(first.values()), new Set(second.values())];
+  const before = members();
+  engine.admitWrites = () => (second.has('a0') ? refuse() : 0);
+  expect(String(await call('SWAPDB 1 2'))).toMatch(/^Error: OOM/);
+  expect(members()).toEqual(before);
 });
 
 it('a transaction that writes is refused as a whole', async () => {

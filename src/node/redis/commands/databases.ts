@@ -10,6 +10,7 @@ import type { PlainKey } from '../../../store/export/key-format.js';
 import { isImportable } from '../../../store/export/plain-key.js';
 import { type Commands, type Context, ONE_KEY } from '../command.js';
 import { moveKey, notCopyable, prepareCopy, refuseKeyInImport, sourceOf, writeContent } from '../copy-key.js';
+import { restoreDespiteFullMemory } from '../full-memory.js';
 import { withoutRefusal } from '../large-reads.js';
 import { RedisError } from '../redis-error.js';
 import type { Request } from '../request.js';
@@ -130,8 +131,8 @@ function* exchangeKeys(context: Context, [first, second]: readonly [string, stri
   try {
     return yield* replace(context, first, ofSecond);
   } catch (error) {
-    // The first key is unchanged, so `ofSecond` is the only copy of the second one.
-    yield* replace(context, second, ofSecond);
+    // `ofSecond` is now the only copy of the second key.
+    yield* restoreDespiteFullMemory(store, replace(context, second, ofSecond));
     throw error;
   }
 }
