@@ -456,13 +456,16 @@ export class NodeExit {
   async #handOverObjects(timeoutMs: number, longestMs = 0): Promise<void> {
     const { driver, objects } = this.#parts;
     const options = { timeoutMs: Math.max(timeoutMs, LAST_WRITES_MS), longestMs };
+    const deadline = driver.now() + longestMs;
     let undeliveredSlices = await objects.handOver(options);
     // The cause can pass, as that of a broken connection or a busy receiver does. So at least one repetition follows.
     let retryUntil = Number.POSITIVE_INFINITY;
     while (undeliveredSlices > 0 && this.#isOtherStaying && driver.now() < retryUntil) {
       retryUntil = Math.min(retryUntil, driver.now() + Math.min(timeoutMs, RETRIES_MS));
       await pause(RETRY_MS);
-      undeliveredSlices = await objects.handOver(options);
+      // A node that is alone by now would count no slices as undelivered.
+      if (!this.#isOtherStaying) break;
+      undeliveredSlices = await objects.handOver({ ...options, longestMs: deadline - driver.now() });
     }
     if (undeliveredSlices > 0)
       this.#options.log.warn(

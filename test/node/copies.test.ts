@@ -496,6 +496,29 @@ it.each(['stop', 'forced leave'])('a %s sends an object again after a failed tra
   expect(second.status().objects.bytesInMemory).toBe(1000);
 });
 
+it('the repetitions of a stop share its ten minutes', async () => {
+  const first = await aNode({ node: 'a', stopMs: 60_000 });
+  await aNode({ node: 'b', join: [urlOf(first)] });
+  const handOver = vi.spyOn(first.objects as Objects, 'handOver').mockResolvedValueOnce(1);
+  await first.close();
+  expect(handOver.mock.calls[1]?.[0].longestMs).toBeLessThan(600_000);
+});
+
+it('a stopping node logs its lost objects if the last receiver ends before the repetition', async () => {
+  const warn = vi.fn<typeof silentLog.warn>();
+  const first = await aNode({ node: 'a', copies: 1, log: { ...silentLog, warn } });
+  const second = await aNode({ node: 'b', copies: 1, join: [urlOf(first)] });
+  await allServe(first);
+  await put(first, 'a', bytesOf(1000));
+  vi.spyOn(second.objects as Objects, 'keepSlice').mockRejectedValue(new MerganserError('OVER_BUDGET', 'busy'));
+  vi.spyOn(first.objects as Objects, 'handOver').mockImplementationOnce(() => {
+    void second.close();
+    return Promise.resolve(1);
+  });
+  await first.close();
+  expect(warn).toHaveBeenCalledWith({ slices: 1 }, expect.stringContaining('are lost'));
+});
+
 it('a stopping node sends its objects although a member does not say which ones it has', async () => {
   const first = await aNode({ node: 'a', copies: 1, stopMs: 8000 });
   const second = await aNode({ node: 'b', copies: 1, join: [urlOf(first)] });
