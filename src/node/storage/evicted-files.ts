@@ -35,7 +35,7 @@ export async function finishSettingAside(disk: Disk, hasFailed: boolean): Promis
     await setAside(disk);
   } catch (error) {
     const cause = `cannot set the data of an evicted node aside: ${(error as Error).message}`;
-    throw new MerganserError('BAD_DATA_FOLDER', `${cause}. Repair the disk, or delete the data folder`);
+    throw new MerganserError('BAD_DATA_FOLDER', `${cause}. Repair the disk, or empty the data folder, except objects/`);
   }
 }
 
