@@ -189,8 +189,9 @@ export class NodeExit {
     const isEvicted = replicator.membership.own.state === 'evicted';
     // Closing the folder can take seconds. A peer that linked again meanwhile would take this node for a running one.
     endpoints.refusePeers();
-    await objects.closeDisk();
-    const hasDiskFailed = (await stored?.close(isEvicted)) === false;
+    // The journal does not wait for thousands of slices, because a service manager may kill the process meanwhile.
+    const [isFit] = await Promise.all([stored?.close(isEvicted), objects.closeDisk()]);
+    const hasDiskFailed = isFit === false;
     if (hasDiskFailed && isEvicted)
       this.closeFailure = new MerganserError('DISK_FAILED', 'the data of this evicted node is not set aside');
     else if (hasDiskFailed && !isSaved)

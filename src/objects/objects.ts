@@ -344,6 +344,7 @@ export class Objects implements ObjectStore {
   async copyToOthers(options: HandoverOptions): Promise<number> {
     if (this.#cluster.others().length === 0 && options.isForGood !== true) return 0;
     await Promise.allSettled(this.#keeping);
+    await this.#slices.findReturned();
     const own: OwnSlice[] = [];
     await this.#records.eachBlob((blob, isBacked) => {
       if (!isBacked) for (const name of sliceNamesOf(blob)) if (this.#slices.has(name)) own.push([blob, name]);
@@ -367,7 +368,7 @@ export class Objects implements ObjectStore {
     this.#copies.close();
   }
 
-  /** Syncs the slices that still wait for it. Call it before the data folder is released. */
+  /** Syncs the slices that still wait for it. Call it when the node closes. */
   closeDisk(): Promise<void> {
     return this.#slices.close();
   }
@@ -450,6 +451,7 @@ export class Objects implements ObjectStore {
         (name, record) => this.#problems.noteRecord(name, record),
       );
     await this.#slices.forgetMissing();
+    await this.#slices.findReturned();
     await this.#garbage.collect(search, now);
     await this.#takeOver();
     for (const { name } of await this.#listBuckets()) await this.uploads.abortAbandoned(name);

@@ -1,5 +1,5 @@
 /** Requests, uploads and records of other nodes that overlap. Most tests write those records themselves. */
-import { rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
@@ -484,6 +484,22 @@ describe('a slice whose folder was deleted', () => {
     await objects.delete('box', 'a');
     expect(await round()).toBeUndefined();
   });
+});
+
+it.each(['read', 'maintenance', 'handover'])('the next %s finds a slice whose folder was away', async (step) => {
+  const folder = join(await testFolder(), 'objects');
+  const [objects, records] = await started({ folder, memoryBytes: 0 });
+  const record = await sendBytes(objects, 10);
+  records.object('box', 'a').set(record);
+  await reported();
+  await rename(folder, `${folder}.away`);
+  await objects.maintain(0);
+  expect(objects.status.bytesOnDisk).toBe(0);
+  await rename(`${folder}.away`, folder);
+  if (step === 'read') await objects.readOwnSlice(sliceName(record.blobs[0]!.id, 0));
+  if (step === 'maintenance') await objects.maintain(0);
+  if (step === 'handover') await objects.copyToOthers({ timeoutMs: 1000, isForGood: true });
+  expect(objects.status.bytesOnDisk).toBe(10);
 });
 
 it('a waiting change is reported once no member has its backing store', async () => {

@@ -1,6 +1,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { Journal } from '../../src/node/storage/journal.js';
 import { DiskTier } from '../../src/objects/slices/disk-tier.js';
 import { MAX_UNSYNCED, SliceSyncs, type SyncOptions } from '../../src/objects/slices/slice-syncs.js';
 import { aNode, urlOf } from '../node/nodes.js';
@@ -66,6 +67,28 @@ it('with the policy always, a cached slice is synced once before it is confirmed
     await disk.syncIfDue(nameOf(0));
   }
   expect(synced).toHaveBeenCalledOnce();
+});
+
+it('the syncs for which writes wait leave a thread to the journal', async () => {
+  const disk = await aDisk({ fsync: 'always' });
+  const names = [0, 1, 2, 3, 4].map(nameOf);
+  for (const name of names) await disk.write(name, BYTES, 'cached');
+  const sync = vi.spyOn(SliceSyncs.prototype, 'sync').mockResolvedValue();
+  onTestFinished(() => sync.mockRestore());
+  for (const name of names) disk.keep(name);
+  const synced = Promise.all(names.map((name) => disk.syncIfDue(name)));
+  expect(sync).toHaveBeenCalledTimes(3);
+  await synced;
+  expect(sync).toHaveBeenCalledTimes(5);
+});
+
+it('a stop closes the journal without waiting for the slices', async () => {
+  const node = await aNode({ data: await testFolder() });
+  const journal = vi.spyOn(Journal.prototype, 'close');
+  const slices = vi.spyOn(SliceSyncs.prototype, 'close');
+  onTestFinished(() => void vi.restoreAllMocks());
+  await node.close();
+  expect(journal).toHaveBeenCalledBefore(slices);
 });
 
 it('writes wait for their sync once the disk has fallen behind', () => {

@@ -6,6 +6,7 @@
  * Room is also short if the file system has less than a reserve left, which the journal of the node needs.
  *
  * An operator can delete or move the folder while the node runs, so the table alone does not prove that a file exists.
+ * The files can also return, as when a volume is mounted again, and may be the only copies.
  *
  * Cost: three system calls more than a plain file. slice-syncs.ts says which writes also wait for the disk.
  */
@@ -32,6 +33,8 @@ export class DiskTier {
   readonly #folder: string;
   readonly limitBytes: number;
   readonly #slices: SliceTable<undefined>;
+  /** The slices whose files have disappeared, with their sizes. */
+  readonly #missing: SliceTable<number>;
   /** The size of the slices that are being written, which are not in the table yet. */
   #writingBytes = 0;
   /** The writes and deletions, by slice. */
@@ -41,6 +44,7 @@ export class DiskTier {
   private constructor(folder: string, limitBytes: number, maxCached: number, syncs: SyncOptions) {
     this.#syncs = new SliceSyncs(syncs);
     this.#slices = new SliceTable(maxCached);
+    this.#missing = new SliceTable(maxCached);
     this.#folder = folder;
     this.limitBytes = limitBytes;
   }
@@ -104,41 +108,66 @@ export class DiskTier {
     return this.#slices.hadRecord(name);
   }
 
-  /** Whether the file of a slice exists. Forgets the slice if not. Errors: DISK_FAILED. */
+  /** Whether the file of a slice exists. Notes if it has disappeared or returned. Errors: DISK_FAILED. */
   async verify(name: string): Promise<boolean> {
-    return this.#slices.has(name) && this.#changes.run(name, () => this.#verify(name));
+    return (this.#slices.has(name) || this.#missing.has(name)) && this.#changes.run(name, () => this.#verify(name));
   }
 
   async #verify(name: string): Promise<boolean> {
     const path = this.#pathOf(name);
-    if ((await onDisk('read', path, () => stat(path).catch(ignoreMissing))) === undefined) this.#slices.delete(name);
+    const file = await onDisk('read', path, () => stat(path).catch(ignoreMissing));
+    if (file === undefined) {
+      const gone = this.#slices.delete(name);
+      if (gone === undefined) return false;
+      if (this.#missing.isCrowded) this.#missing.evict();
+      this.#missing.add(name, { ...gone, content: gone.bytes });
+      return false;
+    }
+    // An operator may still be copying the file back.
+    const isComplete = this.#missing.peek(name) === file.size - CHECKSUM_BYTES;
+    const returned = isComplete ? this.#missing.delete(name) : undefined;
+    if (returned !== undefined) this.#slices.add(name, { ...returned, content: undefined });
     return this.#slices.has(name);
   }
 
   /** Forgets the slices whose files are gone, but not those that the disk fails to show. Cost: lists each subfolder. */
-  async forgetMissing(): Promise<void> {
+  forgetMissing(): Promise<void> {
+    return this.#compareWithFiles(this.#slices.names());
+  }
+
+  /** Takes back the slices whose files have returned. Cost: lists each subfolder in which some are missing. */
+  findReturned(): Promise<void> {
+    return this.#compareWithFiles(this.#missing.names());
+  }
+
+  /** @param names of a table, which has those of a subfolder next to each other (split-map.ts) */
+  async #compareWithFiles(names: Iterable<string>): Promise<void> {
     const turn = new Turn();
     let listed: string | undefined;
     let files = new Set<string>();
-    // The table has the names of a subfolder next to each other (split-map.ts).
-    for (const name of this.#slices.names()) {
+    for (const name of names) {
       if (listed !== subfolderOf(name)) {
         listed = subfolderOf(name);
         files = new Set(await readdir(join(this.#folder, listed)).catch(() => []));
       }
-      // The file may be newer than the list.
-      if (!files.has(name)) await this.verify(name).catch(() => undefined);
+      // The list may be out of date.
+      if (files.has(name) !== this.#slices.has(name)) await this.verify(name).catch(() => undefined);
       if (turn.isOver) await turn.next();
     }
   }
 
-  /** The bytes of a slice. Returns undefined for a missing or damaged one, and deletes that. Errors: DISK_FAILED. */
+  /** The bytes of a slice; undefined if it is missing or damaged. Deletes a damaged one. Errors: DISK_FAILED. */
   async read(name: string): Promise<Buffer | undefined> {
+    if (this.#missing.has(name)) await this.verify(name);
     if (!this.#slices.has(name)) return undefined;
     this.#slices.use(name);
     const path = this.#pathOf(name);
     const sealed = await onDisk('read', path, () => readFile(path).catch(ignoreMissing));
-    const bytes = sealed && unseal(name, sealed);
+    if (sealed === undefined) {
+      await this.verify(name);
+      return undefined;
+    }
+    const bytes = unseal(name, sealed);
     if (bytes === undefined) await this.delete(name);
     return bytes;
   }
@@ -157,6 +186,7 @@ export class DiskTier {
       const isNew = !this.#slices.has(name);
       if (isNew && !(await this.#writeNew(name, bytes, isKept))) return false;
       this.#slices.add(name, { content: undefined, bytes: bytes.length, isKept });
+      this.#missing.delete(name);
       if (!isKept) return true;
       this.#syncs.add(this.#pathOf(name));
       await (retention === 'durable' ? this.#sync(name) : this.syncIfDue(name));
@@ -199,7 +229,8 @@ export class DiskTier {
 
   /** Syncs a kept slice, unless that may happen later. Errors: DISK_FAILED. */
   async syncIfDue(name: string): Promise<void> {
-    if (this.#syncs.isDue(this.#pathOf(name))) await this.#sync(name);
+    const path = this.#pathOf(name);
+    if (this.#syncs.isDue(path)) await onDisk('write', path, () => this.#syncs.queueSync(path));
   }
 
   #sync(name: string): Promise<void> {

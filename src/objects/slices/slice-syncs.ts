@@ -10,12 +10,15 @@
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { syncFolder } from '../sync-folder.js';
+import { WorkQueue } from '../work-queue.js';
 
 const ROUND_MS = 1000;
 /** With more files waiting, the disk does not keep up, and further writes wait for their own sync. */
 export const MAX_UNSYNCED = 4096;
 /** Leaves two of the four threads of Node.js to the journal and to requests. */
 const SYNCS_AT_ONCE = 2;
+/** The limit for a round and `queueSync` together, which leaves one thread. */
+const ALL_SYNCS_AT_ONCE = 3;
 
 export interface SyncOptions {
   readonly fsync: 'always' | '1s' | 'off';
@@ -28,6 +31,7 @@ export class SliceSyncs {
   /** By path: a number that changes if the file is written again during its sync. */
   readonly #unsynced = new Map<string, number>();
   #lastNumber = 0;
+  readonly #threads = new WorkQueue(ALL_SYNCS_AT_ONCE);
   /** Folders that survive a loss of power. */
   readonly #durableFolders = new Set<string>();
   /** Set until the next round begins. */
@@ -66,6 +70,11 @@ export class SliceSyncs {
     this.#forget(path, number);
   }
 
+  /** Like `sync`, but only a few at a time, so that the journal does not wait behind the copies for a new node. */
+  queueSync(path: string): Promise<void> {
+    return this.#threads.run(1, undefined, () => this.sync(path));
+  }
+
   /** Syncs all files that wait, and begins no further rounds. */
   close(): Promise<void> {
     this.#isClosed = true;
@@ -88,10 +97,14 @@ export class SliceSyncs {
     const errors = new Map<string, unknown>();
     await syncEach(
       files.map(([path]) => path),
-      syncFile,
+      (path) => this.#threads.run(1, undefined, () => syncFile(path)),
       errors,
     );
-    await syncEach([...new Set(files.map(([path]) => dirname(path)))], (folder) => this.#syncNames(folder), errors);
+    await syncEach(
+      [...new Set(files.map(([path]) => dirname(path)))],
+      (folder) => this.#threads.run(1, undefined, () => this.#syncNames(folder)),
+      errors,
+    );
     for (const [path, number] of files) if (!errors.has(path) && !errors.has(dirname(path))) this.#forget(path, number);
     if (errors.size > 0 && !this.#isFailing) this.#options.onFailure?.(errors.values().next().value);
     this.#isFailing = errors.size > 0;

@@ -136,6 +136,11 @@ export class Slices {
     await this.#disk?.forgetMissing();
   }
 
+  /** Takes back the forgotten files that are on the disk again. */
+  async findReturned(): Promise<void> {
+    await this.#disk?.findReturned();
+  }
+
   /** Allows the eviction of a slice when room is short. */
   release(name: string): void {
     (this.#disk ?? this.#memory).release(name);
