@@ -211,6 +211,21 @@ describe('a reader that follows a log across replicas', () => {
     expect(missed).toBeGreaterThan(worlds);
   });
 
+  it('receives no entry again when it returns to a process that was replaced', () => {
+    const incarnationOf = (incarnation: number): Engine =>
+      new Engine({ node: 'eu', incarnation, clock: () => 1_700_000_000_000 });
+    const [replaced, successor] = [incarnationOf(1), incarnationOf(2)];
+    for (const value of ['kept', 'lost']) replaced.log(KEY).append(value);
+    const { actors } = successor.replica;
+    actors.addIssuers(actors.intern('eu', 1), [
+      { incarnation: 1, since: 0 },
+      { incarnation: 2, since: 1 },
+    ]);
+    const { cursor } = successor.log(KEY).since(replaced.log(KEY).since().cursor);
+    expect(successor.log(KEY).since(cursor).cursor).toBe(cursor);
+    expect(replaced.log(KEY).since(cursor).entries).toEqual([]);
+  });
+
   it.each(BUGS)('misses or repeats entries if a replica %s (known bug)', (bug) => {
     injected.bug = bug;
     try {

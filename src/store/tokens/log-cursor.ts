@@ -31,7 +31,7 @@ const NO_NODE = '';
 export interface LogCursor {
   /** The writes that the reader has received, by the local actor numbers. */
   readonly covered: VersionVector;
-  /** Dots of incarnations that are unknown here. */
+  /** Dots of incarnations that are unknown here, and of writes that count as lost. */
   readonly foreign: readonly TokenDot[];
   /** A hash of the losses beyond `covered` that the next page need not report (handles/log.ts). */
   readonly knownLoss?: number | undefined;
@@ -48,8 +48,11 @@ export function readCursor(text: string | undefined, key: string, actors: ActorT
   for (const dot of dots) {
     if (dot.node === NO_NODE) continue;
     const actor = actors.actorOfIncarnation(dot.node, dot.incarnation);
-    if (actor === undefined) foreign.push(dot);
-    else covered.raise(actor, Math.min(dot.n, lastDotOf(actors.issuers(actor), dot.incarnation) ?? dot.n));
+    const accepted =
+      actor === undefined ? 0 : Math.min(dot.n, lastDotOf(actors.issuers(actor), dot.incarnation) ?? dot.n);
+    if (actor !== undefined) covered.raise(actor, accepted);
+    // A replaced process may still run and show its lost writes, and the reader may return to it.
+    if (accepted < dot.n) foreign.push(dot);
   }
   return { covered, foreign, knownLoss: dots.find(({ node }) => node === NO_NODE)?.n };
 }
