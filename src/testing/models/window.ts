@@ -14,7 +14,7 @@ import type { WindowOptions } from '../../store/handles/window.js';
 import { checkedSetting } from '../declared-setting.js';
 import type { ReferenceType } from '../reference-type.js';
 import type { OnStore, Subject } from '../subject.js';
-import { type Event, seenBy } from './event.js';
+import { type ActorOrder, type Event, seenBy } from './event.js';
 
 /** Width of a bucket in simulated worlds. */
 const BUCKET_MS = 10;
@@ -40,16 +40,17 @@ interface ActorSum {
   readonly sum: number;
 }
 
-/** The time before which an operation by `author` removes the buckets of `owner`. */
-function removesBefore(op: WindowOp, author: number, owner: number): number {
+/** The time before which an operation removes the buckets of its own actor, or of another one. */
+function removesBefore(op: WindowOp, isOwn: boolean): number {
   if (op.kind === 'clear') return Infinity;
-  return author === owner ? op.limits.own : op.limits.others;
+  return isOwn ? op.limits.own : op.limits.others;
 }
 
 /** Whether one of the events has seen a sum and removed its bucket. */
-function isRemoved({ actor, start, dot }: ActorSum, events: readonly Event<WindowOp>[]): boolean {
+function isRemoved({ actor, start, dot }: ActorSum, events: readonly Event<WindowOp>[], order: ActorOrder): boolean {
+  // Events name incarnations. Those that continue one actor have the same place in the order.
   return events.some(
-    (event) => start < removesBefore(event.op, event.actor, actor) && (event.context[actor] ?? 0) >= dot,
+    (event) => start < removesBefore(event.op, order(event.actor, actor) === 0) && (event.context[actor] ?? 0) >= dot,
   );
 }
 
@@ -61,7 +62,7 @@ function totalsOf(sums: readonly ActorSum[]): [number, number][] {
 }
 
 /** Returns the start time and the sum of each bucket, in ascending order. */
-export function windowModel(events: readonly Event<WindowOp>[]): [number, number][] {
+export function windowModel(events: readonly Event<WindowOp>[], order: ActorOrder): [number, number][] {
   // By actor and bucket.
   const sums = new Map<string, ActorSum>();
   for (const event of events.toSorted((a, b) => a.dot - b.dot)) {
@@ -69,10 +70,10 @@ export function windowModel(events: readonly Event<WindowOp>[]): [number, number
     if (op.kind !== 'add') continue;
     const id = `${actor} ${op.start}`;
     const previous = sums.get(id);
-    const continues = previous !== undefined && !isRemoved(previous, [event, ...seenBy(event, events)]);
+    const continues = previous !== undefined && !isRemoved(previous, [event, ...seenBy(event, events)], order);
     sums.set(id, { actor, start: op.start, dot, sum: op.n + (continues ? previous.sum : 0) });
   }
-  return totalsOf([...sums.values()].filter((sum) => !isRemoved(sum, events)));
+  return totalsOf([...sums.values()].filter((sum) => !isRemoved(sum, events, order)));
 }
 
 // The reference implementation (reference-type.ts). It keeps removed sums, and a record of each removal.
@@ -115,8 +116,12 @@ function newestSums(sums: readonly ActorSum[]): ActorSum[] {
 
 const reference: ReferenceType<WindowOp, WindowState> = {
   nothing: { sums: [], removals: [] },
-  perform(state, op, { process: author, n }) {
-    const added = state.sums.map(({ actor, dot }) => ({ actor, dot, before: removesBefore(op, author, actor) }));
+  perform(state, op, { process: author, n }, order) {
+    const added = state.sums.map(({ actor, dot }) => ({
+      actor,
+      dot,
+      before: removesBefore(op, order(author, actor) === 0),
+    }));
     const removals = widestRemovals([...state.removals, ...added]);
     if (op.kind === 'clear') return { sums: state.sums, removals };
     const previous = state.sums.find(({ actor, start }) => actor === author && start === op.start);
