@@ -129,3 +129,16 @@ function* merge<T>(items: T[], from: number, width: number, compare: (a: T, b: T
     if (to % ITEMS_PER_STEP === 0) yield;
   }
 }
+
+/** The same steps, each run by `wrap`. That can change a setting which must not apply to other work during the pauses. */
+export function* wrapEachStep(steps: Steps<void>, wrap: <T>(step: () => T) => T): Steps<void> {
+  try {
+    for (;;) {
+      const step = wrap(() => steps.next());
+      if (step.done === true) return;
+      yield step.value;
+    }
+  } finally {
+    steps.return();
+  }
+}

@@ -11,7 +11,7 @@
  * The setting `maxmemory` is a second limit, only for the Redis clients of this node. It is checked before a command.
  */
 import { MerganserError } from '../../base/error.js';
-import { isSteps, type Steps } from '../../base/steps.js';
+import { isSteps, type Steps, wrapEachStep } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { changesData, type Command, type Context } from './command.js';
 import { RedisError, textOfError } from './redis-error.js';
@@ -78,16 +78,8 @@ export function* completeWrites(store: Engine, steps: Steps<void>): Steps<void> 
 }
 
 /** Runs steps that write again what a failed command has just replaced. The node had room for that before. */
-export function* restoreDespiteFullMemory(store: Engine, steps: Steps<void>): Steps<void> {
-  try {
-    for (;;) {
-      const step = store.withReservedMemory(() => steps.next());
-      if (step.done === true) return;
-      yield step.value;
-    }
-  } finally {
-    steps.return();
-  }
+export function restoreDespiteFullMemory(store: Engine, steps: Steps<void>): Steps<void> {
+  return wrapEachStep(steps, (step) => store.withReservedMemory(step));
 }
 
 /** Errors: EXECABORT if memory is full, and the transaction may need some. */

@@ -6,7 +6,7 @@
  * Cost: a copy of the reply, unless it is short.
  */
 import { MerganserError } from '../../base/error.js';
-import { forEachInSteps, isSteps, joinInSteps, type Steps } from '../../base/steps.js';
+import { forEachInSteps, isSteps, joinInSteps, type Steps, wrapEachStep } from '../../base/steps.js';
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import { bytesOf } from '../../protocol/pieces.js';
 import type { ReplyWriter } from './reply-writer.js';
@@ -107,16 +107,8 @@ export function* writeInParts(reply: ReplyWriter, writing: Steps<void>): Steps<v
 }
 
 /** The same steps, whose reply is never too long (`ReplyWriter.withoutLimit`). */
-export function* withoutLimit(reply: ReplyWriter, writing: Steps<void>): Steps<void> {
-  try {
-    for (;;) {
-      const step = reply.withoutLimit(() => writing.next());
-      if (step.done === true) return;
-      yield step.value;
-    }
-  } finally {
-    writing.return();
-  }
+export function withoutLimit(reply: ReplyWriter, writing: Steps<void>): Steps<void> {
+  return wrapEachStep(writing, (step) => reply.withoutLimit(step));
 }
 
 /**
