@@ -1,6 +1,6 @@
 /**
- * Tells which documents are still as a restored backup had them. Their backing store may have received later versions
- * since. So an unsaved one is saved with the timestamp of the backup, and replaces no later object (write-order.ts).
+ * Keeps a restore from overwriting newer objects in a backing store. This module finds the documents that have not
+ * changed since the restore. The node saves them with the timestamp of the backup, so newer objects win (write-order.ts).
  *
  * Example: a backup of Monday has an unsaved document, which is changed and saved on Tuesday. On Wednesday a new cluster
  * restores the backup, and saves the document with the timestamp of Monday. The object of Tuesday stays.

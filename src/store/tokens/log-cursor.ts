@@ -10,7 +10,7 @@
  * Successive incarnations (runs) of a node can write as one actor; they are its *issuers* (base/issuers.ts). A later
  * incarnation may reuse the dots of lost writes, so a dot identifies an entry only together with its incarnation. The
  * cursor therefore stores the last dot of each incarnation, and a node accepts it only up to the last dot which that
- * incarnation is known to have issued. Entries for unknown incarnations are passed on unchanged.
+ * incarnation is known to have issued. Entries for unknown incarnations and lost writes are passed on unchanged.
  *
  * A reader that misses more than MAX_ISSUERS reuses of one actor may receive entries again; it never misses any.
  * Cost: about 20 characters per node that ever wrote to the log.
