@@ -1,17 +1,19 @@
 /**
- * Reactions to an AbortSignal. A web framework has one signal per request, which may wait for a thousand calls: they
- * share one listener, because Node.js warns of a leak if a signal has more than ten. Browsers do not.
+ * Runs callbacks when an AbortSignal is aborted. A web framework has one signal per request, and may pass that signal
+ * to a thousand concurrent calls. Node.js warns of a leak if a signal has more than ten listeners, so all callbacks for
+ * one signal share a single listener. Browsers have no such warning, so the browser build (`IN_PAGE`) adds each
+ * callback as a listener of its own.
  */
 import { IN_PAGE } from './in-page.js';
 
-/** An AbortSignal, as far as it is needed. This layer knows neither Node.js nor browsers. */
+/** The part of AbortSignal used here. This layer is compiled without the types of Node.js and of browsers. */
 interface Signal {
   readonly aborted: boolean;
   addEventListener(type: 'abort', listener: () => void): void;
   removeEventListener(type: 'abort', listener: () => void): void;
 }
 
-/** The reactions to one signal. */
+/** The callbacks (tasks) registered for one signal, and the single listener that runs them. */
 class Reactions {
   readonly #signal: Signal;
   readonly #tasks = new Set<() => void>();
@@ -25,7 +27,9 @@ class Reactions {
     this.#tasks.add(task);
   }
 
-  /** Stops listening after the last task, so that a signal that lives for long refers to nothing. */
+  /**
+   * Removes a task. The last task also removes the listener, so that a long-lived signal does not retain this object.
+   */
   delete(task: () => void): void {
     if (!this.#tasks.delete(task) || this.#tasks.size > 0) return;
     this.#signal.removeEventListener('abort', this.#run);
@@ -45,7 +49,9 @@ function reactionsTo(signal: Signal): Reactions {
   return reactions;
 }
 
-/** Calls `task` when the signal is aborted, or at once if it already was. Returns a function that cancels this. */
+/**
+ * Calls `task` when the signal is aborted, or at once if it already was. Returns a function that unregisters `task`.
+ */
 export function onAbort(signal: Signal, task: () => void): () => void {
   if (signal.aborted) {
     task();

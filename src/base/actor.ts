@@ -33,21 +33,28 @@ export const INITIAL_ACTOR = 0;
 export class ActorTable {
   /** Which incarnations run, in this replica's view. */
   readonly nodes: NodeStates = new NodeStates((node) => this.#updateHidden(node));
-  /** Raised whenever `isHidden` or `since` of an actor may have changed. */
+  /**
+   * Incremented whenever `isHidden` or `since` of any actor may have changed. Watches and presences compare it with the
+   * value that they saw last, to detect that their results are stale.
+   */
   visibilityVersion = 0;
-  /** Number of definitions so far. Peers receive those after the version that they have confirmed. */
+  /**
+   * Incremented each time an actor is defined or redefined. A peer confirms the version that it has received, and is
+   * then sent only the newer definitions (see `definedAt`).
+   */
   version = 0;
-  /** Name of an actor → its number. */
+  /** The name of an actor (`idOf` its node and first incarnation) → the actor's number. */
   #numbers = new Map<string, number>();
-  /** Incarnation → number of the actor as which it writes: its own, or a reused one. */
+  /** An incarnation (`idOf`) → the number of the actor that it writes as, whether it began or continued that actor. */
   #byIncarnation = new Map<string, number>();
 
-  // Indexed by the numbers of the actors.
+  // Parallel arrays, indexed by actor number.
 
   #actors: Actor[] = [];
   #issuers: Issuers[] = [];
-  /** The last dot before those of the newest issuer. */
+  /** Caches `since` of each actor's newest issuer. */
   #since: number[] = [];
+  /** Caches `nodes.isHidden` of each actor's newest issuer. `#updateHidden` keeps it current. */
   #hidden: boolean[] = [];
   /** The table's version at the actor's last definition. */
   #definedAt: number[] = [];
@@ -89,9 +96,10 @@ export class ActorTable {
   }
 
   /**
-   * The number of an actor, which is defined if it is new. Errors: TOO_MANY_ACTORS.
-   * @param isLinked whether the actor is that of a directly connected process. The last numbers are reserved for such
-   *   actors
+   * Returns the number of an actor, and assigns the next free number if the actor is new. The first call must be for
+   * this process, which thereby gets INITIAL_ACTOR. Errors: TOO_MANY_ACTORS.
+   * @param isLinked whether the actor belongs to a directly connected peer. The numbers from MAX_RELAYED_ACTORS up are
+   *   reserved for these peers, so that a faulty peer cannot lock them out by relaying too many actors
    */
   intern(node: string, incarnation: number, isLinked = false): number {
     const id = idOf(node, incarnation);
@@ -121,7 +129,8 @@ export class ActorTable {
   }
 
   /**
-   * A copy with the same numbers that does not change: no actor appears, ends or goes down. Cost: copies four arrays.
+   * Returns a point-in-time copy for a snapshot. Actors keep their numbers, but in the copy no actor appears, ends or
+   * goes down. Cost: copies four arrays.
    */
   frozen(): ActorTable {
     const copy = new ActorTable();
@@ -129,7 +138,7 @@ export class ActorTable {
     copy.#issuers = this.#issuers.slice();
     copy.#since = this.#since.slice();
     copy.#hidden = this.#hidden.slice();
-    // Shared: numbers never change, so entries that are added later do no harm.
+    // The maps are shared instead of copied. Actor numbers never change, so entries added later do no harm.
     copy.#numbers = this.#numbers;
     copy.#byIncarnation = this.#byIncarnation;
     copy.nodes.setOwn(this.nodes.own);
@@ -145,7 +154,7 @@ export class ActorTable {
     return newestOf(this.issuers(actor));
   }
 
-  /** The last dot before those of the newest issuer. */
+  /** The actor's last dot before its newest issuer took over; 0 if no later incarnation has continued the actor. */
   since(actor: number): number {
     return this.#since[actor] as number;
   }
@@ -161,7 +170,8 @@ export class ActorTable {
     const merged = mergeIssuers(previous, more);
     if (merged === previous) return;
     const { node } = this.get(actor);
-    // The merged list may lack some of the previous issuers.
+    // The merge may have dropped some previous issuers. Remove the entries of all of them; `#define` adds back the
+    // issuers that remain.
     for (const { incarnation } of previous) {
       const id = idOf(node, incarnation);
       if (this.#byIncarnation.get(id) === actor) this.#byIncarnation.delete(id);
@@ -170,6 +180,7 @@ export class ActorTable {
     this.visibilityVersion++;
   }
 
+  /** Sets the issuers of an actor, updates the state derived from them, and marks the definition as new for peers. */
   #define(actor: number, issuers: Issuers): void {
     const { node } = this.get(actor);
     const newest = newestOf(issuers);
@@ -178,7 +189,8 @@ export class ActorTable {
     this.#definedAt[actor] = this.version++;
     for (const { incarnation, since } of issuers) {
       const id = idOf(node, incarnation);
-      // If incarnation 20 continues `eu@10`, it must lead there even if a peer later defines an actor `eu@20`.
+      // A continued actor takes precedence: if incarnation 20 continues `eu@10`, `#byIncarnation` must map 20 to
+      // `eu@10`, even if a peer later defines an actor `eu@20`.
       const continuesActor = since > 0;
       if (continuesActor || !this.#byIncarnation.has(id)) this.#byIncarnation.set(id, actor);
     }
@@ -201,13 +213,16 @@ export class ActorTable {
     return written.length === 0 ? undefined : Math.max(...written.map(({ incarnation }) => incarnation));
   }
 
-  /** Whether the list claims that an actor was reused by a later incarnation than the one that is running. */
+  /**
+   * Whether `issuers`, received from a peer, claims that an actor of `node` was continued by a later incarnation than
+   * the one that is still running. The caller then reports that two processes use the same node name.
+   */
   contradictsRunning(node: string, issuers: Issuers): boolean {
     const running = this.nodes.running(node);
     return issuers.length > 1 && running !== undefined && newestOf(issuers).incarnation > running;
   }
 
-  /** Recomputes whether the actors of a node are hidden; for undefined, those of all nodes. */
+  /** Recomputes `#hidden` for the actors of the node `changed`, or for all actors if `changed` is undefined. */
   #updateHidden(changed: string | undefined): void {
     this.#actors.forEach(({ node }, i) => {
       if (changed !== undefined && node !== changed) return;

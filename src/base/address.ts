@@ -1,4 +1,4 @@
-/** Addresses of nodes: completes those that people write, and checks those that peers send. */
+/** Addresses of nodes: expands a user's short form into a URL, and validates the URLs that peers send. */
 import type { Reader } from './bytes.js';
 import { MerganserError } from './error.js';
 import { MAX_ADDRESS_BYTES } from './limits.js';
@@ -17,12 +17,13 @@ export function lacksHost(address: string): boolean {
  */
 export function withScheme(address: string, scheme: string): string {
   if (address.includes('://')) return address;
+  // The host is an IPv6 address in brackets, or else everything before the port, path, query or fragment.
   const [host = ''] = /^(?:\[[^\]]*\]|[^:/?#]*)/.exec(address) ?? [];
   const rest = address.slice(host.length);
   return `${scheme}://${host}${rest.startsWith(':') ? '' : `:${DEFAULT_PORT}`}${rest}`;
 }
 
-/** A WebSocket URL. Fragments are excluded, since no connection can carry them. */
+/** A ws:// or wss:// URL. It must not have a fragment, which WebSocket URLs do not allow. */
 const PEER_ADDRESS = /^wss?:\/\/[^\s#/]+(?:\/[^\s#]*)?$/;
 
 /** Whether the address has the form of a peer address. */

@@ -37,7 +37,7 @@ export function describeValue(value: unknown): string {
 }
 
 function quote(text: string): string {
-  // Escaping can lengthen a text sixfold, so it is truncated again.
+  // Truncate twice: before escaping, to bound the cost, and after it, because one character can become six (\uXXXX).
   const quoted = JSON.stringify(printable(text.slice(0, MAX_CHARACTERS)));
   if (text.length <= MAX_CHARACTERS && quoted.length <= MAX_CHARACTERS) return quoted;
   return `${quoted.slice(0, MAX_CHARACTERS - 2)}…"`;
@@ -102,8 +102,8 @@ const FIRST_SECOND = 1e9;
 const LAST_SECOND = 1e10;
 
 /**
- * Checks a time in milliseconds since 1970. A time in seconds is a frequent mistake, and would have no effect, because
- * it lies before everything that a key keeps. Errors: BAD_ARGUMENT.
+ * Checks a time in milliseconds since 1970, and refuses one that looks like seconds. That frequent mistake would
+ * otherwise go unnoticed: the time would fall in 1970, before any data that a key retains. Errors: BAD_ARGUMENT.
  */
 export function checkTime(name: string, value: unknown): number {
   const time = checkFinite(name, value);
@@ -111,7 +111,7 @@ export function checkTime(name: string, value: unknown): number {
   throw wrongArgument(`${name} must be in milliseconds since 1970; multiply seconds by 1000`, value);
 }
 
-/** Checks the time of an event against this node's clock. Errors: BAD_ARGUMENT. */
+/** Checks that the time of an event is at most MAX_AHEAD_MS ahead of this node's clock. Errors: BAD_ARGUMENT. */
 export function checkAhead(at: unknown, now: number): number {
   const time = checkTime('at', at);
   if (time <= now + MAX_AHEAD_MS) return time;
@@ -166,7 +166,7 @@ export function checkArray<T>(
   try {
     if (Array.isArray(value) && value.length <= maxLength) return value;
   } catch {
-    // A revoked proxy.
+    // `Array.isArray` throws for a revoked proxy, which is refused below like any other wrong value.
   }
   throw wrongArgument(wanted, value);
 }
@@ -177,6 +177,7 @@ export function isPlainObject(value: unknown): value is Readonly<Record<string, 
   try {
     const prototype: unknown = Object.getPrototypeOf(value);
     if (prototype === null) return true;
+    // Another realm has its own `Object.prototype`, which is recognised by having no prototype itself.
     return (prototype === Object.prototype || Object.getPrototypeOf(prototype) === null) && !Array.isArray(value);
   } catch {
     return false;
@@ -190,14 +191,14 @@ export function withoutUndefined(fields: object): Readonly<Record<string, unknow
     : (fields as Readonly<Record<string, unknown>>);
 }
 
-/** Copies nested arrays and plain objects, and converts everything else in them. */
+/** Deep-copies arrays and plain objects, and replaces every other value in them (a leaf) with `convert(leaf)`. */
 export function mapLeaves(value: unknown, convert: (leaf: unknown) => unknown): unknown {
   if (Array.isArray(value)) return value.map((item) => mapLeaves(item, convert));
   if (!isPlainObject(value)) return convert(value);
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, mapLeaves(field, convert)]));
 }
 
-/** Whether `await` would wait for the value. Data with a field `then` is no promise. */
+/** Whether `await` would wait for the value, that is, whether it has a method `then`. */
 export function isThenable(value: unknown): boolean {
   return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
 }

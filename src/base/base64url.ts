@@ -8,7 +8,7 @@ const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789
 const DIGITS = new Map(Array.from(ALPHABET, (character, digit) => [character, digit]));
 
 export function toBase64url(bytes: Uint8Array): string {
-  // Not a string that grows: it would take 32 bytes for each digit until it is read.
+  // Collect the digits in a byte array. A string built with `+=` would take 32 bytes per digit until V8 flattens it.
   const digits = new Uint8Array(Math.ceil((bytes.length * 4) / 3));
   let at = 0;
   /** The bits that do not fill a digit yet, and their number. */
@@ -41,6 +41,6 @@ export function fromBase64url(text: string): Uint8Array | undefined {
     bytes[at++] = pending >>> pendingBits;
     pending &= (1 << pendingBits) - 1;
   }
-  // The encoder fills the last digit with zeros, and writes no digit that consists of them only.
+  // Accept only the canonical encoding: the leftover padding bits must be zero, and less than a whole digit.
   return pendingBits < 6 && pending === 0 ? bytes : undefined;
 }

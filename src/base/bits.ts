@@ -18,8 +18,9 @@ export function countBits(word: number): number {
 
 /** Which of the four bytes are 0, as four bits, the lowest byte first: 0b0101 for 0x12003400. */
 export function zeroBytes(word: number): number {
-  // The sum carries into the highest bit of each byte whose other bits are not all 0.
+  // Set the top bit of exactly the zero bytes. Adding 0x7f carries into a byte's top bit if any of its low seven bits
+  // is set, `| word` adds the byte's own top bit, and `~` inverts the result. `| 0` wraps the sum to 32 bits.
   const highBits = ~(((word & 0x7f7f7f7f) + 0x7f7f7f7f) | 0 | word) & 0x80808080;
-  // The product has these four bits next to each other, from bit 24 on.
+  // After the shift, the four flags are at bits 0, 8, 16 and 24. The multiplication gathers them in bits 24 to 27.
   return Math.imul(highBits >>> 7, 0x01020408) >>> 24;
 }

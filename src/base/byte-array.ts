@@ -9,14 +9,14 @@ export function isBytes(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array || (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array';
 }
 
-/** Orders byte arrays by their first difference: negative if `a` comes first. */
+/** Compares byte arrays lexicographically: negative if `a` comes first. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
   for (let i = 0; i < length; i++) if (a[i] !== b[i]) return (a[i] as number) - (b[i] as number);
   return a.length - b.length;
 }
 
-/** Joins byte arrays. A single one is returned itself, without a copy. */
+/** Concatenates byte arrays. If there is only one piece, returns that piece without copying it. */
 export function joinBytes(pieces: readonly Uint8Array[]): Uint8Array {
   if (pieces.length === 1) return pieces[0] as Uint8Array;
   const joined = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));

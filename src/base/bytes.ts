@@ -12,7 +12,7 @@ import { MerganserError } from './error.js';
 import { addField } from './numbered-fields.js';
 import { charCodeAt, fromUtf8, utf8 } from './text.js';
 
-/** The first byte of a JSON-like value. */
+/** Type tags. An encoded JSON-like value begins with one of these bytes, called its *kind*. */
 export const ANY_BYTES = 116;
 export const ANY_ARRAY = 117;
 export const ANY_OBJECT = 118;
@@ -30,18 +30,23 @@ const TWO_28 = 2 ** 28;
 const MAX_INT32 = 2 ** 31 - 1;
 /** The longest encoding of a number. */
 const MAX_NUMBER_BYTES = 10;
-/** Memory to convert a number to its bytes and back, lowest byte first. Both views of a pair show the same memory. */
+/**
+ * Scratch memory to convert a float to its little-endian bytes and back. Each `_BYTES` view aliases its float array.
+ */
 export const DOUBLE: Float64Array = new Float64Array(1);
 export const DOUBLE_BYTES: Uint8Array = new Uint8Array(DOUBLE.buffer);
 export const FLOAT: Float32Array = new Float32Array(1);
 export const FLOAT_BYTES: Uint8Array = new Uint8Array(FLOAT.buffer);
 /** Strings up to this length are usually encoded here, without a call of the native encoder. */
 const SHORT_TEXT = 63;
-/** `anyUpTo` checks the size after each string of this length, and after this many shorter items. */
+/**
+ * `anyUpTo` checks the size after every 256th item, and after each nested value or string of at least 256 characters.
+ */
 const SIZE_CHECK_INTERVAL = 256;
 
+/** The initial capacity of a writer. */
 const FIRST_BYTES = 100;
-/** A writer that is used again keeps at most this much memory. */
+/** `restart` discards a buffer larger than this, so that a reused writer does not hold on to much memory. */
 const KEPT_BYTES = 128 << 10;
 
 export class Writer {
@@ -63,7 +68,10 @@ export class Writer {
     this.#length = 0;
   }
 
-  /** Like `finish` and `restart`, but hands over a large buffer instead of copying it. For content that is not kept. */
+  /**
+   * Like `finish` followed by `restart`, but returns a view of a large buffer instead of a copy. Use it only for
+   * short-lived content, because the view keeps the whole buffer in memory.
+   */
   take(): Uint8Array {
     const content = this.#buffer.length > KEPT_BYTES ? this.#buffer.subarray(0, this.#length) : this.finish();
     this.restart();
@@ -134,7 +142,8 @@ export class Writer {
     if (length > SHORT_TEXT) return this.bytes(utf8(s));
     const buffer = this.#roomFor(length + 1);
     const start = this.#length + 1;
-    // Copies the text as if it were ASCII. If it is not, `#shortText` overwrites the copy with UTF-8.
+    // Optimistically copy the text as ASCII. `bits` is the OR of all character codes, so it exceeds 127 if any
+    // character is not ASCII. In that case `#shortText` overwrites the copy with UTF-8.
     let bits = 0;
     for (let i = 0; i < length; i++) {
       const code = charCodeAt.call(s, i);
@@ -146,7 +155,7 @@ export class Writer {
     this.#length = start + length;
   }
 
-  /** `string` for a short text that is not ASCII. The native encoder takes five times as long for a name like José. */
+  /** Writes a short non-ASCII string as UTF-8 by hand. The native encoder is five times slower for a name like José. */
   #shortText(s: string): void {
     const buffer = this.#roomFor(3 * s.length + 1);
     const start = this.#length + 1;
@@ -155,7 +164,7 @@ export class Writer {
       const code = charCodeAt.call(s, i);
       const isSurrogate = code >= 0xd800 && code <= 0xdfff;
       if (isSurrogate) return this.bytes(utf8(s));
-      // The first byte shows the number of bytes, and each further one has six bits of the character.
+      // UTF-8: the lead byte encodes the length of the sequence, and each continuation byte carries six bits.
       if (code < 0x80) buffer[at++] = code;
       else {
         buffer[at++] = code < 0x800 ? 0xc0 | (code >>> 6) : 0xe0 | (code >>> 12);
@@ -163,7 +172,7 @@ export class Writer {
         buffer[at++] = 0x80 | (code & 63);
       }
     }
-    // Only a length below 128 fits into the one byte before the text.
+    // One byte was reserved for the length. If the length needs two, start over with the general encoder.
     if (at - start > 127) return this.bytes(utf8(s));
     buffer[start - 1] = at - start;
     this.#length = at;
@@ -193,8 +202,8 @@ export class Writer {
   }
 
   /**
-   * Writes a JSON-like value, but stops soon after the writer holds `maxBytes`. The caller must then discard the
-   * message.
+   * Writes a JSON-like value, but gives up soon after the writer exceeds `maxBytes`. If `length` is above `maxBytes`
+   * afterwards, the value may be incomplete, and the caller must discard the message.
    */
   anyUpTo(v: unknown, maxBytes: number): void {
     if (typeof v === 'string') {
@@ -249,13 +258,15 @@ export class Writer {
     return !mustCheck || this.#length <= maxBytes;
   }
 
-  /** The beginning of an array, whose items follow, each as `any`. */
+  /** Writes the header of an array. The caller then writes each item with `any`. */
   array(count: number): void {
     this.byte(ANY_ARRAY);
     this.uint(count);
   }
 
-  /** The beginning of an object, whose fields follow, each as `string` and `any`. */
+  /**
+   * Writes the header of an object. The caller then writes each field: its name with `string`, its value with `any`.
+   */
   object(count: number): void {
     this.byte(ANY_OBJECT);
     this.uint(count);
@@ -282,7 +293,7 @@ export class Reader {
   position = 0;
 
   constructor(bytes: Uint8Array) {
-    // A plain view, because `slice` of a Node.js Buffer does not copy.
+    // Wrap the bytes in a plain Uint8Array. The methods below rely on `slice` to copy, and a Buffer's `slice` does not.
     this.source = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
@@ -306,7 +317,7 @@ export class Reader {
       return byte;
     }
     let n = byte & 127;
-    // Four bytes need no arithmetic with floating-point numbers. V8 would allocate such numbers on the heap.
+    // Read the first four bytes (28 bits) with integer operators, because V8 would allocate floats on the heap.
     for (let shift = 7; shift < 28; shift += 7) {
       byte = position < end ? (source[position++] as number) : throwTruncated();
       n |= (byte & 127) << shift;
@@ -315,6 +326,7 @@ export class Reader {
         return n;
       }
     }
+    // Further bytes would overflow a 32-bit shift, so multiply instead. The eighth and last byte has the scale 2^49.
     for (let scale = TWO_28; ; scale *= 128) {
       if (scale > 2 ** 49) throwTooLong();
       byte = position < end ? (source[position++] as number) : throwTruncated();
@@ -359,7 +371,7 @@ export class Reader {
     }
   }
 
-  /** A copy, which the caller may keep. */
+  /** Reads a byte array of at most `max` bytes. Returns a copy, which the caller may keep. */
   bytes(max: number): Uint8Array {
     return this.view(max).slice();
   }
@@ -370,8 +382,8 @@ export class Reader {
   }
 
   /**
-   * Skips a field of bytes. Returns where its content begins in `source`; it ends at `position`. Creating a view would
-   * take longer.
+   * Skips a length-prefixed byte array or string, and returns the offset of its content in `source`. The content ends
+   * at the new `position`. Faster than `view`, because it allocates nothing.
    */
   skipBytes(max: number): number {
     const length = this.uint();
@@ -426,6 +438,7 @@ export class Reader {
       }
       case ANY_OBJECT: {
         const fields: Record<string, unknown> = {};
+        // A field takes at least two bytes: the length of its name and the kind of its value.
         const count = this.count(2);
         for (let i = 0; i < count; i++) addField(fields, this.string(this.left), this.#any(), count);
         return fields;
@@ -438,7 +451,8 @@ export class Reader {
   }
 
   /**
-   * The number of items that follow. Each takes at least `bytesEach`, so a count that cannot fit is refused at once.
+   * Reads the number of items that follow. Each item takes at least `bytesEach`, so a count that cannot fit into the
+   * rest of the message is refused at once.
    */
   count(bytesEach: number): number {
     const n = this.uint();

@@ -1,6 +1,6 @@
 /**
- * Names of collections. A document has the key `calls:c1`: the name of its collection, a separator and its id. So names
- * have no separator, and ids may have some.
+ * Names of collections, and keys of their documents. The key `calls:c1` consists of the collection's name, a colon and
+ * the document's id. A key is split at its first colon, so an id may contain colons, but a name may not.
  */
 import { describeValue } from './argument.js';
 import { fitsInBytes } from './text.js';
@@ -10,12 +10,13 @@ import { MAX_NAME_BYTES } from './limits.js';
 
 const SEPARATOR = ':';
 
-/** The request of a client to the backing store of a collection. */
+/** A client's request to save documents to, or load them from, a collection's backing store (such as S3). */
 export interface BackingRequest {
+  /** `fresh` loads one document, unless it has an unsaved change, and returns it. */
   readonly method: 'save' | 'fresh' | 'load';
-  /** Of the collection. */
+  /** The name of the collection. */
   readonly name: string;
-  /** Of the document; undefined for all documents. */
+  /** The id of the document; undefined for all documents. */
   readonly id?: string | undefined;
 }
 

@@ -6,19 +6,19 @@
 
 export const DATABASES = 16;
 
-/** The code point of a mark is this number plus that of the database. */
+/** The code point of a mark is MARK_BASE plus the database's number. */
 const MARK_BASE = 0x10ff00;
 /** The length of a mark in UTF-16 units. */
 const MARK_LENGTH = 2;
 /**
- * The first three bytes of all marks in UTF-8, the first one lowest. The lowest six bits of the fourth byte are the
- * database's number.
+ * In UTF-8, every mark begins with the bytes F4 8F BC, given here as a little-endian integer. The lowest six bits of
+ * the fourth byte are the database's number.
  */
 const MARK_BYTES = 0xbc8ff4;
 const THREE_BYTES = 0xffffff;
 const NUMBER_BITS = 0x3f;
 
-/** The beginning of the keys in a database. */
+/** The prefix of all keys in a database. */
 export function markOf(database: number): string {
   return database === 0 ? '' : String.fromCodePoint(MARK_BASE + database);
 }
@@ -34,7 +34,7 @@ export function withoutMark(key: string): string {
   return databaseOf(key) === 0 ? key : key.slice(MARK_LENGTH);
 }
 
-/** Like `databaseOf`, for an encoded key. @param word its first four bytes in UTF-8, the first one lowest */
+/** Like `databaseOf`, for a key in UTF-8. @param word the key's first four bytes as a little-endian integer */
 export function databaseOfWord(word: number): number {
   if ((word & THREE_BYTES) !== MARK_BYTES) return 0;
   const number = (word >>> 24) & NUMBER_BITS;

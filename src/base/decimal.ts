@@ -1,7 +1,10 @@
 /** Decimals as integers in units of 10^-scale. Sums of integers are exact; sums of binary fractions are not. */
 import { wrongArgument } from './argument.js';
 
-/** Tolerated rounding error of a scaled binary fraction: absolute, and relative to its size. */
+/**
+ * Scaling a float is inexact: 19.99 * 100 is 1998.9999999999998. The product counts as an integer if it is off by no
+ * more than the sum of these two tolerances, one absolute and one relative to the product.
+ */
 const MAX_ERROR = 1e-6;
 const MAX_RELATIVE_ERROR: number = 2 ** -51;
 
@@ -10,9 +13,9 @@ const MAX_RELATIVE_ERROR: number = 2 ** -51;
  * decimal places or too many digits.
  */
 export function unitsOf(n: number, scale: number): number {
-  const exact = typeof n === 'number' ? n * 10 ** scale : Number.NaN;
-  const units = Math.round(exact);
-  const tolerance = MAX_ERROR + Math.abs(exact) * MAX_RELATIVE_ERROR;
-  if (Number.isSafeInteger(units) && Math.abs(exact - units) <= tolerance) return units;
+  const scaled = typeof n === 'number' ? n * 10 ** scale : Number.NaN;
+  const units = Math.round(scaled);
+  const tolerance = MAX_ERROR + Math.abs(scaled) * MAX_RELATIVE_ERROR;
+  if (Number.isSafeInteger(units) && Math.abs(scaled - units) <= tolerance) return units;
   throw wrongArgument(`a number with at most ${scale} digits after the point is expected`, n);
 }

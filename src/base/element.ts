@@ -4,7 +4,7 @@ import { fitsInBytes, isWellFormed } from './text.js';
 import { MerganserError } from './error.js';
 import { MAX_ELEMENT_BYTES } from './limits.js';
 
-/** How errors call the argument if it has no other name. */
+/** The default name of the checked argument in error messages. */
 export const AN_ELEMENT = 'an element or field';
 
 /** Errors: BAD_ARGUMENT, KEY_TOO_LONG. */
@@ -13,7 +13,11 @@ export function checkElement(text: unknown, name: string = AN_ELEMENT): string {
   throw new MerganserError('KEY_TOO_LONG', `${name} may have at most ${MAX_ELEMENT_BYTES} bytes`);
 }
 
-/** Checks a text that selects data, such as a prefix. UTF-8 would turn a lone surrogate into another text. Errors: BAD_ARGUMENT. */
+/**
+ * Checks a string that selects data, such as a prefix. A lone surrogate is refused, because encoding to UTF-8 would
+ * replace it, and the string would then select other data. Errors: BAD_ARGUMENT.
+ * @param name the name of the argument in the error message
+ */
 export function checkName(name: string, text: unknown): string {
   if (isWellFormed(checkString(name, text))) return text as string;
   throw wrongArgument(`${name} must not contain a lone surrogate`, text);

@@ -25,16 +25,18 @@ import { MAX_VALUE_DEPTH } from './limits.js';
 import { PROTO } from './storable.js';
 import { fromUtf8, isUtf8, utf8 } from './text.js';
 
-/** Longer integers are not safe. `Writer.any` writes at most five bytes; other encoders may write more. */
+/**
+ * A longer varint could exceed the safe integers. `Writer.any` writes at most five bytes; other encoders may use more.
+ */
 const MAX_INTEGER_BYTES = 7;
-/** Longer encodings of texts and of stored values are only decoded where a JavaScript value is needed. */
+/** A text or stored value of at least this encoded size stays encoded until a JavaScript value is needed. */
 export const LARGE_BYTES = 1024;
 /** The bits of the exponent in the first two bytes of a floating-point number. */
 const FLOAT32_EXPONENT = 0x7f80;
 const FLOAT64_EXPONENT = 0x7ff0;
-/** The result for bytes that are not the encoding of a value. */
+/** Returned by the `endOf…` functions instead of an offset if the bytes do not encode a storable value. */
 const INVALID = -1;
-/** The most items or fields that `openValue` returns. Each takes a microsecond, and a document has fewer. */
+/** Bounds the time of `openValue`, which needs a microsecond per item or field. Any valid document has fewer fields. */
 const MAX_OPENED = 10_000;
 
 /** The items of an encoded array, one by one; undefined if the value is not an array. */
@@ -47,7 +49,7 @@ export function fieldsOf(value: EncodedValue): Generator<[string, unknown], void
   return value.isObject ? readFields(new Reader(value.encoded)) : undefined;
 }
 
-/** One field of an encoded object, without decoding the others. Of a repeated name, the last field counts. */
+/** Reads one field of an encoded object without decoding the others. If the name occurs twice, the last value wins. */
 export function fieldOf({ encoded }: EncodedValue, name: string): unknown {
   const wanted = utf8(name);
   const r = new Reader(encoded);
@@ -58,6 +60,7 @@ export function fieldOf({ encoded }: EncodedValue, name: string): unknown {
     let isWanted = r.position - start === wanted.length;
     for (let i = 0; isWanted && i < wanted.length; i++) isWanted = encoded[start + i] === wanted[i];
     if (isWanted) found = readEncoded(r);
+    // `skipEncoded` does not advance over a value that is not storable, so decode that value to get past it.
     else if (!skipEncoded(r)) readLimited(r);
   }
   return found;
@@ -89,8 +92,10 @@ function* readFields(r: Reader): Generator<[string, unknown], void> {
 
 /**
  * Reads a value, and decodes it only if it is a number, a boolean, null or a short text. Any other value is returned as
- * an `EncodedValue`: a view of the message, which therefore stays in memory. A value that must not be stored is
- * decoded, so that the store refuses it with the reason.
+ * an `EncodedValue`, which is a view of the message and keeps the message in memory.
+ *
+ * Exception: a value that is not storable, such as an array containing NaN, is decoded too. The store trusts an
+ * `EncodedValue`, but validates a decoded value, and refuses it with an error that explains the fault.
  */
 export function readEncoded(r: Reader): unknown {
   const kind = r.source[r.position];
@@ -103,7 +108,7 @@ export function readEncoded(r: Reader): unknown {
   return readLimited(r);
 }
 
-/** Skips a value. Returns false, and skips nothing, if it could not be decoded or must not be stored. */
+/** Validates a value and skips it. Returns false, without advancing, if the value is malformed or not storable. */
 export function skipEncoded(r: Reader): boolean {
   const end = endOf(r.source, r.position, r.position + r.left, 0);
   if (end === INVALID) return false;
@@ -128,7 +133,7 @@ function endOf(source: Uint8Array, start: number, end: number, depth: number): n
   if (kind === ANY_FLOAT32) return at + 4 <= end && isFiniteAt(source, at, FLOAT32_EXPONENT) ? at + 4 : INVALID;
   if (kind === ANY_FLOAT64) return at + 8 <= end && isFiniteAt(source, at, FLOAT64_EXPONENT) ? at + 8 : INVALID;
   if (kind === undefined || !hasLength(kind)) return INVALID;
-  // The length, of a text or bytes, or the number of items or fields, lies between the kind and the content.
+  // A varint follows the kind: the byte length of a text or byte array, or the number of items or fields.
   const content = endOfInteger(source, at, end);
   if (content === INVALID) return INVALID;
   const count = lengthAt(source, at, content);

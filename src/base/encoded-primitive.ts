@@ -5,6 +5,8 @@
  * The bytes must be valid, as those in the store are: nothing is checked here. One instance serves many reads, and its
  * fields describe the last one.
  * Cost: some nanoseconds, and the decoding of a string if `value` is read.
+ *
+ * `writeShortPrimitive` is the counterpart: it encodes a primitive in place, without a `Writer`.
  */
 import {
   ANY_FALSE,
@@ -19,15 +21,16 @@ import {
 } from './bytes.js';
 import { charCodeAt, fromUtf8 } from './text.js';
 
+/** Views of the one-element float arrays DOUBLE and FLOAT: write the bits here, and read the number there. */
 const DOUBLE_WORDS = new Int32Array(DOUBLE.buffer);
 const FLOAT_WORDS = new Int32Array(FLOAT.buffer);
 
 export class EncodedPrimitive {
   /** The first byte of the encoding, such as ANY_STRING. */
   kind: number = ANY_NULL;
-  /** The value of a number. */
+  /** The value, if `kind` is one of the numeric kinds. */
   number = 0;
-  /** The memory that contains a string in UTF-8, from `start` to `end`. */
+  /** If `kind` is ANY_STRING, the string's UTF-8 lies in `bytes`, from `start` to `end`. */
   bytes: Uint8Array = new Uint8Array(0);
   start = 0;
   end = 0;
@@ -66,7 +69,7 @@ export class EncodedPrimitive {
   }
 }
 
-/** Reverses the bytes, because messages have the highest byte first, and memory the lowest. */
+/** Reads a 64-bit float. The two words are swapped, because messages are big-endian and memory is little-endian. */
 function float64At(bytes: Uint8Array, start: number): number {
   DOUBLE_WORDS[1] = wordAt(bytes, start);
   DOUBLE_WORDS[0] = wordAt(bytes, start + 4);
@@ -78,26 +81,30 @@ function float32At(bytes: Uint8Array, start: number): number {
   return FLOAT[0] as number;
 }
 
-/** Four bytes, the highest first. */
+/** Reads a big-endian 32-bit word. */
 function wordAt(bytes: Uint8Array, at: number): number {
   const high = ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
   return (high << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
 }
 
 /**
- * An integer. The first byte has the sign and six bits, the others have seven bits each. `Writer.any` writes up to 31
- * bits, but other encoders may write more (encoded-items.ts), which a shift would lose.
+ * Reads a signed varint. The first byte holds the sign (64) and six bits, each further byte seven bits. Multiplies
+ * instead of shifting, because encoders other than `Writer.any` may write more than the 31 bits that a shift keeps.
  */
 function integerAt(bytes: Uint8Array, start: number): number {
   const first = bytes[start] as number;
-  let size = first & 63;
+  let magnitude = first & 63;
   let at = start;
-  for (let scale = 64; (bytes[at] as number) > 127; scale *= 128) size += ((bytes[++at] as number) & 127) * scale;
-  return (first & 64) === 0 ? size : -size;
+  for (let scale = 64; (bytes[at] as number) > 127; scale *= 128) magnitude += ((bytes[++at] as number) & 127) * scale;
+  return (first & 64) === 0 ? magnitude : -magnitude;
 }
 
 /** The longest string whose length takes one byte. */
 const MAX_SHORT_CHARACTERS = 127;
+/**
+ * Returned by `writeShortPrimitive` for a value that it cannot encode. It may still have overwritten bytes from `at`
+ * on.
+ */
 export const NOT_WRITTEN: number = 0;
 
 /**
@@ -115,7 +122,9 @@ export function writeShortPrimitive(view: DataView, at: number, value: unknown):
 function writeAscii(view: DataView, at: number, text: string): number {
   const { length } = text;
   if (length > MAX_SHORT_CHARACTERS) return NOT_WRITTEN;
+  // Write the kind and the length together, then four characters at a time. `true` selects little-endian order.
   view.setUint16(at, ANY_STRING | (length << 8), true);
+  // The OR of all character codes. It exceeds 127 if any character is not ASCII.
   let bits = 0;
   let i = 0;
   for (; i + 3 < length; i += 4) {
@@ -135,13 +144,14 @@ function writeAscii(view: DataView, at: number, text: string): number {
 }
 
 function writeNumber(view: DataView, at: number, n: number): number {
-  const size = Math.abs(n);
-  if ((size | 0) === size) {
+  const magnitude = Math.abs(n);
+  // An integer of at most 31 bits is written as a signed varint (see `integerAt`), any other number as a float.
+  if ((magnitude | 0) === magnitude) {
     view.setUint8(at, ANY_INTEGER);
     let end = at + 1;
-    // −0 has a sign as well.
-    let byte = (size & 63) | (1 / n < 0 ? 64 : 0);
-    for (let rest = size >>> 6; rest > 0; rest >>>= 7) {
+    // Unlike `n < 0`, `1 / n < 0` also sets the sign bit for −0.
+    let byte = (magnitude & 63) | (1 / n < 0 ? 64 : 0);
+    for (let rest = magnitude >>> 6; rest > 0; rest >>>= 7) {
       view.setUint8(end++, byte | 128);
       byte = rest & 127;
     }

@@ -159,7 +159,8 @@ export class MerganserError extends Error {
   readonly mayBeDone: boolean;
 
   constructor(code: ErrorCode, message: string, mayBeDone = false) {
-    // V8 records ten calls by default, and a write passes through more than that within the store.
+    // Double the depth of the stack trace for this error, so that it reaches the application's code. V8 records ten
+    // calls by default, and a write passes through more than ten within the store. The browser build skips this.
     const limit: unknown = IN_PAGE ? undefined : Reflect.get(Error, 'stackTraceLimit');
     if (!IN_PAGE && typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', 2 * limit);
     super(message);
@@ -177,7 +178,7 @@ export class MerganserError extends Error {
   }
 }
 
-/** Returns the error if it is an expected one, or else an INTERNAL_ERROR that names the place where it was thrown. */
+/** Returns a MerganserError unchanged. Wraps any other error in an INTERNAL_ERROR that says where it was thrown. */
 export function asMerganserError(error: unknown): MerganserError {
   if ((error as Error | undefined)?.name === 'MerganserError') return error as MerganserError;
   const [text = String(error), where = ''] = (error instanceof Error ? error.stack : undefined)?.split('\n') ?? [];

@@ -1,19 +1,22 @@
 /**
- * Names of Redis clients are bytes, and those of the store are texts. A byte that a text cannot contain is *escaped*: it
- * becomes the private character U+10FE00 plus the byte (node/redis/names.ts). U+10FF00 stands for no byte at all.
+ * Redis clients use arbitrary bytes as names (of keys, fields and members), but the store uses Unicode strings. A byte
+ * that cannot appear in such a string is *escaped*: it becomes the private-use character U+10FE00 plus the byte's
+ * value. Example: the byte 0xFF becomes U+10FEFF. node/redis/names.ts does the escaping.
  *
- * The members of sorted sets are ordered by the bytes for which they stand, because Redis clients select ranges of them.
+ * This file compares escaped names by their original bytes. Sorted sets need that order for their members, because
+ * Redis clients select lexicographic ranges of members.
  */
 import { compareBytes } from './byte-array.js';
 
 /** The escape of the byte 0. */
 export const FIRST_ESCAPE = 0x10fe00;
+/** U+10FF00, the escape that represents a name of zero bytes. */
 export const EMPTY_NAME: string = String.fromCodePoint(FIRST_ESCAPE + 256);
-/** The first byte of all escapes in UTF-8, and their length. */
+/** In UTF-8, every escape begins with this byte and is ESCAPE_BYTES long. */
 export const ESCAPE_LEAD = 0xf4;
 const ESCAPE_BYTES = 4;
 
-/** Orders two names in UTF-8 by the bytes for which they stand, and by their own bytes if those are the same. */
+/** Compares two escaped names in UTF-8 by their original bytes. A tie is broken by the escaped bytes. */
 export function compareUnescaped(a: Uint8Array, b: Uint8Array): number {
   for (let i = 0, j = 0; ;) {
     const [escapedA, escapedB] = [escapedAt(a, i), escapedAt(b, j)];
@@ -21,7 +24,7 @@ export function compareUnescaped(a: Uint8Array, b: Uint8Array): number {
     else if (escapedB === NO_BYTE) j += ESCAPE_BYTES;
     else if (i === a.length && j === b.length) return compareBytes(a, b);
     else {
-      // The end of a name comes before every byte.
+      // Take the escaped byte, or else the plain byte, or else -1 at the end of the name, so that a prefix sorts first.
       const order = (escapedA ?? a[i] ?? -1) - (escapedB ?? b[j] ?? -1);
       if (order !== 0) return order;
       i += escapedA === undefined ? 1 : ESCAPE_BYTES;
@@ -38,6 +41,7 @@ const NO_BYTE = 256;
  */
 function escapedAt(name: Uint8Array, at: number): number | undefined {
   if (name[at] !== ESCAPE_LEAD) return undefined;
+  // A four-byte UTF-8 sequence has three bits of the code point in its lead byte, and six in each other byte.
   let codePoint = ESCAPE_LEAD & 7;
   for (let i = 1; i < ESCAPE_BYTES; i++) codePoint = (codePoint << 6) | ((name[at + i] as number) & 0x3f);
   const byte = codePoint - FIRST_ESCAPE;

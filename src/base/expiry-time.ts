@@ -11,11 +11,11 @@ export interface ExpiryOptions {
   readonly expireAt?: number | undefined;
 }
 
-/** The time of a key that stays for ever. */
+/** The expiry time of a key that never expires. */
 export const NEVER: number = Number.MAX_SAFE_INTEGER;
 /**
- * Stored instead of the time while an import has written only a part of the key. No option of a write results in this
- * number.
+ * A sentinel that is stored as the expiry time while an import has written only a part of the key. `wholeTime` ensures
+ * that no `ttl` or `expireAt` results in this number.
  */
 export const INCOMPLETE: number = NEVER - 1;
 /** The start of the year 2000. An earlier time is refused, because it was probably given in seconds. */
@@ -58,7 +58,8 @@ export function checkExpiryTime(time: number): number {
 
 /** Errors: BAD_ARGUMENT. */
 export function checkExpireAt(time: number): number {
-  // Pages leave a time in seconds to the node.
+  // To stay small, the browser build (`IN_PAGE`) lets a time in seconds pass. The node then refuses it, with the hint
+  // below.
   if (typeof time === 'number' && time >= (IN_PAGE ? EARLIEST / 1000 : EARLIEST)) return time;
   const isInSeconds = !IN_PAGE && typeof time === 'number' && time * 1000 >= EARLIEST;
   const remedy = isInSeconds ? `; for a time in seconds, pass ${time} * 1000` : '';

@@ -1,7 +1,7 @@
 /**
- * Explains why a connection to a node could not be opened in Node.js, and recognises causes that further attempts do
- * not remove: another server, a certificate that is not accepted, and a node that requires TLS. Callers report these at
- * once.
+ * Explains why a connection to a node could not be opened in Node.js, and separates transient failures (CONNECT_FAILED)
+ * from permanent ones: the server is not a node, a certificate is rejected, or the node requires TLS. Callers report a
+ * permanent failure at once, because retrying would not help.
  */
 
 /** An error of Node.js or of the `ws` package. */
@@ -24,10 +24,13 @@ export const TLS_REQUIRED_STATUS = 426;
 export const CERTIFICATE_STATUS = 495;
 /** The reason if the server answers a TLS handshake in plain text. */
 export const NO_TLS = 'the server does not accept TLS; begin its address with ws:// or http://';
-/** Statuses with which a proxy answers while its node starts or is busy, besides 500 and above. */
+/** HTTP statuses below 500 that are transient: a proxy sends them while the node behind it is starting or busy. */
 const TEMPORARY: ReadonlySet<number> = new Set([408, 425, 429]);
 
-/** @param caOption where the caller takes the authorities that it trusts */
+/**
+ * Classifies the error of a failed connection attempt, and adds a remedy to its message.
+ * @param caOption the name of the caller's option for trusted certificate authorities, to be quoted in the remedy
+ */
 export function handshakeFailure(error: HandshakeError, caOption: string = '--ca or the option ca'): HandshakeFailure {
   const { errors = [error], code = '' } = error;
   const message = errors.map((one) => one.message).join(', ');
@@ -45,7 +48,7 @@ export function handshakeFailure(error: HandshakeError, caOption: string = '--ca
   return { code: 'CONNECT_FAILED', reason: message + hint };
 }
 
-/** The status that an error of `ws` quotes. Without one it is 500, because the cause may then be temporary as well. */
+/** Extracts the HTTP status from an error message of `ws`. Defaults to 500, which `whyNotANode` treats as transient. */
 function httpStatusIn(message: string): number {
   return Number(/^Unexpected server response: (?<status>\d+)$/.exec(message)?.groups?.status ?? 500);
 }

@@ -1,4 +1,4 @@
-/** Hashes of 32 bits, the same on every machine: for digests and for spreading, not against attackers. */
+/** Non-cryptographic 32-bit hashes, the same on every machine. Used for digests and to distribute items evenly. */
 
 /** Mixes 32 bits so that every output bit depends on every input bit (finaliser of MurmurHash3, public domain). */
 export function mix(hash: number): number {
@@ -10,7 +10,7 @@ export function mix(hash: number): number {
   return h ^ (h >>> 16);
 }
 
-/** Hashes a text (FNV-1a). Similar texts have similar hashes; see `mix`. */
+/** Hashes a text (FNV-1a). Similar texts have similar hashes; pass the result to `mix` if that matters. */
 export function hashText(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);

@@ -23,7 +23,10 @@ const TICKS_PER_MS = 4096;
 export const MAX_LEAD_MS: number = 2 * DEFAULT_MAX_SKEW_MS;
 const MAX_AHEAD_TICKS: number = MAX_LEAD_MS * TICKS_PER_MS;
 const YEAR_TICKS = 365 * 86_400_000 * TICKS_PER_MS;
-/** The smallest timestamp. Codecs use smaller numbers as codes in the place of a timestamp (crdt/register-codec.ts). */
+/**
+ * The smallest timestamp. Smaller numbers are reserved: crdt/register-codec.ts writes them as markers in the field that
+ * otherwise holds a timestamp.
+ */
 export const FIRST_TIMESTAMP = 16;
 /**
  * The wall clock is clamped to this time, in 2088. The remaining year of timestamps is left for the counter, so that
@@ -33,8 +36,9 @@ const LATEST: number = Number.MAX_SAFE_INTEGER - 2 ** 47;
 
 export class HybridClock {
   #wall: () => number;
+  /** The latest timestamp that was issued or observed. */
   #last = 0;
-  /** What `next` subtracts from its timestamps. */
+  /** The ticks that `next` subtracts from its result: a year while `backdated` runs, otherwise 0. */
   #backdating = 0;
 
   /** @param wall milliseconds since 1970 */
@@ -53,7 +57,10 @@ export class HybridClock {
     return this.#backdating === 0 ? this.#last : Math.max(FIRST_TIMESTAMP, this.#last - this.#backdating);
   }
 
-  /** Gives the writes of `work` timestamps of a year ago, so that concurrent writes of others win over them. */
+  /**
+   * Runs `work` with timestamps from a year ago, so that its writes lose against concurrent writes. Used when documents
+   * are loaded from a backing store.
+   */
   backdated(work: () => void): void {
     this.#backdating = YEAR_TICKS;
     try {
@@ -63,7 +70,9 @@ export class HybridClock {
     }
   }
 
-  /** Like `next`, for an event that directly follows another one. It saves the time for reading the wall clock. */
+  /**
+   * A faster `next` for an event directly after another one. It does not read the wall clock, and is never backdated.
+   */
   nextAtOnce(): number {
     return ++this.#last;
   }

@@ -17,7 +17,10 @@
  * MAX_ISSUERS.
  */
 
-/** Maximum length of the list. No member can be further behind, because each actor reuse waits for all members. */
+/**
+ * Maximum length of the list. Older issuers can be dropped: a node continues an actor only after waiting for all
+ * members, so no member lags this many issuers behind.
+ */
 export const MAX_ISSUERS = 8;
 
 export interface Issuer {
@@ -41,11 +44,12 @@ export function lastDotOf(issuers: Issuers, incarnation: number): number | undef
 
 /**
  * Merges two lists. If two incarnations claim the same dots, the later one wins. Example: [10 since 0, 20 since 5] and
- * [10 since 0, 30 since 5] give the second list, because 30 has issued all dots of 20 again.
+ * [10 since 0, 30 since 5] give the second list, because 30 has issued all dots of 20 again. Returns `a` itself if it
+ * already contains every issuer of `b`.
  */
 export function mergeIssuers(a: Issuers, b: Issuers): Issuers {
   if (a === b || b.every((issuer) => a.some((known) => isSameIssuer(known, issuer)))) return a;
-  // If a list was shortened to MAX_ISSUERS, the issuers before its first one are out of date in both lists.
+  // A list that was truncated to MAX_ISSUERS has dropped its oldest issuers. Do not restore them from the other list.
   const oldest = Math.max(oldestKnown(a), oldestKnown(b));
   const newestFirst = [...a, ...b]
     .filter(({ incarnation }) => incarnation >= oldest)
@@ -67,8 +71,10 @@ export function mergeIssuers(a: Issuers, b: Issuers): Issuers {
  */
 export function firstDivergedDot(issuers: Issuers, lastDot: number, other: Issuers): number | undefined {
   if (lastDot === 0) return undefined;
-  // `other` was shortened, and even its oldest issuer is later than all of `issuers`.
+  // `other` was truncated, and even its oldest issuer is later than all of `issuers`. No member lags that far behind
+  // (see MAX_ISSUERS), so the replica's last dot counts as diverged.
   if ((issuers.at(-1)?.incarnation ?? 0) < oldestKnown(other)) return lastDot;
+  // At the first dot of each issuer in `other`, check whether the replica has that dot from an earlier incarnation.
   for (const { incarnation, since } of other) {
     if (since >= lastDot) return undefined;
     const issued = issuerOf(issuers, since + 1);

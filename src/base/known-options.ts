@@ -18,8 +18,9 @@ const MAX_CHARACTERS = 40;
 const MAX_MISSPELT_SHARE = 0.4;
 
 /**
- * Returns the options if all their names are known. Errors: BAD_ARGUMENT, which suggests the nearest name or lists all.
- * @param noun for the error: what the names stand for
+ * Returns `options` if each of its names is a key of `known`. Errors: BAD_ARGUMENT, which suggests the most similar
+ * known name, or else lists all known names.
+ * @param noun the word for an option in the error message
  */
 export function checkKnown<O extends object>(
   options: O,
@@ -30,7 +31,7 @@ export function checkKnown<O extends object>(
   const unknown = Object.keys(checkOptions(options)).find((name) => !Object.hasOwn(known, name));
   if (unknown === undefined) return options;
   const names = Object.keys(known);
-  // The client for web pages has no room for the search, and always lists the names.
+  // To stay small, the browser build omits the spelling suggestion and always lists the names.
   const nearest = IN_PAGE ? undefined : nearestTo(unknown, names);
   const list = names.length === 0 ? 'none can be given here' : `the ${noun}s are ${names.join(', ')}`;
   const remedy = nearest === undefined ? list : `did you mean ${nearest}?`;

@@ -9,15 +9,18 @@ import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING, Reader } from './bytes.js
 import { EncodedValue } from './encoded-value.js';
 import { MerganserError } from './error.js';
 
-/** The most parts of the settings of a key, and of any other operand that a node decodes while it reads a message. */
+/** The limit on parts for operands that a node decodes while it parses a message, such as the settings of a key. */
 const MAX_OPERAND_PARTS = 256;
-/** The most parts of a query or another argument. */
+/** The default limit on parts for arguments that stay encoded until they are used, such as a query. */
 const MAX_ARGUMENT_PARTS = 20_000;
 
-/** Approximate memory of a decoded byte array, of an array or object, of a field, and of any item besides these. */
+/** Approximate heap overhead of a decoded byte array. */
 export const BYTE_ARRAY_BYTES = 200;
+/** Approximate heap overhead of an array or object. */
 export const CONTAINER_BYTES = 100;
+/** The extra cost of an object's field, on top of ITEM_BYTES. */
 export const FIELD_BYTES = 32;
+/** The base cost of every array item and field value, of any type. */
 export const ITEM_BYTES = 16;
 
 /**
@@ -44,7 +47,7 @@ export function decodedBytes(value: unknown, lengthOf?: (content: string | Uint8
   return bytes;
 }
 
-/** Like `Reader.any`. Errors: MALFORMED_MESSAGE. */
+/** Decodes the next value. Errors: MALFORMED_MESSAGE, also if it has more than MAX_OPERAND_PARTS parts. */
 export function readLimited(r: Reader): unknown {
   const start = r.position;
   const kind = r.source[start];
@@ -55,13 +58,16 @@ export function readLimited(r: Reader): unknown {
   return r.any();
 }
 
-/** Like `EncodedValue.decode`. Errors: VALUE_TOO_LARGE. */
+/** Decodes a value. Errors: VALUE_TOO_LARGE if it has more than `maxParts` parts. */
 export function decodeLimited(value: EncodedValue, maxParts: number = MAX_ARGUMENT_PARTS): unknown {
   if (countParts(new Reader(value.encoded), maxParts) <= maxParts) return value.decode();
   throw new MerganserError('VALUE_TOO_LARGE', `an argument has ${tooMany(maxParts)}; divide the request`);
 }
 
-/** An item of an opened value, which is still encoded if it is long or nested. Errors: VALUE_TOO_LARGE. */
+/**
+ * Decodes `item` if it is still encoded. Meant for the results of `openValue` (encoded-items.ts), which leaves long and
+ * nested items encoded. Errors: VALUE_TOO_LARGE.
+ */
 export function decoded(item: unknown): unknown {
   return EncodedValue.is(item) ? decodeLimited(item) : item;
 }
@@ -82,7 +88,7 @@ function countParts(r: Reader, max: number): number {
   let parts = 1;
   for (let left = r.count(1); left > 0 && parts <= max; left--) {
     if (kind === ANY_OBJECT) {
-      r.skipBytes(r.left);
+      r.skipBytes(r.left); // The name of the field.
       parts++;
     }
     parts += countParts(r, max - parts);

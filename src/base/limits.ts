@@ -39,8 +39,8 @@ export const MAX_SCALE: number = 9;
 export const MAX_LOG_CAP: number = 1_000_000;
 export const DEFAULT_LOG_CAP: number = 100;
 /**
- * How far an event's time may lie ahead of the node's clock; client clocks differ by as much. Entries from the future
- * would fill a log and hide new ones.
+ * How far an event's time may lie ahead of the node's clock. Some tolerance is needed for clock skew of clients. It is
+ * limited because entries dated in the future would fill a capped log and hide new entries.
  */
 export const MAX_AHEAD_MS: number = 300_000;
 /** Items that one region may track in a key of type `top`. Each takes about 100 bytes in every region. */
@@ -66,12 +66,12 @@ export const MAX_DAYS: number = 1000;
  * memory.
  */
 export const MAX_META_BYTES: number = 4096;
-/**
- * A key of type `doc` in the encoding of Yjs, and one update of it. Larger edits are refused. Concurrent edits in
- * several regions can exceed the limit, and an editor sends everything that the node lacks in one message, so messages
- * of editors may be larger.
- */
+/** The size of a key of type `doc` in the encoding of Yjs, and of one update to it. Larger edits are refused. */
 export const MAX_DOC_BYTES: number = 64 << 20;
+/**
+ * One message from a Yjs editor. It may exceed MAX_DOC_BYTES, because concurrent edits in several regions can grow a
+ * `doc` beyond that limit, and an editor sends everything that the node lacks in one message.
+ */
 export const MAX_EDITOR_MESSAGE_BYTES: number = 4 * MAX_DOC_BYTES;
 /**
  * Nesting of a plain value in a `doc`, and of a whole `doc` that is read as plain data. It is far below the depth at
@@ -117,9 +117,9 @@ export const MAX_ERROR_BYTES: number = 4096;
  */
 export const MAX_DOCUMENT_FIELDS: number = 2000;
 /**
- * Fields, and elements of set fields, that one write of a document may replace or take. Such a write is atomic, so it
- * cannot pause. Five regions can each give a document MAX_DOCUMENT_FIELDS other fields before it exceeds this.
- * store/collections/wide-documents.ts: VALUE_TOO_LARGE.
+ * Fields, and elements of set fields, that one write of a document may replace or remove. The write is atomic, so it
+ * cannot pause. The limit leaves room for a document to which five regions have each added MAX_DOCUMENT_FIELDS
+ * different fields. store/collections/wide-documents.ts: VALUE_TOO_LARGE.
  */
 export const MAX_DOCUMENT_CHANGES: number = 5 * MAX_DOCUMENT_FIELDS;
 /**
@@ -150,8 +150,8 @@ export const MAX_SUBSCRIPTIONS: number = 10_000;
  */
 export const MAX_OPENED_KEYS: number = 5000;
 /**
- * Keys that the client refers to by number. A further key takes over the oldest number. The node remembers the names,
- * so this limits the memory of each connection to about 0.4 MB with short keys. node/clients/target.ts:
+ * Keys that the client may refer to by a number instead of the name. When all numbers are taken, the oldest is reused.
+ * The node stores the name for each number: about 0.4 MB per connection with short keys. node/clients/target.ts:
  * MALFORMED_MESSAGE for a higher number.
  */
 export const MAX_TARGETS: number = 1024;
@@ -225,8 +225,9 @@ export const MAX_START_AHEAD_MS: number = 100 * 365 * 86_400_000;
 /** The longest delay of a JavaScript timer, 24.8 days. A longer one fires at once. */
 export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 /**
- * The longest value of each duration among a node's options, embedded or on the command line. A client that was away
- * for a day has ended, and a node that waits for its seeds for more than minutes appears dead.
+ * The upper bound of each duration among a node's options, embedded or on the command line. Longer values are not
+ * useful. For example, a client that has been away for a day (`graceMs`) will not return, and a node that waits for its
+ * seeds for more than ten minutes (`joinMs`) appears dead.
  */
 export const MAX_NODE_MS: Readonly<
   Record<

@@ -1,6 +1,7 @@
 /**
- * Names that stand for several nodes, such as a service of Kubernetes. A socket of Node.js stays at the first address
- * that accepts the connection, which a frozen node still does. Its option `lookup` can lead it to another one.
+ * Helpers for DNS names that resolve to several nodes, such as a Kubernetes service. A Node.js socket settles on the
+ * first address that accepts the TCP connection, and even a frozen node still accepts connections. Callers therefore
+ * use the socket's `lookup` option to direct further attempts to the other addresses.
  */
 
 /** How long an address of a name may be silent before the next one is tried as well (RFC 8305). */
@@ -20,14 +21,17 @@ export type Lookup = (
   done: (error: Error | null, found: string | IpAddress[], family?: number) => void,
 ) => void;
 
-/** The addresses that may belong to further nodes. The first ones of IPv4 and IPv6 count as one node. */
+/**
+ * The addresses to try besides the first node. Omits the first IPv4 address and the first IPv6 address, which are both
+ * assumed to belong to that node.
+ */
 export function furtherAddresses(found: readonly IpAddress[]): IpAddress[] {
   return found
     .filter((one) => one.address !== found.find(({ family }) => family === one.family)?.address)
     .slice(0, MAX_FURTHER_ADDRESSES);
 }
 
-/** Passes addresses to a socket, in the form that it has asked for. */
+/** Completes a `Lookup` call: passes all addresses to its callback if the option `all` is set, otherwise the first. */
 export function answerLookup(found: IpAddress[], ...[, { all }, done]: Parameters<Lookup>): void {
   const [first] = found;
   if (all === true || first === undefined) done(null, found);

@@ -53,7 +53,7 @@ export class NodeStates {
   /** For each node that is not in the member table, incarnations up to this one have ended. */
   #forgottenUpTo = NONE;
   readonly #down = new Set<string>();
-  /** Node → the actor that its newest incarnation may continue with. */
+  /** Node → the actor that its newest incarnation has announced it may continue. */
   readonly #pendingReuses = new Map<string, PendingReuse>();
   readonly #onChange: (node: string | undefined) => void;
 
@@ -71,8 +71,8 @@ export class NodeStates {
   }
 
   /**
-   * Sets a node's newest incarnation, as the member table has it. Earlier ones have ended; `hasEnded` is whether this
-   * one has as well.
+   * Records a node's newest incarnation from the member table, which implies that all earlier incarnations have ended.
+   * @param hasEnded whether the newest incarnation has ended too
    */
   setMember(node: string, newest: number, hasEnded: boolean): void {
     this.#members.set(node, { newest, endedUpTo: hasEnded ? newest : newest - 1 });
@@ -80,8 +80,8 @@ export class NodeStates {
   }
 
   /**
-   * Records that the member table dropped nodes whose processes have ended. Of every node that is not in the table,
-   * incarnations up to `upTo` have ended.
+   * Forgets ended nodes that the member table has dropped. A single watermark replaces their entries: for any node that
+   * is not in the table, all incarnations up to `upTo` count as ended.
    */
   forget(nodes: readonly string[], upTo: number): void {
     this.#forgottenUpTo = upTo;
@@ -117,6 +117,7 @@ export class NodeStates {
   /** The last incarnation of a node that has ended; -1 if there is none. */
   endedUpTo(node: string): number {
     const ended = this.#members.get(node)?.endedUpTo;
+    // This process is running, so all earlier incarnations of its own node have ended.
     if (node === this.#own?.node) return Math.max(ended ?? NONE, this.#own.incarnation - 1);
     return ended ?? this.#forgottenUpTo;
   }

@@ -1,7 +1,11 @@
 /**
- * Separates the options of a query from its conditions. An option that is undefined is omitted, except that `after`
- * with an order selects the first page. A condition that is undefined is refused, because without it the query would
- * concern all documents: `take({ id: request.id })` would hand out any document if the request has no id.
+ * Handles `undefined` in the query of a collection. A query mixes options, such as `limit`, with conditions on fields.
+ *
+ * An undefined option is dropped. The exception is the pagination cursor `after`: in a query with an `order`, it
+ * becomes null, which selects the first page.
+ *
+ * An undefined condition is refused, because dropping it would match all documents: `take({ id: request.id })` would
+ * hand out an arbitrary document if the request has no id.
  */
 import { checkOptions, isPlainObject, withoutUndefined } from './argument.js';
 import { MerganserError } from './error.js';
@@ -9,13 +13,14 @@ import { MerganserError } from './error.js';
 /** The names of the options in a query. Any other name is a field, with a condition as its value. */
 export const QUERY_OPTIONS: readonly string[] = ['where', 'order', 'limit', 'after', 'scan'];
 
-/** Returns the query without omitted options. Errors: BAD_ARGUMENT. */
+/** Returns the query without its undefined options. Errors: BAD_ARGUMENT if a condition is undefined. */
 export function checkDefined(query: object = {}): Readonly<Record<string, unknown>> {
   const given = checkOptions(query) as Readonly<Record<string, unknown>>;
   for (const name of Object.keys(given)) if (!QUERY_OPTIONS.includes(name)) checkCondition(name, given[name]);
   const { where } = given;
   if (isPlainObject(where)) for (const name of Object.keys(where)) checkCondition(name, where[name]);
-  // A loop over pages often begins with `after: undefined`. Its first page must order equal values as the others do.
+  // A pagination loop often begins with `after: undefined`. Keep `after` as null, so that the query still counts as
+  // paginated, and the first page breaks ties in the same order as the later pages.
   const hasPages = 'after' in given && given['order'] !== undefined;
   return withoutInfiniteLimit(hasPages ? { ...given, after: given['after'] ?? null } : given);
 }

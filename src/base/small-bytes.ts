@@ -9,6 +9,7 @@ import * as full from './bytes.js';
 import { MerganserError } from './error.js';
 import { strictText, utf8 } from './text.js';
 
+// Re-exports the constants. The classes below shadow `Writer` and `Reader` of bytes.ts.
 export * from './bytes.js';
 
 /** Memory to convert a number to its bytes. */
@@ -19,6 +20,7 @@ export class Writer {
   #buffer = new Uint8Array(64);
   length = 0;
 
+  /** Appends bytes without a length prefix. All other methods write through this one. */
   rest(bytes: ArrayLike<number>): void {
     const start = this.length;
     this.length += bytes.length;
@@ -34,16 +36,18 @@ export class Writer {
     this.rest([n]);
   }
 
+  /** Writes a varint: seven bits per byte, the lowest first. 128 is added to a byte if another byte follows. */
   uint(n: number): void {
     this.byte(n < 128 ? n : 128 + (n % 128));
     if (n >= 128) this.uint(Math.floor(n / 128));
   }
 
+  /** Writes a signed varint. The first byte holds six bits, plus 64 if `n` is negative, plus 128 if more follow. */
   int(n: number): void {
-    const size = Math.abs(n);
-    // `1 / n < 0` is true for negative numbers, and also for -0. bytes.ts explains the format.
-    this.byte((size % 64) + (1 / n < 0 ? 64 : 0) + (size < 64 ? 0 : 128));
-    if (size >= 64) this.uint(Math.floor(size / 64));
+    const magnitude = Math.abs(n);
+    // Unlike `n < 0`, `1 / n < 0` is also true for -0.
+    this.byte((magnitude % 64) + (1 / n < 0 ? 64 : 0) + (magnitude < 64 ? 0 : 128));
+    if (magnitude >= 64) this.uint(Math.floor(magnitude / 64));
   }
 
   bytes(bytes: Uint8Array): void {
@@ -55,6 +59,7 @@ export class Writer {
     this.bytes(utf8(text));
   }
 
+  /** Writes a JSON-like value: a type tag (`ANY_…`), followed by the content. */
   any(value: unknown): void {
     if (typeof value === 'string') {
       this.byte(full.ANY_STRING);
@@ -105,7 +110,7 @@ function throwMalformed(): never {
   throw new MerganserError('MALFORMED_MESSAGE', 'the message of the node cannot be read');
 }
 
-/** It has no limits for lengths: a page trusts its node, and no field can be longer than the message. */
+/** Unlike the full Reader, enforces no length limits: a page trusts its node, and no field can outgrow the message. */
 export class Reader {
   readonly #source: Uint8Array;
   #position = 0;
@@ -147,8 +152,8 @@ export class Reader {
         return this.string();
       case full.ANY_INTEGER: {
         const byte = this.byte();
-        const size = (byte % 64) + (byte < 128 ? 0 : 64 * this.uint());
-        return byte & 64 ? -size : size;
+        const magnitude = (byte % 64) + (byte < 128 ? 0 : 64 * this.uint());
+        return byte & 64 ? -magnitude : magnitude;
       }
       case full.ANY_FLOAT64:
         NUMBER_BYTES.set(this.#take(8));

@@ -15,8 +15,8 @@ export const LATER = 'later';
 export type Steps<T> = Generator<typeof LATER | undefined, T, undefined>;
 
 /**
- * Makes a long list in steps. The arrays that it yields are the list, batch by batch, so the list need not be in memory
- * as a whole. There is at least one batch.
+ * A computation that produces a long list batch by batch, so the whole list need not be in memory. It yields either the
+ * next batch, or undefined or LATER to pause without one. It yields at least one batch.
  */
 export type Batches<T> = Generator<readonly T[] | typeof LATER | undefined, void, undefined>;
 
@@ -36,7 +36,7 @@ export function finish<T>(steps: Steps<T>): T {
   }
 }
 
-/** Makes all of a list at once. */
+/** Collects all batches in one array, without pausing. */
 export function listAll<T>(batches: Batches<T>): T[] {
   return finish(listInSteps(batches));
 }
@@ -72,7 +72,7 @@ export function* forEachInSteps<T>(items: Iterable<T>, work: (item: T) => void):
   }
 }
 
-/** The items in an array, with pauses. */
+/** Collects the items in an array, with pauses. */
 export function* collectInSteps<T>(items: Iterable<T>): Steps<T[]> {
   const all: T[] = [];
   yield* forEachInSteps(items, (item) => all.push(item));
@@ -90,6 +90,7 @@ export function* joinInSteps(pieces: readonly Uint8Array[]): Steps<Uint8Array> {
   let [at, pausedAt, count] = [0, 0, 0];
   for (const piece of pieces)
     for (let from = 0; from < piece.length; from += COPIED_PER_STEP) {
+      // Pause after COPIED_PER_STEP bytes, and also after every 1,024 copies, in case the pieces are many and tiny.
       if (at - pausedAt >= COPIED_PER_STEP || ++count % (16 * ITEMS_PER_STEP) === 0) {
         pausedAt = at;
         yield;
@@ -123,6 +124,7 @@ function* merge<T>(items: T[], from: number, width: number, compare: (a: T, b: T
   const firstRun = items.slice(from, second);
   const end = Math.min(second + width, items.length);
   let to = from;
+  // Once the first run is used up, the rest of the second run is already in place.
   for (let first = 0; first < firstRun.length; to++) {
     const isSecondNext = second < end && compare(items[second] as T, firstRun[first] as T) < 0;
     items[to] = (isSecondNext ? items[second++] : firstRun[first++]) as T;
@@ -130,7 +132,10 @@ function* merge<T>(items: T[], from: number, width: number, compare: (a: T, b: T
   }
 }
 
-/** The same steps, each run by `wrap`. That can change a setting which must not apply to other work during the pauses. */
+/**
+ * Runs each step inside a call of `wrap`. This lets `wrap` change a setting before the step and restore it afterwards,
+ * so that the setting does not affect other work during the pauses.
+ */
 export function* wrapEachStep(steps: Steps<void>, wrap: <T>(step: () => T) => T): Steps<void> {
   try {
     for (;;) {

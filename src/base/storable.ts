@@ -39,7 +39,10 @@ export function isStorable(value: unknown): boolean {
   return faultIn(value, 0) === undefined;
 }
 
-/** @param depth number of objects and arrays around the value */
+/**
+ * Returns the first reason why the value cannot be stored; undefined if it can.
+ * @param depth number of objects and arrays around the value
+ */
 function faultIn(value: unknown, depth: number): Fault | undefined {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return undefined;
   if (typeof value === 'number')
@@ -63,7 +66,7 @@ function faultInItems(items: readonly unknown[], depth: number): Fault | undefin
 function faultInFields(value: object, depth: number): Fault | undefined {
   for (const name of Object.keys(value)) {
     if (name === PROTO) return { why: 'has a field called __proto__, which cannot be stored', path: [] };
-    // The encoding would replace it, so that different fields would become one.
+    // UTF-8 replaces every lone surrogate with U+FFFD, so two different field names could collide.
     if (!isWellFormed(name)) return { why: 'must not contain a lone surrogate', path: [name] };
     const fault = faultIn((value as Readonly<Record<string, unknown>>)[name], depth + 1);
     if (fault !== undefined) return within(name, fault);
@@ -71,7 +74,7 @@ function faultInFields(value: object, depth: number): Fault | undefined {
   return undefined;
 }
 
-/** The fault of an item or field, seen from the value around it. */
+/** Adds the index or name of the faulty item to the fault's path, as the recursion unwinds. */
 function within(step: string | number, fault: Fault): Fault {
   fault.path.push(step);
   return fault;
@@ -84,6 +87,7 @@ const MAX_STEPS = 8;
 function formatPath(path: readonly (string | number)[]): string {
   const steps = path.slice(0, MAX_STEPS).map((step, i) => {
     if (typeof step === 'number') return `[${step}]`;
+    // A name that is not an identifier of at most 60 characters is quoted in brackets.
     if (!/^[\p{L}_$][\p{L}\d_$]{0,59}$/u.test(step)) return `[${describeValue(step)}]`;
     return i === 0 ? step : `.${step}`;
   });

@@ -1,4 +1,4 @@
-/** Orders texts by their UTF-16 units: the same order on every machine, unlike that of a language. */
+/** Compares strings by their UTF-16 units. Unlike "localeCompare", this gives the same order on every machine. */
 export function compareText(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;

@@ -24,7 +24,10 @@ export function utf8(text: string): Uint8Array {
 /** V8 keeps a byte array up to this length in its heap, until its `buffer` is used. */
 const MAX_BYTES_IN_HEAP = 64;
 
-/** Like `utf8`, for bytes that are only compared or hashed. A short text in ASCII then needs no call of `malloc`. */
+/**
+ * Like `utf8`, but faster for a short ASCII text, because the result stays in V8's heap and needs no `malloc`. Use it
+ * for bytes that are only compared or hashed: accessing their `buffer` loses the advantage.
+ */
 export function temporaryUtf8(text: string): Uint8Array {
   if (text.length > MAX_BYTES_IN_HEAP) return utf8(text);
   const bytes = new Uint8Array(text.length);
@@ -92,7 +95,7 @@ export function isUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length)
  */
 export const charCodeAt: (this: string, at: number) => number = Reflect.get(String.prototype, 'charCodeAt');
 
-/** V8 copies shorter slices by itself. */
+/** V8 copies slices shorter than this, so they never refer to the original string. */
 const MIN_SLICED_LENGTH = 13;
 
 /**

@@ -11,11 +11,11 @@ export type VersionCondition = readonly [key: string, version: string];
 /** 16 hexadecimal digits, or '0' for a key that must not exist. */
 const VERSION = /^(?:0|[0-9a-f]{16})$/;
 
-/** Returns a checked copy. Errors: BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG. */
+/** Validates the versions, and returns them as a list of pairs. Errors: BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG. */
 export function checkVersions(versions: Versions | undefined): VersionCondition[] {
   if (versions === undefined) return [];
   return Object.entries(checkOptions(versions)).map(([key, version]) => {
-    // Pages leave the format to the node.
+    // To stay small, the browser build (`IN_PAGE`) does not check the format. The node checks it anyway.
     if (typeof version === 'string' && (IN_PAGE || VERSION.test(version))) return [checkKey(key), version];
     throw wrongArgument(`the version of "${key}" must be a text that version() has returned`, version);
   });

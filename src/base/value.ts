@@ -3,8 +3,8 @@
  *
  *   Value         a deeply frozen JavaScript value
  *   EncodedValue  its bytes in messages (encoded-value.ts)
- *   LazyValue     one of both: large values stay encoded until a reader needs them
- *   Storable      a primitive value as it is, any other encoded: what a register stores
+ *   LazyValue     either of the two: large values stay encoded until a reader needs them
+ *   Storable      the form that a register stores: a primitive as it is, any other value encoded
  *
  * How a value is read depends on its origin:
  *
@@ -46,7 +46,7 @@ const WITH_BYTES = new WeakSet<object>();
 /** The writer that `toStorable` reuses; undefined while it is in use. */
 let idleWriter: Writer | undefined;
 
-/** Freezes a newly decoded value, except its byte arrays. */
+/** Deep-freezes a newly decoded value, except its byte arrays. Records the containers of byte arrays in WITH_BYTES. */
 function freeze(value: unknown): Value {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value as Value;
   for (const item of Object.values(value)) {
@@ -77,18 +77,22 @@ export function toValue(value: unknown, name?: string): Value {
   return decodeStorable(toStorable(value, name));
 }
 
-/** Errors: BAD_VALUE, VALUE_TOO_LARGE. */
+/** Like `toValue`, but an encoding of LARGE_BYTES or more is not decoded. Errors: BAD_VALUE, VALUE_TOO_LARGE. */
 export function toLazyValue(value: unknown): LazyValue {
   const storable = toStorable(value);
   if (!EncodedValue.is(storable) || storable.encoded.length < LARGE_BYTES) return decodeStorable(storable);
-  // A copy, because the value of a client would keep its whole message in memory.
+  // Copy the bytes: a client's value is a view of its message, and would keep the whole message in memory.
   return new EncodedValue(storable.encoded.slice());
 }
 
-/** Errors: BAD_VALUE, VALUE_TOO_LARGE. @param name the field or member that has the value; errors begin with it */
+/**
+ * Validates a caller's value, and encodes it if it is an object or array. Errors: BAD_VALUE, VALUE_TOO_LARGE.
+ * @param name the field or member that has the value; errors begin with it
+ */
 export function toStorable(value: unknown, name?: string): Storable {
   if (typeof value !== 'object' || value === null || EncodedValue.is(value)) return toOperand(value, name);
-  // Allocating a writer takes longer than encoding a small object. A getter of the value may call this function again.
+  // Reuse one writer, because allocating it takes longer than encoding a small object. Clear `idleWriter` meanwhile: a
+  // getter of the value may re-enter this function, and the nested call needs a writer of its own.
   const w = idleWriter ?? new Writer();
   idleWriter = undefined;
   try {
@@ -96,7 +100,8 @@ export function toStorable(value: unknown, name?: string): Storable {
     w.any(value);
     checkSize(w.length);
     const storable = new EncodedValue(w.finish());
-    // A getter may return something else each time, so the encoded value is checked as well.
+    // A getter may have given the encoder a different value than it gave `checkStorable`, so validate the bytes too. If
+    // `skipEncoded` finds them invalid, check the decoded value, which throws an error that names the fault.
     if (storable.isNested && !skipEncoded(new Reader(w.buffer))) checkStorable(storable.decode(), name);
     return storable;
   } catch (error) {
@@ -107,7 +112,7 @@ export function toStorable(value: unknown, name?: string): Storable {
   }
 }
 
-/** Like `toStorable`, but does not check the encoded result again. For a value that is sent to a node, which does. */
+/** Like `toStorable`, but does not validate the encoded bytes. For values sent to a node, which validates them. */
 export function toOperand(value: unknown, name?: string): Storable {
   if (EncodedValue.is(value)) {
     checkSize(value.encoded.length);
@@ -115,6 +120,8 @@ export function toOperand(value: unknown, name?: string): Storable {
   }
   try {
     checkStorable(value, name);
+    // Encoding a string checks its exact size and replaces lone surrogates. A plain text needs neither, but the browser
+    // build (`IN_PAGE`) omits that fast path.
     const needsEncoding =
       typeof value === 'string' ? IN_PAGE || !isPlainText(value) : typeof value === 'object' && value !== null;
     return needsEncoding ? new EncodedValue(encode(value)) : (value as Storable);
@@ -123,6 +130,7 @@ export function toOperand(value: unknown, name?: string): Storable {
   }
 }
 
+/** Converts an exception from a getter or proxy in the caller's value to BAD_VALUE. */
 function asValueError(error: unknown): MerganserError {
   return error instanceof MerganserError
     ? error
@@ -154,8 +162,8 @@ export function checkSize(bytes: number): void {
 }
 
 /**
- * Whether two values are equal as JSON, including the order of fields. Cost: that of encoding those that are not
- * encoded.
+ * Whether two values are equal as JSON, including the order of fields. If only one of them is encoded, the other is
+ * encoded for the comparison.
  */
 export function sameValue(a: LazyValue, b: Storable): boolean {
   if (!EncodedValue.is(a) && !EncodedValue.is(b)) return Object.is(a, b);
@@ -201,7 +209,7 @@ function checkSizeFrom(start: number, r: Reader): void {
   if (r.position - start > MAX_VALUE_BYTES) throw new MerganserError('MALFORMED_MESSAGE', 'a value is over its limit');
 }
 
-/** Reads a value that was checked before. All readers can share it: see `copyForCaller`. */
+/** Decodes a value that was validated earlier. Pass the result through `copyForCaller` before handing it to a user. */
 export function readCheckedValue(r: Reader): Value {
   return freeze(r.any());
 }
