@@ -13,7 +13,7 @@
  * Source: slab allocation (Bonwick 1994).
  */
 
-/** A block begins with its owner. In a free block, this word refers to the next free one. */
+/** The first word of a block holds its owner. In a free block, it links to the next free block instead. */
 export const HEADER_WORDS: number = 1;
 /** An address has 16 bits for the offset of a block in its segment, in words, and 16 bits for the segment's id. */
 export const OFFSET_BITS: number = 16;
@@ -45,17 +45,20 @@ export interface Segment {
   readonly id: number;
   readonly sizeClass: SizeClass;
   readonly words: Int32Array;
-  /** The same memory. */
+  /** A byte view of `words`. */
   readonly bytes: Uint8Array;
   /** Number of blocks. */
   readonly capacity: number;
   /** Number of blocks in use. */
   live: number;
-  /** Number of blocks that were ever used. Those after them contain nothing yet. */
+  /** High-water mark: the number of blocks that were ever used. Later blocks are free, but not on the free list. */
   begunBlocks: number;
-  /** Offset of the first released block, or NONE. */
+  /** Head of the free list: the offset of the block that was released last, or NONE. */
   free: number;
-  /** Whether `compact` found blocks without an owner, which cannot be moved. */
+  /**
+   * Set when `ByteArena.compact` has failed to empty the segment, for example because a block has no owner. Compaction
+   * skips the segment until one of its blocks is released.
+   */
   isImmovable: boolean;
 }
 
@@ -70,7 +73,7 @@ export interface SizeClass {
   capacity: number;
   /** The class is compacted when it has more free blocks than this. */
   maxFreeBlocks: number;
-  /** Whether the class waits for its compaction. */
+  /** Whether the class is in the arena's compaction queue. */
   isQueued: boolean;
 }
 
@@ -124,12 +127,14 @@ function blockSizes(): number[] {
 export function takeBlock(segment: Segment): number {
   const { sizeClass, free } = segment;
   sizeClass.live++;
-  if (++segment.live === segment.capacity) sizeClass.withFreeBlocks.pop();
+  segment.live++;
+  if (segment.live === segment.capacity) sizeClass.withFreeBlocks.pop();
   if (free === NONE) return segment.begunBlocks++ * sizeClass.size;
   segment.free = linkTo(segment.words[free] as number);
   return free;
 }
 
+/** Puts a block on the free list. If the segment was full, the caller must add it to `withFreeBlocks` again. */
 export function releaseBlock(segment: Segment, offset: number): void {
   segment.words[offset] = linkTo(segment.free);
   segment.free = offset;
@@ -138,7 +143,7 @@ export function releaseBlock(segment: Segment, offset: number): void {
   segment.sizeClass.live--;
 }
 
-/** Releases all blocks of a class. */
+/** Releases all blocks of a class. With `keepsSegments`, the empty segments stay allocated for reuse. */
 export function clearClass(sizeClass: SizeClass, keepsSegments: boolean): void {
   sizeClass.live = 0;
   if (!keepsSegments) {
@@ -168,7 +173,7 @@ function linkTo(offset: number): number {
   return -2 - offset;
 }
 
-/** The lower 32 bits of a reference to a block. */
+/** The address of a block: the id of its segment and its offset, packed into 32 bits. */
 export function addressOf({ id }: Segment, offset: number): number {
   return id * (OFFSET_MASK + 1) + offset;
 }
@@ -197,11 +202,15 @@ function savesMemory({ live, capacity }: Segment, free: number): boolean {
 /** Number of free blocks that a class may have: a quarter of its capacity, plus the blocks of a new segment. */
 function toleratedFreeBlocks(sizeClass: SizeClass): number {
   const { capacity, live, size } = sizeClass;
+  // An unused class may keep only as much memory as a first segment takes.
   if (live === 0) return capacity * size > FIRST_WORDS ? 0 : capacity;
   return (capacity >>> 2) + nextCapacity(sizeClass);
 }
 
-/** Closes the emptiest segment of a class for new strings, if it saves memory to move its blocks. Returns it. */
+/**
+ * Chooses the segment that compaction empties next: the emptiest one of the class. Closes it for new strings and
+ * returns it. Returns undefined if the class has few free blocks, or if moving blocks would save no memory.
+ */
 export function closeEmptiestSegment(sizeClass: SizeClass): Segment | undefined {
   const free = sizeClass.capacity - sizeClass.live;
   sizeClass.maxFreeBlocks = toleratedFreeBlocks(sizeClass);
@@ -214,7 +223,7 @@ export function closeEmptiestSegment(sizeClass: SizeClass): Segment | undefined 
       emptiest = segment;
   }
   if (emptiest === undefined || !savesMemory(emptiest, free)) {
-    // The next attempt follows when the number of free blocks has grown by an eighth.
+    // Back off: retry only when the number of free blocks has grown by an eighth.
     sizeClass.maxFreeBlocks = free + (free >>> 3);
     return undefined;
   }

@@ -31,7 +31,10 @@ const HAS_MAX = 8;
 /** An actor takes at least its number and its dot. */
 const MIN_ACTOR_BYTES = 2;
 
-/** Encodes the rows that have changed after `since`; without `since`, all rows. */
+/**
+ * Encodes the rows that have changed after `since`, the receiver's version vector; without `since`, all rows. A row is
+ * the record in which one actor accounts for its changes and rights.
+ */
 export function write(
   slots: Slots,
   head: number,
@@ -70,7 +73,7 @@ function slotsChangedSince(slots: Slots, head: number, since: VersionVector | un
   return changed;
 }
 
-/** Writes the flags, the bounds and the generation. */
+/** Writes the flags, the bounds and the generation, which each delete of the counter increments. */
 function writeHeader(slots: Slots, head: number, w: Writer): void {
   const bounds = stateOf(slots, head)?.bounds;
   if (bounds === undefined) w.byte(HAS_STATE);
@@ -100,7 +103,8 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     if (state === undefined) throw new MerganserError('MALFORMED_MESSAGE', 'a counter has no bounds');
     state.rows.set(actor, readRow(r, context));
   }
-  // Without a changed slot, the receiver has the bounds, and the message has no place for their generation.
+  // The generation is stored in the slots of the actors, so a state without slots cannot tell to which generation its
+  // bounds belong. Discard the bounds in that case: no actor has changed, so the receiver already has them.
   return state === undefined || head === NO_SLOT ? head : addObject(slots, head, state);
 }
 

@@ -19,9 +19,11 @@ import { ALL_PARTS, NO_PARTS, type PartSet, rightsIn, withoutParts } from './esc
 import type { Slots } from './slots.js';
 
 /**
- * All rights of an actor, including those that it has spent, as far as the rows have arrived here. For this replica's
- * own actor, rows that arrive later can only raise the number.
- * @param row the actor's row, if it has losses that are not stored yet
+ * The total rights of an actor, spent or not: initial + received − given − lost, adjusted for takeovers. In a takeover,
+ * a new actor of a node claims the unspent rights of an ended actor of that node.
+ *
+ * Only the rows that have arrived here count. For this replica's own actor, later rows can only raise the total.
+ * @param row replaces the actor's stored row, so that the caller can include crash losses that are not stored yet
  */
 export function rightsOf(
   slots: Slots,
@@ -42,7 +44,8 @@ export function rightsOf(
     sum = addExactly(sum, -(other[side].takenOver.get(actor) ?? 0));
   }
   const rights = clamp(addExactly(sum, -account.lost));
-  // `lost` stops at this number. Any unspent right may then be lost as well.
+  // `lost` saturates at MAX_SAFE_INTEGER, so the true loss may be larger. In that case, assume that all unspent rights
+  // are lost: the actor keeps only its `position`, the rights that it has already spent.
   return account.lost === Number.MAX_SAFE_INTEGER ? Math.min(rights, position(row, side)) : rights;
 }
 
@@ -67,8 +70,8 @@ export interface RightsOfEnded {
 }
 
 /**
- * Example: an actor with 30 rights is known to have spent 10, and has published that it spends at most 15. So 5 rights
- * are lost, and 15 unspent.
+ * Divides the remaining rights of an ended actor into lost and unspent ones. Example: an actor with 30 rights is known
+ * to have spent 10, and has published that it spends at most 15. So 5 rights are lost, and 15 unspent.
  */
 export function rightsOfEnded(slots: Slots, head: number, actor: number, side: Side): RightsOfEnded {
   const row = rowOf(slots, head, actor);
@@ -81,7 +84,9 @@ export function rightsOfEnded(slots: Slots, head: number, actor: number, side: S
   };
 }
 
-/** The parts of the initial rights (escrow-parts.ts) that any actor has taken. */
+/**
+ * A counter's initial rights are divided into 30 parts (escrow-parts.ts). Returns the parts that any actor has taken.
+ */
 export function takenParts(slots: Slots, head: number): PartSet {
   let parts = NO_PARTS;
   for (const row of rowsOf(slots, head).values()) parts |= row.parts;

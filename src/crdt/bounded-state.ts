@@ -19,8 +19,8 @@ export interface BoundedState {
   /** By actor. A row is the record in which one actor accounts for its changes and its rights (escrow.ts). */
   readonly rows: Map<number, Row>;
   /**
-   * The limits that this process has published in its own row; undefined until it first writes the row. The only field
-   * that is not replicated.
+   * The spending limits that this process has announced to other nodes in its own row; undefined until it first writes
+   * the row. This is the only field that is not replicated.
    */
   ownLimits: PublishedLimits | undefined;
 }
@@ -35,7 +35,10 @@ export function generationOf(slots: Slots, head: number): number {
   return 0;
 }
 
-/** Must follow each change that can add a slot. Returns the head. */
+/**
+ * Stores the generation in every actor's slot, and returns the head. Call it after each change that can add a slot,
+ * because `generationOf` reads whichever slot comes first.
+ */
 export function setGeneration(slots: Slots, head: number, generation: number): number {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (slots.actor(slot) !== CELL) slots.setValue(slot, generation);

@@ -12,10 +12,11 @@
  * concurrent to the delete are lost. The bounds hold within a generation. Every operation declares the bounds; if
  * regions declare different ones, the tightest apply.
  *
- * A deleted counter is never dropped. Several actors begin a counter at the same time, and their rows soon depend on
- * each other's gifts. A delete that removed only the rows that it had seen (deletion-marks.ts) would leave spent gifts
- * without their giver, and hand out the giver's initial rights again. So it must also remove unseen rows, and only the
- * generation identifies them, even those of a node that restarts from an old disk much later.
+ * A deleted counter keeps its generation forever, as a tombstone. The reason is that rows depend on each other, since
+ * actors give each other rights. Suppose a delete removed only the rows that it had seen, such as a giver's row but not
+ * the recipient's. The gift would stay spent, while the giver's initial rights were handed out again. So a delete must
+ * also remove unseen rows. Only the generation identifies these rows, and they can arrive at any later time, for
+ * example from a node that restarts from an old disk.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -88,7 +89,8 @@ export function safeLimit(slots: Slots, head: number, self: number, side: Side):
   const state = stateOf(slots, head);
   const row = state?.rows.get(self);
   if (state === undefined || row === undefined) return 0;
-  // With an inherited row, the actor stays where it is until this process has counted the losses of the crash.
+  // Without `ownLimits`, the row is inherited, and the earlier process may have spent more than the row shows. Allow no
+  // further spending until `updateRow` has counted those rights as lost.
   return state.ownLimits === undefined ? position(row, side) : state.ownLimits.safeLimit(side);
 }
 
@@ -97,7 +99,7 @@ export function safeLimit(slots: Slots, head: number, self: number, side: Side):
 /**
  * Replaces this replica's own row by the result of `change`. If `change` throws, nothing is modified. If the row is
  * inherited, `change` receives it with the rights that the earlier process may have spent counted as lost.
- * @param firstLimits for the actor's first row: how far the actor may go until a peer has received it
+ * @param firstLimits how much the actor may spend before any peer has its row; used only if it has no row yet
  */
 export function updateRow(
   slots: Slots,
@@ -132,6 +134,7 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
   return removeObject(slots, recordInGeneration(slots, head, actor, dot, generation + 1));
 }
 
+/** Records `dot` as the actor's last change, and stores `generation` in all slots. Returns the new head. */
 function recordInGeneration(slots: Slots, head: number, actor: number, dot: number, generation: number): number {
   return setGeneration(slots, recordDot(slots, head, actor, dot), generation);
 }
@@ -146,6 +149,7 @@ function limitsIn({ down, up }: Row): Limits {
 
 // Merging.
 
+/** The later generation wins as a whole. Within one generation, the newer version of each row wins. */
 function merge(slots: Slots, head: number, localContext: VersionVector, otherSlots: Slots, otherHead: number): number {
   const [myGeneration, theirGeneration] = [generationOf(slots, head), generationOf(otherSlots, otherHead)];
   let newHead = theirGeneration > myGeneration ? removeObject(slots, head) : head;
@@ -172,7 +176,8 @@ function isLaterThere(actor: number, slots: Slots, head: number, otherSlots: Slo
 }
 
 export const bounded: Crdt = {
-  // The generation number must outlive the rows, because rows of an earlier generation may still arrive.
+  // `objectInCell` never lets the cell be dropped. The generation must survive a delete, because rows of an earlier
+  // generation may still arrive.
   ...objectInCell(copyState),
   tag: 10,
   name: 'bounded',

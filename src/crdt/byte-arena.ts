@@ -9,14 +9,16 @@
  *
  * Example: a string of 9 bytes is stored in segment 2 at the offset 40. Its reference is 9 · 2^32 + 2 · 2^16 + 40.
  *
- * Compaction: when many blocks of a class are free, `compact` moves the strings of its emptiest segment to other
- * segments and releases it. Memory therefore shrinks with the data, whatever the order of writes and sizes.
+ * Compaction: all blocks of one size form a *class*. When many of them are free, `compact` moves the strings of the
+ * class's emptiest segment to other segments, and releases that segment. Memory therefore shrinks with the data,
+ * regardless of the order of writes and sizes.
  *
  * When memory is short, `compact` also moves strings to disk (spilled-bytes.ts): the long ones first, then the segments
  * with the largest blocks, so that as few strings as possible become slower to read.
  *
  * Invariants: a segment is released only when all its blocks are free; blocks without an owner never move.
- * Cost: 4 bytes per string, rounded up to 4 bytes below 256, and to an eighth above. A third of a class can be free.
+ * Cost: a header of 4 bytes per string. Blocks below 256 bytes are rounded up to a multiple of 4, and larger blocks by
+ * up to an eighth. Up to a third of a class can be free.
  */
 import { assert } from '../base/assert.js';
 import type { Writer } from '../base/bytes.js';
@@ -49,13 +51,13 @@ const TWO_32 = 2 ** 32;
 const BLOCKS_PER_CALL = 16;
 /** Strings up to this length are copied byte by byte, which is faster than `set`. */
 const SHORT_BYTES = 64;
-/** Memory that `clear` keeps for new content. */
+/** `clear` keeps the segments for reuse if together they are no larger than this. */
 const KEPT_BYTES = 4 << 20;
 
 /** A segment that is being emptied. */
 interface Evacuation {
   readonly segment: Segment;
-  /** Number of its next block. */
+  /** Index of the next block to examine. */
   next: number;
   /** Whether the strings move to disk. */
   readonly isSpilling: boolean;
@@ -63,32 +65,39 @@ interface Evacuation {
 
 export class ByteArena {
   /**
-   * Memory that must be released by moving strings to disk. `compact` does so step by step. While memory is short, each
-   * new string raises this number by its length.
+   * Bytes of memory that must still be freed by moving strings to disk. The node sets this number when memory is short,
+   * and `compact` works it off step by step. During the shortage, each new string raises it by its length.
    */
   excessBytes = 0;
-  /** The length of all long strings that `copy` has ever shared. They count in `bytes`, but took no new memory. */
+  /**
+   * Total length of the long strings for which `copy` has shared the buffer instead of copying it. Snapshots subtract
+   * it from `bytes`, which counts these strings although they took no new memory.
+   */
   sharedBytes = 0;
-  /** Depends on all blocks that `prefetch` reads, so that the compiler does not remove the reads. */
+  /** A sink for the words that `prefetch` reads, so that the compiler cannot optimise the reads away. */
   prefetched = 0;
   readonly #isTemporary: boolean;
+  /** The strings on disk; undefined until `useDisk` is called. */
   #disk: SpilledBytes | undefined;
   /** By `classIndexOf`; created when they are first used. */
   readonly #classes: (SizeClass | undefined)[] = [];
+  /** By segment id. A released segment leaves undefined, and its id waits in `#freeIds` for reuse. */
   #segments: (Segment | undefined)[] = [];
   #freeIds: number[] = [];
   #segmentBytes = 0;
   readonly #long = new LongStrings();
   /** Classes to compact. */
   readonly #toCompact: SizeClass[] = [];
+  /** The evacuation in progress, which can span many calls of `compact`. */
   #evacuation: Evacuation | undefined;
+  // The two ways to move a string: to another block, or to disk. Both return the new reference.
   readonly #copyWithin = (reference: number): number => this.copy(this, reference, this.owner(reference));
   readonly #toDisk = (reference: number): number =>
     (this.#disk as SpilledBytes).add(this.view(reference), this.owner(reference));
 
   /**
-   * @param isTemporary whether the arena serves a decoded frame. Its strings then have no owners. It is never
-   *   compacted; a segment is released as soon as all its blocks were used and released.
+   * @param isTemporary whether the arena only holds a received frame until it is merged. Such an arena is never
+   *   compacted, because its strings have no owners. It releases a segment once all its blocks were used and released.
    */
   constructor(isTemporary = false) {
     this.#isTemporary = isTemporary;
@@ -113,7 +122,8 @@ export class ByteArena {
 
   /**
    * Like `store` for a short string with an owner, and faster, because it copies four bytes at a time.
-   * @param start the word with which the string begins @param length in bytes
+   * @param start the word with which the string begins
+   * @param length in bytes
    */
   storeWords(words: Int32Array, start: number, length: number, owner: number): number {
     const segment = this.#segmentFor(length);
@@ -156,7 +166,10 @@ export class ByteArena {
     return length * TWO_32 + address;
   }
 
-  /** Loads a block into the processor's cache. Accepts any number, because a large sum looks like a reference. */
+  /**
+   * Loads a block into the CPU cache. Tolerates invalid references, because the caller passes slot values of any type,
+   * and the large sum of a counter looks like a reference.
+   */
   prefetch(reference: number): void {
     const segment = this.#segments[reference >>> OFFSET_BITS];
     this.prefetched ^= segment?.words[(reference & OFFSET_MASK) + HEADER_WORDS] ?? 0;
@@ -183,6 +196,7 @@ export class ByteArena {
     const { sizeClass } = segment;
     const wasFull = segment.live === segment.capacity;
     releaseBlock(segment, reference & OFFSET_MASK);
+    // A full segment has room again, but it must stay closed to new strings while it is being evacuated.
     if (wasFull && segment !== this.#evacuation?.segment) sizeClass.withFreeBlocks.push(segment);
     if (this.#isTemporary) this.#removeIfUsedUp(segment);
     else this.#queueIfSparse(sizeClass);
@@ -203,7 +217,7 @@ export class ByteArena {
     return SpilledBytes.isReference(reference) ? SpilledBytes.lengthOf(reference) : this.bufferOf(reference).length;
   }
 
-  /** The string. Valid until it is released or moved. Errors: DISK_FAILED. */
+  /** The bytes of a string. The view is valid until the string is released or moved. Errors: DISK_FAILED. */
   view(reference: number): Uint8Array {
     if (SpilledBytes.isReference(reference)) return (this.#disk as SpilledBytes).read(reference);
     const start = this.startOf(reference);
@@ -236,16 +250,21 @@ export class ByteArena {
   }
 
   /**
-   * Examines a few blocks of a nearly empty segment, and moves those in use. Also moves strings to disk, if necessary.
+   * Does one short step of compaction: moves a few strings out of a nearly empty segment. While `excessBytes` is
+   * positive, it also moves strings to disk.
+   * @param relocate moves one string, and updates the reference in its owner's state
    */
   compact(relocate: Relocate): void {
     if (this.excessBytes > 0) this.#releaseExcess(relocate);
     if (this.#disk?.needsCompaction === true) this.#disk.compact(relocate);
     const [sizeClass] = this.#toCompact;
     if (sizeClass === undefined) return;
-    const segment = this.#evacuation === undefined ? closeEmptiestSegment(sizeClass) : undefined;
-    if (segment !== undefined) this.#evacuation = { segment, next: 0, isSpilling: false };
+    if (this.#evacuation === undefined) {
+      const segment = closeEmptiestSegment(sizeClass);
+      if (segment !== undefined) this.#evacuation = { segment, next: 0, isSpilling: false };
+    }
     if (this.#evacuation !== undefined) return this.#evacuate(this.#evacuation, relocate);
+    // No further segment of this class is worth emptying.
     this.#toCompact.shift();
     sizeClass.isQueued = false;
   }
@@ -293,7 +312,7 @@ export class ByteArena {
     this.#toCompact.push(sizeClass);
   }
 
-  /** Moves some strings to disk, and counts the memory that this releases. */
+  /** Moves some strings to disk, and lowers `excessBytes` by the freed memory. Gives up if nothing can be moved. */
   #releaseExcess(relocate: Relocate): void {
     const previousBytes = this.bytes;
     const hasSpilled = this.#spill(relocate);
@@ -302,7 +321,9 @@ export class ByteArena {
 
   /** Moves some strings to disk. Returns false if none is left, or if the disk takes no more. */
   #spill(relocate: Relocate): boolean {
-    if (this.#disk?.retryWrites() !== true) return false;
+    // `retryWrites` retries failed disk writes, and returns whether the disk accepts more strings.
+    const diskHasRoom = this.#disk?.retryWrites() === true;
+    if (!diskHasRoom) return false;
     if (this.#evacuation === undefined) {
       if (this.#long.moveNext(relocate, this.#toDisk)) return true;
       const segment = this.#segmentWithLargestBlocks();
@@ -322,12 +343,12 @@ export class ByteArena {
     return (this.#classes[index] = newSizeClass(index));
   }
 
-  /** The segment with a block. @param reference its reference, or its address */
+  /** The segment that contains a block. Accepts the block's reference or its address. */
   segmentOf(reference: number): Segment {
     return this.#segments[(reference >>> OFFSET_BITS) & (MAX_SEGMENTS - 1)] as Segment;
   }
 
-  /** Keeps a long string, which must never change. */
+  /** Stores a long string without copying it, so `bytes` must never change afterwards. Returns its reference. */
   #keepLong(bytes: Uint8Array, owner: number): number {
     if (this.#disk?.isMemoryShort === true) this.excessBytes += bytes.length;
     return this.#long.add(bytes, owner);
@@ -348,17 +369,19 @@ export class ByteArena {
       const hasMoved = relocate(owner, address, move);
       if (hasMoved) this.release(address);
     }
-    if (evacuation.next < segment.begunBlocks && segment.live > 0) return;
+    const hasMoreToMove = evacuation.next < segment.begunBlocks && segment.live > 0;
+    if (hasMoreToMove) return;
     this.#evacuation = undefined;
     if (segment.live === 0) this.#removeSegment(segment);
     else {
+      // Some blocks could not be moved, so the segment stays.
       segment.isImmovable = true;
-      // `release` lists a full segment once it has a free block.
+      // Reopen it for new strings. If it is full, `release` reopens it when a block becomes free.
       if (segment.live < segment.capacity) sizeClass.withFreeBlocks.unshift(segment);
     }
   }
 
-  /** The oldest segment with the largest blocks. */
+  /** The next segment to move to disk: the oldest movable segment of the class with the largest blocks. */
   #segmentWithLargestBlocks(): Segment | undefined {
     for (const sizeClass of this.#classes.toReversed()) {
       const segment = sizeClass?.segments.find(({ live, isImmovable }) => live > 0 && !isImmovable);

@@ -15,7 +15,7 @@ import type { Crdt, WireContext } from './crdt.js';
 import { CELL, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 
-/** An actor and a dot. */
+/** An encoded mod takes at least one byte each for its actor and its dot. */
 const MIN_MOD_BYTES = 2;
 
 /** The cell's object; undefined if it has none. */
@@ -45,7 +45,10 @@ export function recordDot(slots: Slots, head: number, actor: number, dot: number
   return head;
 }
 
-/** @param writeMore encodes further data of a slot, after its dot */
+/**
+ * Encodes the mods: the last dot of each actor.
+ * @param writeMore encodes further data of a slot, after its dot
+ */
 export function writeMods(
   slots: Slots,
   head: number,
@@ -65,6 +68,7 @@ export function writeMods(
   }
 }
 
+/** Decodes the mods into a new chain without an object. Returns its head. */
 export function readMods(slots: Slots, r: Reader, context: WireContext): number {
   const count = r.count(MIN_MOD_BYTES);
   let head = NO_SLOT;
@@ -89,8 +93,9 @@ function freeWithObject(slots: Slots, head: number): void {
 }
 
 /**
- * The part of the `Crdt` interface that these types share. Unless a type replaces `isGhost` and `forget`, its cells
- * are never dropped: the object outlives a deletion, because changes from before it may still arrive.
+ * The part of the `Crdt` interface that these types share. By default, a cell is never dropped, even after a deletion,
+ * because changes that precede the deletion may still arrive. A type that can drop its cells overrides `isGhost` and
+ * `forget`.
  * @param copy returns an independent copy of the object
  */
 export function objectInCell<T>(

@@ -3,7 +3,7 @@
  * types use its functions for dots and actors.
  *
  *   count     of the slots, with a flag for whether they are the whole state; and for each slot:
- *     actor   its number, with a flag for a BASE slot
+ *     actor   its number, with a flag for a BASE slot: the actor's second slot, with the part of its sum that was reset
  *     dot     as the distance below `top`, the sender's version vector
  *     value
  *
@@ -17,7 +17,7 @@ import type { WireContext } from './crdt.js';
 import { actorOfKind, baseKindOf, CELL, isActorKind, isBaseKind, NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 
-/** The value of the CELL slot that `readChain` puts in front of a whole state. */
+/** `readChain` marks a whole state, as opposed to a delta, by prepending a slot of the kind CELL with this value. */
 export const IS_WHOLE = 1;
 
 /** An encoded slot consists of three numbers. */
@@ -34,7 +34,7 @@ export function writeChain(
   top: VersionVector,
   since: VersionVector | undefined,
 ): void {
-  // Most chains have one slot, which the receiver lacks. They need none of the loops below.
+  // Fast path for the usual chain: a single slot, which the receiver lacks.
   if (head !== NO_SLOT && slots.next(head) === NO_SLOT) {
     const kind = slots.actor(head);
     if (isActorKind(kind) && (since === undefined || slots.dot(head) > since.get(kind))) {
@@ -61,7 +61,8 @@ function writeSlot(slots: Slots, slot: number, w: Writer, top: VersionVector): v
 
 /**
  * Whether a receiver with the dots `since` may not know that a counter was reset (counter.ts). A reset also changes the
- * slots of actors without new dots, so that receiver needs the whole state. A BASE slot shows it in two ways:
+ * slots of actors without new dots, and a delta would omit these slots. So such a receiver needs the whole state.
+ * There are two cases, both recognised by the dot of a BASE slot:
  *
  *   - `eu` resets the counter with its dot 9, and so has a BASE slot at 9. A receiver with eu:8 lacks the reset.
  *   - The slots of the reset counter were dropped, and `us` increments it with its dot 12. Its new BASE slot is at 11.
@@ -120,11 +121,15 @@ export function checkNewInChain(slots: Slots, head: number, kind: number): void 
   if (slots.find(head, kind) !== NO_SLOT) throw new MerganserError('MALFORMED_MESSAGE', 'duplicate actor in a cell');
 }
 
+/** Encodes a dot as its distance below the actor's entry in `top`, so that a recent dot takes few bytes. */
 export function writeDot(w: Writer, actor: number, dot: number, top: VersionVector): void {
   w.uint(top.get(actor) - dot);
 }
 
-/** The result can be 0, for a BASE slot just below an actor's first dot. Errors: MALFORMED_MESSAGE. */
+/**
+ * Reverses `writeDot`. Dots begin at 1, but 0 is valid too, because a BASE slot can lie just below an actor's first
+ * dot. Errors: MALFORMED_MESSAGE.
+ */
 export function readDot(r: Reader, actor: number, context: WireContext): number {
   const dot = context.top.get(actor) - r.uint();
   if (dot < 0) throw new MerganserError('MALFORMED_MESSAGE', 'a dot is not positive');

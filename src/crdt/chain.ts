@@ -69,9 +69,9 @@ export function cloneChain(slots: Slots, head: number, valueFor?: (slot: number)
   return copyChain(slots, head, slots, valueFor);
 }
 
-/** Copies a chain into these or other slots. Returns the head of the copy. */
+/** Like `cloneChain`, but allocates the copy in `to`, which may differ from `slots`. */
 export function copyChain(slots: Slots, head: number, to: Slots, valueFor?: (slot: number) => number): number {
-  // Most chains have one slot, and snapshots copy many of them.
+  // Fast path without the temporary array: most chains have one slot, and snapshots copy many chains.
   if (head !== NO_SLOT && slots.next(head) === NO_SLOT) return copySlot(slots, head, to, NO_SLOT, valueFor);
   // `push` adds at the front, so the last slot is copied first.
   const order: number[] = [];

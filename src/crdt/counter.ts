@@ -42,7 +42,7 @@ export const LARGE_SUM: number = 2 ** 37;
 
 /**
  * Adds `n`, a safe integer of either sign. Errors: COUNTER_OVERFLOW; then nothing has changed.
- * @param wasDropped whether earlier slots of this actor may have been dropped here
+ * @param wasDropped whether this replica may have dropped a tombstone of this counter (`Slots.hasDroppedSums`)
  */
 export function increment(
   slots: Slots,
@@ -54,6 +54,7 @@ export function increment(
 ): number {
   const slot = slots.find(head, actor);
   const sum = slot === NO_SLOT ? n : slots.value(slot) + n;
+  // The exact check uses BigInt, so skip it until this replica has seen a sum beyond LARGE_SUM in any counter.
   const mayOverflow = slots.hasLargeSums || Math.abs(sum) > LARGE_SUM;
   if (mayOverflow) {
     checkRange(slots, head, sum, n);
@@ -66,6 +67,7 @@ export function increment(
   }
   // The base of zero replaces the base of the dropped slot at replicas that still have it (see the header).
   const withBase = wasDropped ? slots.push(head, baseKindOf(actor), dot - 1, 0) : head;
+  // `pushHome` prefers the slot inside the cell's own record, where later increments are fastest.
   return slots.pushHome(withBase, actor, dot, sum);
 }
 
@@ -88,7 +90,7 @@ export function reset(slots: Slots, head: number, actor: number, dot: number): n
   if (ownSlot === NO_SLOT) newHead = slots.push(head, actor, dot, 0);
   else slots.setDot(ownSlot, dot);
   for (let slot = newHead; slot !== NO_SLOT; slot = slots.next(slot)) {
-    // The kind of a sum's slot is the number of its actor.
+    // Copy each sum into its base. For a slot that holds a sum, `kind` is simply the number of its actor.
     const kind = slots.actor(slot);
     if (!isBaseKind(kind)) newHead = setBase(slots, newHead, kind, slots.dot(slot), slots.value(slot));
   }
@@ -104,7 +106,7 @@ function setBase(slots: Slots, head: number, actor: number, dot: number, sum: nu
   return head;
 }
 
-/** The sum, clamped to the safe integers, which concurrent increments can exceed. */
+/** The value of the counter. Concurrent increments can push it beyond the safe integers, so it is clamped. */
 export function value(slots: Slots, head: number): number {
   let sum = 0;
   let isExact = true;
@@ -157,8 +159,8 @@ const mergeBase: MergeBase = (slots, head, otherSlots, otherSum, otherBase, isSu
   const localBase = slots.find(head, baseKindOf(actor));
   if (localBase !== NO_SLOT) {
     const difference = otherSlots.dot(otherBase) - slots.dot(localBase);
-    // If a slot was reset, dropped and written again with the very next dot, both bases have the same dot. The one
-    // that belongs to the later sum wins.
+    // Two different bases can have the same dot. Example: an actor resets at dot 11, drops its slots, and increments at
+    // dot 12, which writes a base of zero at dot 11. The base that comes with the later sum wins.
     const isOtherLater = difference > 0 || (difference === 0 && isSumLater);
     if (!isOtherLater) return head;
   }
@@ -169,6 +171,7 @@ function isLarge(slots: Slots, slot: number): boolean {
   return Math.abs(slots.value(slot)) > LARGE_SUM;
 }
 
+/** Merges with an empty state: drops the slots that the other replica has seen and no longer has. */
 function forget(slots: Slots, head: number, otherContext: VersionVector): number {
   return dropRemoved(slots, head, slots, NO_SLOT, otherContext);
 }
@@ -181,7 +184,7 @@ function canonical(slots: Slots, head: number, w: Writer): void {
     writeActor(slots, actor, w);
     w.uint(slots.dot(slot));
     const [sum, reset] = [slots.value(slot), base === NO_SLOT ? 0 : slots.value(base)];
-    // Both numbers are safe, but their difference need not be. Equal differences have equal texts.
+    // The difference of two safe integers can be unsafe. Encode it as a decimal string in that case, which is exact.
     if (Number.isSafeInteger(sum - reset)) w.int(sum - reset);
     else w.string(`${BigInt(sum) - BigInt(reset)}`);
   }
@@ -193,14 +196,14 @@ export const counter: Crdt = {
   hasChildren: false,
   causal: false,
   cumulative: true,
-  // Larger sums must pass through `merge`, which sets `hasLargeSums`.
+  // Large frames may copy a small sum directly. A large sum must pass through `merge`, which sets `hasLargeSums`.
   isSlotKept: (sum) => Math.abs(sum) <= LARGE_SUM,
   isLive,
   isGhost: (slots, head) => !isLive(slots, head),
   merge,
   forget,
   write: writeChain,
-  read: (slots, r, context) => readChain(slots, r, context, true),
+  read: (slots, r, context) => readChain(slots, r, context, /* hasBases */ true),
   canonical,
   clone: cloneChain,
   free: (slots, head) => slots.freeChain(head),

@@ -46,8 +46,8 @@ export interface WireContext {
    */
   readonly top: VersionVector;
   /**
-   * If present, receives the highest dot of each actor that was read. A reader needs this to check the dots if its
-   * `top` does not limit them.
+   * If present, `readDot` raises this vector to each dot that it decodes. The repair of a replica decodes with an
+   * artificially high `top`, and uses this vector to check that it has seen all decoded dots.
    */
   readonly highestDots?: VersionVector;
 }
@@ -73,9 +73,11 @@ export interface Crdt {
   /** Whether the state is spread over field cells below the key's own cell, which then has no state. */
   readonly hasChildren: boolean;
   /**
-   * Whether a missing element means removal. If a replica's context covers the dot of an element, but its state lacks
-   * the element, that replica has removed it. Such a type is always encoded whole, and the merged state is valid at the
-   * join of both contexts. Other types record their removals, so they can be sent in parts; some use the contexts to
+   * Whether a missing element means removal: if a replica's context covers the dot of an element, but its state lacks
+   * the element, that replica has removed it. A causal type is always encoded whole, because anything omitted would
+   * count as removed. Its merged state is valid at the join of both contexts.
+   *
+   * Other types record their removals explicitly, so they can send deltas. Some of them still use the contexts, to
    * recognise a removal after its tombstone was dropped.
    */
   readonly causal: boolean;
@@ -113,8 +115,9 @@ export interface Crdt {
    */
   canonical(slots: Slots, head: number, w: Writer): void;
   /**
-   * Like `canonical`, for a state that takes long to read; may return undefined for a short one. Encodes the state that
-   * the first step finds. Between steps, the caller may remove bytes from the writer.
+   * Like `canonical`, but yields regularly, so that a large state does not block the node. It encodes the state as of
+   * its first step, and the caller may drain the writer between steps. May return undefined for a small state; the
+   * caller then uses `canonical`.
    */
   readonly canonicalInSteps?: (slots: Slots, head: number, w: Writer) => Steps<void> | undefined;
   /** A cheaper `canonical` for computing the version of a key. It encodes only which writes the state contains. */
@@ -132,15 +135,19 @@ export interface Crdt {
    */
   readonly childTypes?: readonly Crdt[];
   /**
-   * What the values of slots refer to: JavaScript objects, one for each live slot or one for the whole cell; encoded
-   * bytes; or pairs of numbers, one for each BASE slot (slots.ts). Absent if they are plain numbers.
+   * Where the state keeps data that does not fit into the number in a slot. Absent if the numbers are the data.
+   * - 'object per slot': each live slot refers to a JavaScript object.
+   * - 'object per cell': one slot refers to a JavaScript object for the whole cell.
+   * - 'bytes per slot': each live slot refers to encoded bytes.
+   * - 'pair per BASE': each BASE slot (an actor's second slot) refers to a pair of numbers.
    */
   readonly content?: 'object per slot' | 'object per cell' | 'bytes per slot' | 'pair per BASE';
   /**
-   * For types whose state can take seconds to encode. Divides what `write` would encode now into parts of about
-   * `partBytes`. Merging the parts yields that state. Returns undefined for a short state. The type must not be
-   * `causal`: the receiver merges the parts without contexts. It needs none for dropped ghosts, because a cell in
-   * transfer is never dropped.
+   * Divides the output of `write` into parts of about `partBytes`, for states that can take seconds to encode. Merging
+   * all parts yields the state as of this call. Returns undefined if the state fits into one part.
+   *
+   * The receiver merges the parts with each other without contexts, so the type must not be `causal`. Other types need
+   * contexts only to recognise dropped tombstones, and a cell is never dropped during its transfer.
    */
   readonly divide?: (
     slots: Slots,
@@ -178,7 +185,7 @@ export interface Crdt {
   readonly cache?: {
     /** Whether `evict` would release anything. */
     isEvictable(slots: Slots, head: number): boolean;
-    /** Releases the values of this replica, and keeps what other replicas need to merge its state. */
+    /** Frees the values at this replica only. The dots and times of the writes stay, because merges need them. */
     evict(slots: Slots, head: number): void;
     /** Encodes the canonical state without the entries that some replicas may have evicted. */
     canonical(slots: Slots, head: number, w: Writer): void;
@@ -189,8 +196,9 @@ export interface Crdt {
   // For speed only.
 
   /**
-   * Concerns a received state of one new slot with this value, for an empty cell. Returns whether `merge` would only
-   * copy the slot. Large frames then skip `merge`, and write the slot directly. Absent if `merge` always does more.
+   * A shortcut for large frames. Called when the local cell is empty, and the received state is a single new slot with
+   * this value. Returns true if `merge` would only copy the slot; the caller then writes it directly. Types omit this
+   * function if their `merge` always does more.
    */
   isSlotKept?(value: number): boolean;
 }

@@ -46,7 +46,7 @@ export function valueOf(key: number): number {
   return key < 0 ? -size : size;
 }
 
-/** The values that one actor added. */
+/** The sketch of one actor. Only non-empty buckets are stored, sorted by key; `i` is a position in that order. */
 export class Buckets {
   /** The dot of the last change. */
   dot = 0;
@@ -55,7 +55,7 @@ export class Buckets {
   max: number = Number.NEGATIVE_INFINITY;
   /** Number of values. */
   total = 0;
-  /** Number of buckets. */
+  /** Number of non-empty buckets. */
   used = 0;
   /** Keys in ascending order; `used` of them are valid. */
   #keys = new Int16Array(FIRST_BUCKETS);
@@ -75,7 +75,7 @@ export class Buckets {
     return this.#counts[2 * i + 1] as number;
   }
 
-  /** Whether `n` more values can be counted exactly. */
+  /** Whether `n` more values fit. The limit keeps the total count of all actors within the safe integers. */
   hasRoom(n: number): boolean {
     return this.total + n <= LARGE_SUM;
   }
@@ -127,6 +127,7 @@ export class Buckets {
     return i < this.used && this.#keys[i] === key;
   }
 
+  /** Sets the count of the bucket with this key, and inserts the bucket if it is new. `i` is the result of `#find`. */
   #set(i: number, key: number, count: number, dot: number): void {
     if (this.#holds(i, key)) this.total += count - this.count(i);
     else {
@@ -175,6 +176,8 @@ export function keysAt(sketches: readonly Buckets[], ranks: readonly number[]): 
   const keys: number[] = [];
   /** For each sketch, the position of its next bucket. */
   const positions = sketches.map(() => 0);
+  // A k-way merge: each round finds the smallest remaining key, adds its counts from all sketches, and outputs the key
+  // for each rank that the running count has passed.
   let countBelow = 0;
   while (keys.length < ranks.length) {
     let key = Number.POSITIVE_INFINITY;

@@ -8,11 +8,12 @@
  *
  * A mark covers only writes that the deleting replica had seen. So the version vector can stand in for it: if a replica
  * has no slot of an actor, or an empty one, then all writes of that actor to the cell that it has seen are deleted.
- * A cell whose slots are all empty is therefore a ghost. Dropping it changes no later merge, whichever replicas still
- * have it, and whichever writes arrive late.
+ * A cell with only empty slots is therefore a *ghost*, a tombstone that may be dropped. Dropping it changes no later
+ * merge, whichever replicas still have it, and whichever writes arrive late.
  *
- * Invariant: every message has all slots of the cell, also a delta.
- * Encoding: count, then for each slot its actor, the distance of its dot below `top`, and that of its mark below the dot.
+ * Invariant: the mark is the `value` of the slot. Every message, even a delta, has all slots of the cell.
+ * Encoding: count, then for each slot its actor, the distance of its dot below `top`, and the distance of its mark
+ * below the dot.
  * Source: causal contexts in place of tombstones (Almeida, Shoker, Baquero, JPDC 2018).
  */
 import type { Reader, Writer } from '../base/bytes.js';
@@ -24,7 +25,7 @@ import type { Crdt, WireContext } from './crdt.js';
 import { CELL, NO_SLOT, type Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
 
-/** An actor, a dot and a mark. */
+/** An encoded slot takes at least one byte each for its actor, its dot and its mark. */
 const MIN_SLOT_BYTES = 3;
 const NO_CONTEXT = new VersionVector();
 
@@ -33,23 +34,26 @@ export function hasWrites(slots: Slots, slot: number): boolean {
   return slot !== NO_SLOT && slots.actor(slot) !== CELL && slots.value(slot) < slots.dot(slot);
 }
 
-/** The dot up to which the actor's writes are deleted; infinite if the cell has no other writes of it. */
+/** The dot up to which the actor's writes are deleted; Infinity if the actor has no surviving write in this cell. */
 export function markOf(slots: Slots, head: number, actor: number): number {
   const slot = slots.find(head, actor);
   return hasWrites(slots, slot) ? slots.value(slot) : Number.POSITIVE_INFINITY;
 }
 
-/** Records a write. Returns the new head. */
+/** Records a write. If the actor has no surviving write yet, its mark is set just below `dot`. Returns the new head. */
 export function recordWrite(slots: Slots, head: number, actor: number, dot: number): number {
   return record(slots, head, actor, dot, dot - 1);
 }
 
-/** Records a change that leaves no content under this actor. Returns the new head. */
+/**
+ * Records a change that must be replicated but is not a write, such as a deletion: an empty slot stays empty. Returns
+ * the new head.
+ */
 export function recordChange(slots: Slots, head: number, actor: number, dot: number): number {
   return record(slots, head, actor, dot, dot);
 }
 
-/** @param mark the new mark, if the actor's slot is missing or empty */
+/** Sets the actor's last dot. `mark` applies only if the slot is missing or empty; otherwise the old mark stays. */
 function record(slots: Slots, head: number, actor: number, dot: number, mark: number): number {
   const slot = slots.find(head, actor);
   if (slot === NO_SLOT) return slots.push(head, actor, dot, mark);
@@ -78,9 +82,11 @@ export interface Side {
 }
 
 /**
- * Merges the slots of the other side into the local ones. Frees the object of a ghost. Returns the new head.
- * @param scope whether a mark deletes only the writes up to it, or also the later ones that continued them
- * @param onDeleted called with each actor that has lost local writes
+ * Merges the slots of the other side into the local ones. If no write survives, frees the cell's object, which holds
+ * the content. Returns the new head.
+ * @param scope how far a deletion reaches. 'seen writes' (logs): only up to the mark. 'whole run' (docs, sketches):
+ *   also the actor's later writes in the same slot, because they build on the deleted writes
+ * @param onDeleted called with each actor that has lost local writes, so that the caller can remove their content
  */
 export function mergeMarks(
   { slots, head, context }: Side,
@@ -92,6 +98,7 @@ export function mergeMarks(
     if (mark > slots.value(slot))
       slots.setValue(slot, scope === 'whole run' ? slots.dot(slot) : Math.min(mark, slots.dot(slot)));
   };
+  // First, apply the other side's deletions to the local writes.
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (!hasWrites(slots, slot)) continue;
     const actor = slots.actor(slot);
@@ -100,6 +107,7 @@ export function mergeMarks(
     raiseMark(slot, theirMark);
     onDeleted(actor);
   }
+  // Then adopt the slots in which the other side has a later dot.
   let newHead = head;
   for (let theirs = other.head; theirs !== NO_SLOT; theirs = other.slots.next(theirs)) {
     const actor = other.slots.actor(theirs);
@@ -108,7 +116,7 @@ export function mergeMarks(
     if (dot > context.get(actor)) slots.hasNewDots = true;
     const mine = slots.find(newHead, actor);
     if (mine !== NO_SLOT && dot <= slots.dot(mine)) continue;
-    // The later slot replaces the earlier one, whose mark still counts.
+    // Their slot replaces the local one. Reapply the local mark afterwards, because they may lack a local deletion.
     const myMark = knownMark(slots, mine, context.get(actor));
     if (mine === NO_SLOT) newHead = slots.insert(newHead, actor, dot, 0);
     const slot = slots.find(newHead, actor);
@@ -119,7 +127,11 @@ export function mergeMarks(
   return isGhost(slots, newHead) ? removeObject(slots, newHead) : newHead;
 }
 
-/** The dot up to which a replica knows an actor's writes as deleted. @param seen its last dot of that actor */
+/**
+ * The dot up to which an actor's writes are deleted at one replica. If the slot is missing or empty, all writes that
+ * the replica has seen are deleted.
+ * @param seen the actor's entry in that replica's version vector
+ */
 function knownMark(slots: Slots, slot: number, seen: number): number {
   if (slot === NO_SLOT) return seen;
   return hasWrites(slots, slot) ? slots.value(slot) : Math.max(slots.dot(slot), seen);
@@ -143,7 +155,10 @@ export function readMarks(slots: Slots, r: Reader, context: WireContext): number
   return head;
 }
 
-/** Encodes the last dot of each actor with writes. Empty slots differ between replicas, because some are dropped. */
+/**
+ * Encodes the last dot of each actor with surviving writes, identically on all replicas. Empty slots are left out,
+ * because some replicas may have dropped them.
+ */
 export function writeLastWrites(slots: Slots, head: number, w: Writer): void {
   for (const actor of actorsInOrder(slots, head)) {
     const slot = slots.find(head, actor);

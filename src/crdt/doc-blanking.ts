@@ -5,7 +5,8 @@
  *
  * It finds only the deletions that an update lists, and not content that a concurrent edit has made invisible.
  *
- * The terms and the format are those of doc-update.ts.
+ * In the terms of Yjs, a *client* is one editor, and a *clock* the position of a letter or value among all that this
+ * client has written. An update lists operations by client, and then the deleted ranges of clocks (doc-update.ts).
  * Cost: two scans of the updates, and the memory of their deleted ranges.
  */
 import * as decoding from 'lib0/decoding';
@@ -18,10 +19,13 @@ import { addRange, disjoint, type Range } from './doc-encoder.js';
 import { UpdateReader } from './doc-flaws.js';
 import { asDeleted, openSequence, type Position, type Sequence, skipOperation, skipPiece } from './doc-operations.js';
 
-/** The memory for each byte of the updates, if they consist of deleted ranges. */
+/** Bytes of memory needed per byte of input in the worst case, in which the updates consist only of deleted ranges. */
 const MEMORY_FACTOR = 50;
 
-/** @param checkRoom is called in each step with the most memory that the work can take, and may throw */
+/**
+ * Returns copies of the updates in which the deleted content is blanked.
+ * @param checkRoom called in each step with the worst-case memory of the whole work; may throw to abort it
+ */
 export function* blankDeleted(updates: readonly Uint8Array[], checkRoom: (bytes: number) => void): Steps<Uint8Array[]> {
   const bytes = MEMORY_FACTOR * updates.reduce((sum, { length }) => sum + length, 0);
   const blanked: Uint8Array[] = [];
@@ -54,6 +58,7 @@ function* deletionsIn(updates: readonly Uint8Array[]): Steps<Map<number, Range[]
   return deletions;
 }
 
+/** Copies one update operation by operation, and blanks the content that `deletions` covers. */
 function* blankUpdate(update: Uint8Array, deletions: ReadonlyMap<number, readonly Range[]>): Steps<Uint8Array> {
   const reader = new UpdateReader(update);
   const out = encoding.createEncoder();
@@ -69,12 +74,14 @@ function* blankUpdate(update: Uint8Array, deletions: ReadonlyMap<number, readonl
     for (let i = 0; i < count; i++) {
       if (i % ITEMS_PER_STEP === 0) yield;
       const [start, first] = [reader.pos, { ...position }];
+      // A sequence (a text or an array of values) can be partly deleted, so it is blanked piece by piece.
       const sequence = openSequence(reader, position);
       if (sequence !== undefined) {
         encoding.writeUint8Array(out, sequence.head);
         yield* (sequence.isText ? blankText : blankValues)({ reader, out, position, deleted }, sequence);
         continue;
       }
+      // Any other operation loses its content only if it is deleted entirely.
       skipOperation(reader, position);
       const operation = update.subarray(start, reader.pos);
       const range = rangeFrom(deleted, first.clock);
@@ -82,6 +89,7 @@ function* blankUpdate(update: Uint8Array, deletions: ReadonlyMap<number, readonl
       encoding.writeUint8Array(out, isDeleted ? asDeleted(operation, first, position.clock - first.clock) : operation);
     }
   }
+  // The rest of the update is its list of deleted ranges, which stays unchanged.
   encoding.writeUint8Array(out, update.subarray(reader.pos));
   return encoding.toUint8Array(out);
 }
@@ -94,32 +102,39 @@ interface Copying {
   readonly deleted: readonly Range[];
 }
 
-function* blankText({ reader, out, position, deleted }: Copying, { left }: Sequence): Steps<void> {
-  const text = fromUtf8(reader.arr, reader.pos, (reader.pos += left));
+/** Copies the text at the reader's position, with spaces in place of deleted letters. */
+function* blankText({ reader, out, position, deleted }: Copying, { left: textBytes }: Sequence): Steps<void> {
+  const start = reader.pos;
+  reader.pos += textBytes;
+  const text = fromUtf8(reader.arr, start, reader.pos);
   const parts: string[] = [];
   for (let at = 0; at < text.length;) {
     const range = rangeFrom(deleted, position.clock + at);
     const isDeleted = range.clock <= position.clock + at;
     const end = Math.min(text.length, (isDeleted ? range.end : range.clock) - position.clock);
-    if (parts.push(isDeleted ? ' '.repeat(end - at) : text.slice(at, end)) % ITEMS_PER_STEP === 0) yield;
+    parts.push(isDeleted ? ' '.repeat(end - at) : text.slice(at, end));
+    if (parts.length % ITEMS_PER_STEP === 0) yield;
     at = end;
   }
   position.clock += text.length;
   encoding.writeVarUint8Array(out, utf8(parts.join('')));
 }
 
+/** Copies the array at the reader's position, with null in place of deleted values. */
 function* blankValues({ reader, out, position, deleted }: Copying, sequence: Sequence): Steps<void> {
   encoding.writeVarUint(out, sequence.left);
   for (; sequence.left > 0; position.clock++) {
     if (sequence.left % ITEMS_PER_STEP === 0) yield;
     const start = reader.pos;
+    // `skipPiece` skips whole values, so a limit of one byte skips exactly one. It also decrements `sequence.left`.
     skipPiece(reader, sequence, start + 1);
-    if (rangeFrom(deleted, position.clock).clock <= position.clock) encoding.writeUint8(out, ANY_NULL);
+    const isDeleted = rangeFrom(deleted, position.clock).clock <= position.clock;
+    if (isDeleted) encoding.writeUint8(out, ANY_NULL);
     else encoding.writeUint8Array(out, reader.arr.subarray(start, reader.pos));
   }
 }
 
-/** The range that contains the clock, or else the next one. */
+/** The range that contains the clock, or else the next range. After the last range, returns one at Infinity. */
 function rangeFrom(ranges: readonly Range[], clock: number): Range {
   let [low, high] = [0, ranges.length];
   while (low < high) {

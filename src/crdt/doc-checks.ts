@@ -3,7 +3,8 @@
  * later cannot merge or pass on. Such an update would reach every replica, so it must be refused when it arrives.
  *
  * In the terms of Yjs, a *client* is one editor, a *struct* one operation, and a *clock* the position of an operation
- * among those of its client. `ds` is the set of deleted ranges.
+ * among those of its client. A *flaw* is a part of an update that Yjs can decode but not reliably encode again, such as
+ * a value that is nested too deeply (doc-flaws.ts).
  */
 import * as decoding from 'lib0/decoding';
 import * as Y from 'yjs';
@@ -37,8 +38,12 @@ export function decodeUpdate(bytes: Uint8Array): DecodedUpdate {
   }
 }
 
-/** Decodes an update that every replica can apply and pass on. Errors: BAD_VALUE; those of `reserve`. */
+/**
+ * Decodes an update, and checks that every replica can apply and forward it. Errors: BAD_VALUE.
+ * @param reserve called with the estimated memory of each part before it is decoded; may throw to abort
+ */
 export function* decodeUpdateInSteps(bytes: Uint8Array, reserve?: Reserve): Steps<DecodedUpdate> {
+  // `decodeInSteps` passes a short update straight to Yjs, which does not detect flaws. So check for them here.
   if (isDecodedAtOnce(bytes)) checkUpdate(bytes);
   try {
     return yield* decodeInSteps(bytes, CHECKS, reserve);
@@ -55,7 +60,10 @@ export function checkUpdate(bytes: Uint8Array): void {
   finish(scanInSteps(bytes, ignore, ignore));
 }
 
-/** Checks an update that a node has accepted, and returns it without flaws. Errors: BAD_VALUE. */
+/**
+ * Like `checkUpdate`, but replaces flaws instead of refusing them, and returns the repaired update. Used for updates
+ * from peers and from disk, which were already accepted. Errors: BAD_VALUE.
+ */
 export function repairUpdate(bytes: Uint8Array): Uint8Array {
   const reader = new RepairingReader(bytes);
   finish(scan(reader, ignore, ignore));
@@ -79,8 +87,8 @@ export function isInMergeOrder(bytes: Uint8Array): boolean {
 function ignore(): void {}
 
 /**
- * Like `checkUpdate`, with pauses, and reports the ranges of the operations and of the deletions. It can report a range
- * twice.
+ * Like `checkUpdate`, but yields regularly, and passes the clock ranges of the operations and of the deletions to the
+ * callbacks. The same range can be reported twice.
  */
 export function scanInSteps(bytes: Uint8Array, onOperations: OnRange, onDeletion: OnRange): Steps<void> {
   return scan(new UpdateReader(bytes), onOperations, onDeletion);
@@ -102,7 +110,9 @@ function* scanOperations(reader: UpdateReader, onOperations: OnRange): Steps<voi
     const position = { client: reader.client(), clock: decoding.readVarUint(reader) };
     for (let left = count; left > 0; left--) {
       const { clock } = position;
+      // A gap is a placeholder for operations that the update does not contain.
       const isMissing = isGap(reader);
+      // Advances `position.clock`. `JSON.parse` serves only to throw if the operation contains invalid JSON.
       skipOperation(reader, position, JSON.parse);
       checkRange(clock, position.clock - clock);
       if (!isMissing) onOperations(position.client, clock, position.clock);
@@ -144,6 +154,7 @@ class Pace {
   }
 }
 
+/** Wraps a decoding error as BAD_VALUE. Flaws pass unchanged, as do errors with other codes, such as from `reserve`. */
 function notAnUpdate(error: unknown): MerganserError {
   if (error instanceof FlawError) return error;
   if (error instanceof MerganserError && error.code !== 'BAD_VALUE') return error;
@@ -166,8 +177,8 @@ export function checkStateVector(bytes: Uint8Array): void {
 }
 
 /**
- * Checks that an operation refers only to earlier ones of the same client. Yjs assumes this without checking; for
- * operations of other clients it waits.
+ * Checks that an operation does not refer to itself or to a later operation of its own client. Yjs waits for missing
+ * operations of other clients, but assumes without checking that those of the same client exist.
  */
 function checkOrder({ id, origin, rightOrigin, parent }: Y.Item): void {
   for (const reference of [origin, rightOrigin, parent])
@@ -175,7 +186,7 @@ function checkOrder({ id, origin, rightOrigin, parent }: Y.Item): void {
       throw new MerganserError('BAD_VALUE', `operation ${id.clock} refers to the later operation ${reference.clock}`);
 }
 
-/** Errors: BAD_VALUE for an empty or endless range. */
+/** Errors: BAD_VALUE if the range is empty, or ends beyond the safe integers. */
 function checkRange(clock: number, length: number): void {
   if (length > 0 && Number.isSafeInteger(clock + length)) return;
   throw new MerganserError('BAD_VALUE', `invalid range of ${length} operations from ${clock} on`);

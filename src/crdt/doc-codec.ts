@@ -8,6 +8,9 @@
  *     first dot  as the distance below the last one
  *     bytes      the Yjs update
  *
+ * A *log* holds the Yjs updates of one actor. Its *founder* is the actor that created the document; deleting the
+ * founder's writes deletes the log (doc.ts). A stored update can combine several writes, and so has a range of dots.
+ *
  * A part of a large doc has the same form, with some of the updates (`divide`).
  */
 import type { Reader, Writer } from '../base/bytes.js';
@@ -30,6 +33,7 @@ import {
   type UpdateRange,
 } from './doc-state.js';
 
+/** The smallest encoded sizes, with which `Reader.count` refuses a count that cannot fit into the message. */
 const MIN_LOG_BYTES = 3;
 const MIN_UPDATE_BYTES = 4;
 
@@ -70,7 +74,7 @@ function writeLogs(logs: DocLogs, w: Writer, top: VersionVector): void {
   }
 }
 
-/** See `Crdt.divide`. A single update is never divided. */
+/** Divides a large doc into parts that are encoded one by one (`Crdt.divide`). A single update is never divided. */
 export function divide(
   slots: Slots,
   head: number,
@@ -84,7 +88,8 @@ export function divide(
   return {
     writeNext(presentHead, w, top) {
       const { done, value: part } = parts.next();
-      // A log that was deleted meanwhile would count as a piece of its founder's next document.
+      // Leave out the logs that were deleted since `divide` was called, which has changed their founder's mark. The
+      // part carries the current marks, so the receiver would add these logs to the founder's next document.
       const remaining = [...part].filter(
         ([actor, log]) => markOf(slots, presentHead, founderOf(log)) === marks.get(actor),
       );
@@ -95,7 +100,13 @@ export function divide(
   };
 }
 
-/** Returns the last part. The first one never exceeds `partBytes`, because a frame with further parts is given up. */
+/**
+ * Groups the updates into parts of about `partBytes`. The last part is returned instead of yielded, so that `done`
+ * identifies it.
+ *
+ * The first part never exceeds `partBytes`, even if that leaves it empty. An ordinary frame is abandoned for a bulk
+ * transfer as soon as a cell has further parts, so encoding a huge first part would be wasted.
+ */
 function* partsOf(logs: DocLogs, partBytes: number): Generator<DocState, DocState> {
   let part: DocState = new Map();
   let bytes = 0;
@@ -140,7 +151,7 @@ function readUpdateRange(
   const from = dot - r.uint();
   if (dot <= previousDot || from <= 0)
     throw new MerganserError('MALFORMED_MESSAGE', 'the updates of a document are out of order');
-  const bytes = r.bytes(r.left);
+  const bytes = r.bytes(/* maximum length */ r.left);
   try {
     return { from, dot, founder, bytes: repairUpdate(bytes) };
   } catch (error) {
@@ -148,7 +159,10 @@ function readUpdateRange(
   }
 }
 
-/** Encodes the last dot of each log. The slots would not do: those without a log differ, because some are dropped. */
+/**
+ * Encodes the last dot of each log, from which the version of the key is computed. It reads the logs and not the slots,
+ * because replicas may or may not have dropped the slots of actors without a log.
+ */
 export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
   const logs = [...(cellObject<DocState>(slots, head) ?? [])];
   for (const [actor, log] of logs.sort(([a], [b]) => slots.actors.compare(a, b))) {
@@ -165,6 +179,7 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
 export function* canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> {
   const state = cellObject<DocState>(slots, head);
   if (state === undefined) return;
+  // Work on a copy, because the doc can change between steps.
   const logs = copyState(state);
   const [operations, deletions] = [new ClockRanges(), new ClockRanges()];
   let scanned = 0;
@@ -184,7 +199,7 @@ export function* canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<
 class ClockRanges {
   /** The first clock of each range, and the one after its last. */
   readonly #byClient = new Map<number, { readonly starts: number[]; readonly ends: number[] }>();
-  /** The client of the last range, with its ranges. */
+  /** Caches the entry of `#byClient` that `add` used last. */
   #client = -1;
   #starts: number[] = [];
   #ends: number[] = [];
@@ -198,15 +213,15 @@ class ClockRanges {
     }
     const [starts, ends] = [this.#starts, this.#ends];
     const last = starts.length - 1;
-    if (last >= 0 && start >= (starts[last] as number) && start <= (ends[last] as number))
-      ends[last] = Math.max(ends[last] as number, end);
+    const touchesLast = last >= 0 && start >= (starts[last] as number) && start <= (ends[last] as number);
+    if (touchesLast) ends[last] = Math.max(ends[last] as number, end);
     else {
       starts.push(start);
       ends.push(end);
     }
   };
 
-  /** Encodes the ranges in order. Example: the operations 0 to 4, 5 to 7, and 9 give [0, 8) and [9, 10). */
+  /** Encodes the union of the ranges. Example: the operations 0 to 4, 5 to 7, and 9 give [0, 8) and [9, 10). */
   *write(w: Writer): Steps<void> {
     w.uint(this.#byClient.size);
     let written = 0;
@@ -217,7 +232,8 @@ class ClockRanges {
       const [starts, ends] = [yield* ascending(ranges.starts), yield* ascending(ranges.ends)];
       for (let first = 0, last = 0; last < ends.length; last++) {
         if (++written % NUMBERS_PER_STEP === 0) yield;
-        if (last + 1 < ends.length && (starts[last + 1] as number) <= (ends[last] as number)) continue;
+        const touchesNext = last + 1 < ends.length && (starts[last + 1] as number) <= (ends[last] as number);
+        if (touchesNext) continue;
         w.uint(starts[first] as number);
         w.uint((ends[last] as number) - (starts[first] as number));
         first = last + 1;

@@ -1,9 +1,14 @@
 /**
- * Encodes a Yjs document, or its latest changes, as an update. The work is divided into steps, also within a long text
- * or array, and only the encoding of the whole document takes time for editors that have changed nothing.
+ * Encodes a Yjs document, or its latest changes, as an update (format: doc-update.ts). Unlike the encoder of Yjs, it
+ * works in short steps, even within a long text or array. `encodeChanges` also visits only the editors that have
+ * changed something.
  *
- * The terms and the format are those of doc-update.ts. Yjs may merge operations between two steps, so a position is a
- * clock and not an index.
+ * In the terms of Yjs, a *client* is one editor, and a *struct* one operation: an *item* with content, or a placeholder
+ * for discarded content. Each *unit* of an operation (a letter or value) has a *clock*, its position among all units of
+ * that client. A *state vector* lists the next clock of each client.
+ *
+ * The document can change between two steps, and Yjs may then merge adjacent operations. So the encoder remembers its
+ * progress as a clock, and not as an array index.
  */
 import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
@@ -14,10 +19,10 @@ import { forEachInSteps, joinInSteps, sortInSteps, type Steps } from '../base/st
 import { utf8 } from '../base/text.js';
 import { flagsOf, PARENT_IS_NAMED } from './doc-operations.js';
 
-/** Numbers, values and operations, or bytes, that are written in one step. */
+/** A step ends after this many writes (of an operation, a value or a range) or this many bytes. */
 const WRITES_PER_STEP = 256;
 const BYTES_PER_STEP = 16_384;
-/** How often an encoding adds the operations that have arrived meanwhile. */
+/** How often `encodeInSteps` catches up with operations that arrived while it was encoding. */
 const MAX_ROUNDS = 8;
 
 type Struct = Y.Item | Y.GC;
@@ -48,7 +53,7 @@ export function addRange(byClient: Map<number, Range[]>, client: number, clock: 
   else ranges.push({ clock, end });
 }
 
-/** Joins the overlapping ones among ascending ranges. */
+/** Merges ranges that overlap or touch. The input must be sorted by `clock`. */
 export function* disjoint(ranges: readonly Range[]): Steps<Range[]> {
   const joined: Range[] = [];
   yield* forEachInSteps(ranges, ({ clock, end }) => {
@@ -59,7 +64,7 @@ export function* disjoint(ranges: readonly Range[]): Steps<Range[]> {
   return joined;
 }
 
-/** The names of top-level types. Yjs would search all of them for each operation. */
+/** Caches the name of each top-level type. `Y.findRootTypeKey` would do a linear search for each operation. */
 const ROOT_NAMES = new WeakMap<object, string>();
 
 /** Like `doc.get(name)`, and remembers the name for the encoder. */
@@ -79,7 +84,8 @@ export function* encodeInSteps(doc: Y.Doc, stateVector?: Uint8Array): Steps<Uint
   const writer = new UpdateWriter();
   yield* writer.operations(doc, states, knownClocks);
   const deletions = yield* deletionsOf(doc, states);
-  // A field that was overwritten meanwhile may be written as deleted. It would vanish without its new value.
+  // Catch up with the operations that arrived between steps. If one of them has overwritten a field, the old value may
+  // have been encoded as deleted. Without the new value, the field would vanish at the receiver.
   for (let round = 0; round < MAX_ROUNDS; round++) {
     const grown = [...doc.store.clients.keys()].filter(
       (client) => Y.getState(doc.store, client) > writer.nextClock(client, knownClocks),
@@ -104,7 +110,7 @@ export function* encodeChanges(doc: Y.Doc, { starts, deletions }: DocChanges): S
   return yield* writer.finish();
 }
 
-/** Encodes decoded operations that are in no document. Those of each client must be consecutive. */
+/** Encodes operations that were decoded but not applied to a document. Each client's clocks must be consecutive. */
 export function* encodeOperations(
   byClient: ReadonlyMap<number, Iterable<Struct | Y.Skip>>,
   deletions: ReadonlyMap<number, readonly Range[]>,
@@ -124,7 +130,7 @@ export function* encodeStateVector(doc: Y.Doc): Steps<Uint8Array> {
   return encoding.toUint8Array(encoder);
 }
 
-/** The states of clients at one moment. High numbers come first, as in the updates of Yjs. */
+/** The next clock of each client, all read in one step. Sorted by descending client, as Yjs sorts its updates. */
 function* statesOf({ store }: Y.Doc, clients: Iterable<number>): Steps<State[]> {
   const states: State[] = [];
   for (const client of clients) states.push([client, Y.getState(store, client)]);
@@ -166,7 +172,10 @@ function* deletionsOf(doc: Y.Doc, states: readonly State[]): Steps<Map<number, R
   return deletions;
 }
 
-/** The operations of a client from `clock` to `end`, each with the clock of its first unit that is not listed yet. */
+/**
+ * Yields the operations of a client between the clocks `from` and `end`. The yielded `clock` is where the caller must
+ * begin. It lies inside the operation if `from` does, or if Yjs has merged the operation with one yielded earlier.
+ */
 function* operationsOf(
   { store }: Y.Doc,
   client: number,
@@ -175,6 +184,7 @@ function* operationsOf(
 ): Generator<{ struct: Struct; clock: number }> {
   const structs = store.clients.get(client) as Struct[];
   for (let [clock, i] = [from, 0]; clock < end; i++) {
+    // The index is unknown at first, and stale after Yjs has merged or split operations. Find it by binary search.
     if (structs[i]?.id.clock !== clock) i = Y.findIndexSS(structs, clock);
     const struct = structs[i] as Struct;
     const next = struct.id.clock + struct.length;
@@ -185,16 +195,21 @@ function* operationsOf(
 
 /** The consecutive operations of one client in an update. */
 interface Section extends Range {
+  /** Number of operations. */
   count: number;
   readonly chunks: Uint8Array[];
 }
 
-/** Writes the operations and then the deletions of an update. */
+/**
+ * Builds an update. Call `operations` or `decodedOperations` any number of times, then `deletions` once, then `finish`.
+ * Each client has a section of its own, so that later calls can append to it.
+ */
 class UpdateWriter {
   readonly #sections = new Map<number, Section>();
-  /** The bytes that precede those of `#encoder`, in the present section or in the deletions. */
+  /** Where `#flush` appends the output of `#encoder`: the chunks of the current section, or of the deletions. */
   #chunks: Uint8Array[] = [];
   #encoder = new Y.UpdateEncoderV1();
+  /** Number of writes in the current step. */
   #writes = 0;
 
   /** The clock at which `operations` would continue for a client. */
@@ -202,7 +217,7 @@ class UpdateWriter {
     return this.#sections.get(client)?.end ?? starts.get(client) ?? 0;
   }
 
-  /** Writes the operations of clients from their clocks in `starts`, or from their first ones, up to their states. */
+  /** Writes each client's operations from `nextClock` up to its clock in `states`. */
   *operations(doc: Y.Doc, states: readonly State[], starts: ReadonlyMap<number, number>): Steps<void> {
     for (const [client, end] of states) {
       const start = this.nextClock(client, starts);
@@ -221,7 +236,7 @@ class UpdateWriter {
     }
   }
 
-  /** Writes all operations of one client. Decoding has cut the long ones. */
+  /** Writes all operations of one client. Each fits into a step, because decoding has already split long ones. */
   *decodedOperations(structs: Iterable<Struct | Y.Skip>): Steps<void> {
     let section: Section | undefined;
     for (const struct of structs) {
@@ -263,15 +278,21 @@ class UpdateWriter {
     return yield* joinInSteps(all.concat(this.#chunks));
   }
 
+  /** Directs all further output to `chunks`. */
   #continueIn(chunks: Uint8Array[]): void {
     this.#flush();
     this.#chunks = chunks;
   }
 
-  /** Writes an item without its first units. Yjs replaces the text or array of an item, and never changes it. */
+  /**
+   * Writes an item without its first `skipped` units. It is safe to yield in the middle of the content, because Yjs
+   * replaces the text or array of an item instead of changing it in place.
+   */
   *#item(item: Y.Item, skipped: number): Steps<void> {
     const { content } = item;
-    this.#place(item, skipped > 0 ? Y.createID(item.id.client, item.id.clock + skipped - 1) : item.origin);
+    // The origin is the left neighbour. For the rest of an item, that is the last skipped unit.
+    const origin = skipped > 0 ? Y.createID(item.id.client, item.id.clock + skipped - 1) : item.origin;
+    this.#place(item, origin);
     if (content instanceof Y.ContentString && item.length > BYTES_PER_STEP) yield* this.#text(content.str, skipped);
     else if (content instanceof Y.ContentAny) {
       const values = content.arr;
@@ -283,7 +304,10 @@ class UpdateWriter {
     } else content.write(this.#encoder, skipped);
   }
 
-  /** Writes the flags of an item, and its origins or, if it has none, its parent. */
+  /**
+   * Writes the flags of an item and its *origins*, the neighbours between which it was inserted. An item without
+   * origins names its parent instead, and the field of the parent that it sets (`parentSub`), if any.
+   */
   #place({ rightOrigin, parent, parentSub, content }: Y.Item, origin: Y.ID | null): void {
     const encoder = this.#encoder;
     encoder.writeInfo(flagsOf(content.getRef(), origin !== null, rightOrigin !== null, parentSub !== null));
@@ -291,12 +315,14 @@ class UpdateWriter {
     if (rightOrigin !== null) encoder.writeRightID(rightOrigin);
     if (origin !== null || rightOrigin !== null) return;
     const type = parent as Y.AbstractType<unknown>;
+    // A top-level type has no `_item` and is identified by name. A nested type is identified by the id of its item.
     encoder.writeLen(type._item === null ? PARENT_IS_NAMED : 0);
     if (type._item === null) encoder.writeString(ROOT_NAMES.get(type) ?? Y.findRootTypeKey(type));
     else encoder.writeLeftID(type._item.id);
     if (parentSub !== null) encoder.writeString(parentSub);
   }
 
+  /** Writes a long text over several steps. Its length in bytes precedes it, but is filled in last. */
   *#text(text: string, from: number): Steps<void> {
     const lengthAt = this.#leaveGap();
     let length = 0;
@@ -313,7 +339,7 @@ class UpdateWriter {
     this.#chunks[lengthAt] = encodeNumbers(length);
   }
 
-  /** Counts a write. */
+  /** Counts one write, and returns whether the step has used up its budget. The caller must then call `#pause`. */
   #isStepFull(): boolean {
     return ++this.#writes >= WRITES_PER_STEP || encoding.length(this.#encoder.restEncoder) >= BYTES_PER_STEP;
   }

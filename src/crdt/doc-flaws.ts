@@ -3,11 +3,12 @@
  *
  *  - A field `__proto__` in a plain value, which Yjs makes the prototype of the object, unless it is undefined.
  *  - A plain value that is nested so deeply that the stack may overflow.
- *  - Options of a subdocument that are no object, or that replace its `guid`.
- *  - A client or a clock that is no safe integer.
+ *  - Options of a subdocument that are not an object, or that replace its `guid`.
+ *  - A client (the id of an editor) or a clock (its sequence number) that is not a safe integer.
  *
- * A new update with a flaw is refused. One that an earlier release has accepted cannot be refused, because its frame or
- * journal has other keys too. So its flaws are replaced when it is read, identically on all replicas (doc-codec.ts).
+ * A new update with a flaw is refused. But an earlier release may have accepted such an update, which then arrives from
+ * a peer or from disk. Refusing it would also refuse all other keys in the same frame or journal. So its flaws are
+ * replaced when it is read, identically on all replicas (doc-codec.ts).
  *
  * Invariant: no update in a cell has a flaw.
  */
@@ -16,7 +17,7 @@ import * as encoding from 'lib0/encoding';
 import { joinBytes } from '../base/byte-array.js';
 import { MerganserError } from '../base/error.js';
 
-/** The largest safe integer, encoded. */
+/** The largest safe integer, encoded. It replaces a client or clock that is too large. */
 export const LAST_NUMBER: Uint8Array = encoding.encode((encoder) =>
   encoding.writeVarUint(encoder, Number.MAX_SAFE_INTEGER),
 );
@@ -37,8 +38,9 @@ export class FlawError extends MerganserError {
 /** Reads an update, and refuses its flaws. */
 export class UpdateReader extends decoding.Decoder {
   /**
-   * Handles a flaw that begins at the present position.
-   * @param flaw its description
+   * Called when the reader stands at the start of a flaw. This class throws; `RepairingReader` overrides the method.
+   * @param flaw a description for the error message
+   * @param _replacement harmless bytes to put in place of the flaw
    * @param _skip advances the reader to the end of the flaw
    */
   onFlaw(flaw: string, _replacement: Uint8Array, _skip: () => unknown): void {
@@ -66,7 +68,7 @@ export class RepairingReader extends UpdateReader {
     this.#repairs.push({ start, end: this.pos, replacement });
   }
 
-  /** The update without the flaws that were read. An update without any is returned itself. */
+  /** Returns the update with its flaws replaced, or the original array if it has none. Read the whole update first. */
   repaired(): Uint8Array {
     if (this.#repairs.length === 0) return this.arr;
     const pieces: Uint8Array[] = [];

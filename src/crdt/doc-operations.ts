@@ -4,8 +4,9 @@
  * tenth of the time that Yjs takes (doc-checks.ts).
  *
  * An operation consists of a byte with flags and the kind of its content, its place in the document, and the content.
- * Each `skip…` function advances the reader, and returns the memory of what it has skipped, in bytes. The reader
- * decides what happens to flaws (doc-flaws.ts).
+ * Each `skip…` function advances the reader, and returns the bytes of memory that the skipped data would take if
+ * decoded. Data that Yjs could decode but not encode again is a *flaw* (doc-flaws.ts). It is passed to `reader.onFlaw`,
+ * which either throws, or skips the flaw and records a replacement.
  *
  * Source: version 1 of the encoding of Yjs 13.
  */
@@ -30,6 +31,10 @@ const HAS_RIGHT_ORIGIN = 64;
 const HAS_NAME = 32;
 const KIND_MASK = 31;
 
+/**
+ * The kinds of content. Three have only a length: `deleted` content keeps its place in the document, `discarded`
+ * content was garbage-collected together with its place, and a `gap` stands for operations that the update lacks.
+ */
 const Kind = {
   discarded: 0,
   deleted: 1,
@@ -50,7 +55,7 @@ export const PARENT_IS_NAMED: number = 1;
 const NAMED_TYPES: readonly number[] = [3, 5];
 const LAST_TYPE = 6;
 
-/** The memory for what each of these characters begins in a JSON text, at most. */
+/** Estimates the memory of parsed JSON: each of these characters begins an array, object, field or item. */
 const JSON_BYTES: Readonly<Record<number, number>> = {
   ['['.charCodeAt(0)]: CONTAINER_BYTES,
   ['{'.charCodeAt(0)]: CONTAINER_BYTES,
@@ -59,7 +64,7 @@ const JSON_BYTES: Readonly<Record<number, number>> = {
 };
 
 const [QUOTE, BACKSLASH] = [0x22, 0x5c];
-/** What each of these characters adds to the depth of a JSON text. */
+/** How each bracket changes the nesting depth of a JSON text. */
 const JSON_LEVELS: Readonly<Record<number, number>> = {
   ['['.charCodeAt(0)]: 1,
   ['{'.charCodeAt(0)]: 1,
@@ -74,7 +79,7 @@ const UNDECODABLE_DEPTH = 100_000;
 /** The replacements of flaws. A field `__proto__` that is undefined has no effect. */
 const UNDEFINED = Uint8Array.of(ANY_UNDEFINED);
 const NULL = Uint8Array.of(ANY_NULL);
-const JSON_NULL = Uint8Array.of(4, ...utf8('null'));
+const JSON_NULL = Uint8Array.of('null'.length, ...utf8('null'));
 const EMPTY_OBJECT = Uint8Array.of(ANY_OBJECT, 0);
 const EMPTY_TEXT = Uint8Array.of(0);
 
@@ -88,7 +93,8 @@ type OnJson = (text: string) => unknown;
 
 /**
  * Skips an operation, and advances `position` to the next one. Throws if the operation is invalid.
- * @param onJson receives the texts in JSON, which are not checked, because parsing takes their memory
+ * @param onJson receives each embedded JSON text, so that the caller can validate it. This function does not parse
+ *   JSON, because that would allocate the memory that it is only meant to estimate
  */
 export function skipOperation(reader: UpdateReader, position: Position, onJson?: OnJson): number {
   const flags = decoding.readUint8(reader);
@@ -97,6 +103,7 @@ export function skipOperation(reader: UpdateReader, position: Position, onJson?:
   if (!hasOnlyLength) skipPlace(reader, flags, position);
   const start = reader.pos;
   const bytes = skipContent(reader, hasOnlyLength ? Kind.deleted : kind, onJson);
+  // Rewind and read the content again, to find how many clocks it takes.
   const end = reader.pos;
   reader.pos = start;
   position.clock += lengthOfContent(reader, hasOnlyLength ? Kind.deleted : kind, end);
@@ -115,11 +122,14 @@ export interface Sequence {
   /** The encoded flags and place of the operation. */
   readonly head: Uint8Array;
   readonly isText: boolean;
-  /** The number of bytes of the text, or of values, that are not skipped yet. */
+  /** How much remains to be skipped: bytes for a text, values for an array. */
   left: number;
 }
 
-/** If the next operation is a text or an array of plain values, advances to its content. Throws if it is invalid. */
+/**
+ * If the next operation is a text or an array of plain values, advances to its content. Otherwise returns undefined
+ * without moving the reader. Throws if the operation is invalid.
+ */
 export function openSequence(reader: UpdateReader, position: Position): Sequence | undefined {
   const start = reader.pos;
   const kind = (reader.arr[start] ?? 0) & KIND_MASK;
@@ -131,13 +141,13 @@ export function openSequence(reader: UpdateReader, position: Position): Sequence
   return { head, isText: kind === Kind.text, left };
 }
 
-/** Skips whole characters or values of a sequence, until the reader has reached `end`. */
+/** Skips whole characters or values until the reader has reached or passed the offset `end`. Lowers `sequence.left`. */
 export function skipPiece(reader: UpdateReader, sequence: Sequence, end: number): number {
   const { arr, pos: start } = reader;
   if (sequence.isText) {
     const textEnd = start + sequence.left;
     reader.pos = Math.min(end, textEnd);
-    // A character has up to three continuation bytes (10xxxxxx).
+    // Do not stop inside a UTF-8 character: also skip its up to three continuation bytes (10xxxxxx).
     while (reader.pos < Math.min(end + 3, textEnd) && (arr[reader.pos] as number) >> 6 === 2) reader.pos++;
     sequence.left = textEnd - reader.pos;
     return OPERATION_BYTES + reader.pos - start;
@@ -147,7 +157,10 @@ export function skipPiece(reader: UpdateReader, sequence: Sequence, end: number)
   return bytes;
 }
 
-/** The flags and place of a later piece of a sequence, which begins at `position`. Its origin is the unit before it. */
+/**
+ * Encodes the flags and place for a piece that is split off a sequence at the given position. The piece's left origin
+ * is the character or value before it. It keeps the right origin of the sequence.
+ */
 export function headOfPiece({ head }: Sequence, { client, clock }: Position): Uint8Array {
   const reader = decoding.createDecoder(head);
   const flags = decoding.readUint8(reader);
@@ -159,7 +172,7 @@ export function headOfPiece({ head }: Sequence, { client, clock }: Position): Ui
   });
 }
 
-/** An operation in the same place, which has only the length of its content. */
+/** Re-encodes an operation as deleted: it keeps its place and its length, and loses its content. */
 export function asDeleted(operation: Uint8Array, position: Position, length: number): Uint8Array {
   const reader = new UpdateReader(operation);
   const flags = decoding.readUint8(reader);
@@ -196,6 +209,7 @@ function skipReference(reader: UpdateReader, { client, clock }: Position): void 
     throw new Error(`operation ${clock} refers to the later operation ${referred}`);
   if (Number.isSafeInteger(other) && Number.isSafeInteger(referred)) return;
   reader.pos = start;
+  // The replacement refers to the highest clock of another client, an operation that will never arrive.
   const neverArriving = joinBytes([Uint8Array.of(client === 0 ? 1 : 0), LAST_NUMBER]);
   reader.onFlaw(`a reference to operation ${referred} of client ${other}`, neverArriving, () => skipNumbers(reader, 2));
 }
@@ -237,7 +251,7 @@ function lengthOfContent(reader: UpdateReader, kind: number, end: number): numbe
   return fromUtf8(reader.arr, reader.pos, end).length;
 }
 
-/** Skips a count, and as many items, which lie within `depth` arrays and objects. */
+/** Skips a count, followed by that many items. `depth` is the number of arrays and objects around the items. */
 function skipItems(reader: UpdateReader, skipItem: (reader: UpdateReader, depth: number) => number, depth = 0): number {
   let bytes = 0;
   for (let left = decoding.readVarUint(reader); left > 0; left--) bytes += ITEM_BYTES + skipItem(reader, depth);
@@ -289,13 +303,14 @@ function skipOptions(reader: UpdateReader): number {
 
 function skipOption(reader: UpdateReader, depth: number): number {
   if (!isNext(reader, 'guid')) return skipField(reader, depth);
-  // Yjs ignores an option with an unknown name.
+  // The repair renames the option to the empty string, because Yjs ignores unknown options.
   reader.onFlaw('a subdocument with the option guid', EMPTY_TEXT, () => skipText(reader));
   return skipValue(reader, depth);
 }
 
 /** Skips a value of any depth, and ignores its flaws. */
 function skipWithoutRecursion(reader: UpdateReader): void {
+  // A stack of the open arrays and objects, each with its number of remaining items. Only objects have names.
   const open = [{ left: 1, hasNames: false }];
   for (let inner = open.at(-1); inner !== undefined; inner = open.at(-1)) {
     if (open.length > UNDECODABLE_DEPTH) throw new Error(TOO_DEEP);
@@ -314,7 +329,7 @@ function isContainer({ arr, pos }: UpdateReader): boolean {
   return arr[pos] === ANY_ARRAY || arr[pos] === ANY_OBJECT;
 }
 
-/** Whether the next text is this one, which must be in ASCII. */
+/** Whether the next encoded string equals `text`, which must be ASCII. Does not move the reader. */
 function isNext(reader: UpdateReader, text: string): boolean {
   const start = reader.pos;
   let isEqual = decoding.readVarUint(reader) === text.length;
@@ -326,6 +341,7 @@ function isNext(reader: UpdateReader, text: string): boolean {
 function skipJson(reader: UpdateReader, onJson: OnJson | undefined): number {
   const from = reader.pos;
   let bytes = skipBytes(reader);
+  // Each level takes at least one byte, so a short text needs no check.
   if (bytes > MAX_DOC_DEPTH && isJsonTooDeep(reader.arr.subarray(reader.pos - bytes, reader.pos))) {
     reader.pos = from;
     reader.onFlaw(TOO_DEEP, JSON_NULL, () => skipBytes(reader));
@@ -336,7 +352,7 @@ function skipJson(reader: UpdateReader, onJson: OnJson | undefined): number {
   return bytes;
 }
 
-/** `JSON.parse` reads any depth, but `JSON.stringify` overflows the stack. */
+/** Whether the nesting exceeds the limit. `JSON.parse` accepts any depth, but `JSON.stringify` would overflow later. */
 function isJsonTooDeep(json: Uint8Array): boolean {
   let [depth, isInString] = [0, false];
   for (let at = 0; at < json.length && depth <= MAX_DOC_DEPTH; at++) {

@@ -11,10 +11,10 @@ import { isInMergeOrder } from './doc-checks.js';
 
 /** One update, or several merged ones. */
 export interface UpdateRange {
-  /** The first and the last dot whose updates it contains. */
+  /** The range contains the actor's updates from the dot `from` to the dot `dot`, inclusive. */
   readonly from: number;
   readonly dot: number;
-  /** The actor that began the document to which the updates belong (doc.ts). It is the same in a whole log. */
+  /** The actor that created the document to which the updates belong (doc.ts). Equal for all ranges of a log. */
   readonly founder: number;
   /** A Yjs update in version 1 of its encoding. */
   readonly bytes: Uint8Array;
@@ -42,14 +42,14 @@ export function addUpdate(state: DocState, actor: number, range: UpdateRange): v
     return;
   }
   if (range.dot <= (log.at(-1) as UpdateRange).dot) return;
-  // A range that another replica has merged can contain the newest updates of this log.
+  // If another replica has merged updates, the new range can include the last ranges of this log. Replace them.
   while (log.length > 0 && (log.at(-1) as UpdateRange).from >= range.from) log.pop();
   log.push(range);
 }
 
 /**
- * Merges backwards, from the newest update that may be merged. Stops at an update that is more than twice as large as
- * its successor, so that large updates are rarely rewritten.
+ * Compacts an actor's log by merging neighbouring updates, from newer to older, except the last `UNMERGED_UPDATES`.
+ * Stops at an update that is more than twice as large as its successor, so that large updates are rarely rewritten.
  */
 export function mergeOldUpdates(state: DocState, actor: number): void {
   const log = state.get(actor) ?? [];
@@ -64,23 +64,28 @@ export function mergeOldUpdates(state: DocState, actor: number): void {
   }
 }
 
-/** Undefined if the updates must stay apart. */
+/**
+ * Merges two updates. Returns undefined if Yjs fails, or could lose data: it silently drops operations that are out of
+ * order (`isInMergeOrder`), and may keep the wrong version of a text (`mayDisagree`).
+ */
 function mergePair(older: Uint8Array, newer: Uint8Array): Uint8Array | undefined {
   try {
     const mayMerge = isInMergeOrder(older) && isInMergeOrder(newer) && !mayDisagree(older, newer);
     return mayMerge ? Y.mergeUpdates([older, newer]) : undefined;
   } catch {
-    // Merging only saves memory. An exception would leave a write or a frame half applied.
+    // Keep the updates apart. Merging only saves memory, while an exception would leave a write or frame half applied.
     return undefined;
   }
 }
 
 /**
- * Whether one update may have U+FFFD where the other has half of a surrogate pair. Merging keeps either text, but U+FFFD
- * must win (store/yjs/doc-surrogates.ts).
+ * Whether the updates may contain the same operation with different texts. This happens when an edit splits a surrogate
+ * pair, because Yjs then replaces the halves with U+FFFD. Replicas converge only if U+FFFD always wins
+ * (store/yjs/doc-surrogates.ts), but `Y.mergeUpdates` may keep either text.
  */
 function mayDisagree(a: Uint8Array, b: Uint8Array): boolean {
   if (!hasReplacement(a) && !hasReplacement(b)) return false;
+  // Check whether the updates overlap. `from` and `to` give the range of operations of each Yjs client (editor).
   const [ofA, ofB] = [Y.parseUpdateMeta(a), Y.parseUpdateMeta(b)];
   return [...ofA.from].some(
     ([client, from]) => from < (ofB.to.get(client) ?? 0) && ofB.from.get(client)! < ofA.to.get(client)!,

@@ -3,7 +3,8 @@
  * cut into small updates, which Yjs decodes one by one: between its operations, and within a long text or array.
  *
  * In the terms of Yjs, a *client* is one editor, a *struct* one operation, and a *clock* the position of an operation
- * among those of its client. `ds` is the set of deleted ranges.
+ * among those of its client. `ds` is the set of deleted ranges. A *flaw* is data that Yjs can decode but not reliably
+ * encode again (doc-flaws.ts).
  *
  * Source: version 1 of the encoding of Yjs 13. For each client: the number of its operations, the client's number, the
  * clock of the first operation, the operations. Then the deletions.
@@ -19,23 +20,26 @@ import { openSequence, type Position, type Sequence, skipOperation, skipPiece } 
 
 export type DecodedUpdate = ReturnType<typeof Y.decodeUpdate>;
 
-/** Operations and bytes that are handled in one step. A larger value cannot be divided. */
+/** The budget of one step. A single value cannot be divided, so it may exceed `BYTES_PER_STEP`. */
 const OPERATIONS_PER_STEP = 128;
 const BYTES_PER_STEP = 8192;
 const DELETIONS_PER_STEP = 4096;
 const CLIENTS_PER_STEP = 1024;
-/** An update up to this length reserves only its length, although it can take a hundred times as much. */
+/**
+ * An update up to this length is decoded in one call of Yjs. Its memory is not estimated: only its length is reserved,
+ * although the decoded form can be a hundred times as large.
+ */
 const AT_ONCE_BYTES = 1024;
 
 /** Measured memory of a deleted range. */
 const DELETION_BYTES = 48;
 
-/** Receives the approximate memory for a part of an update, before it is decoded. It may throw. */
+/** Called with the estimated memory for a part of an update, before the part is decoded. May throw to abort. */
 export type Reserve = (bytes: number) => void;
 
 type Struct = DecodedUpdate['structs'][number];
 
-/** Receive each operation and each deleted range, and may throw. */
+/** Callbacks that validate each decoded operation and each deleted range. They throw to refuse the update. */
 export interface UpdateChecks {
   readonly operation: (struct: Struct) => void;
   readonly deletion: (clock: number, length: number) => void;
@@ -43,8 +47,8 @@ export interface UpdateChecks {
 
 /**
  * Decodes an update of Yjs, as `Y.decodeUpdate` does, but cuts a long text or array into several operations. The result
- * has no references into `bytes`. Errors: those of `checks` and `reserve`, and those of Yjs for invalid bytes; BAD_VALUE
- * for a flaw, unless `isDecodedAtOnce`.
+ * has no references into `bytes`. Errors: those of `checks` and `reserve`, and those of Yjs for invalid bytes;
+ * BAD_VALUE for a flaw, unless `isDecodedAtOnce`.
  */
 export function* decodeInSteps(
   bytes: Uint8Array,
@@ -53,6 +57,7 @@ export function* decodeInSteps(
 ): Steps<DecodedUpdate> {
   if (isDecodedAtOnce(bytes)) {
     reserve(bytes.length);
+    // Copy the bytes, because the result of Yjs keeps references into its input.
     return decodeAtOnce(new Uint8Array(bytes), checks);
   }
   const reader = new UpdateReader(bytes);
@@ -64,12 +69,14 @@ export function* decodeInSteps(
   for (let clients = decoding.readVarUint(reader); clients > 0; clients--) {
     let remaining = decoding.readVarUint(reader);
     const position = { client: reader.client(), clock: decoding.readVarUint(reader) };
-    // Clients can be listed without any operation.
+    // Yield here too, because the loop below never yields for clients without operations.
     if (clients % CLIENTS_PER_STEP === 0) yield;
     while (remaining > 0) {
       const [from, first] = [reader.pos, { ...position }];
       const count = skipOneStep(reader, position, remaining, reserve);
+      // If skipping a huge value has used up this step, decode it in the next one.
       if (reader.pos - from > 4 * BYTES_PER_STEP) yield;
+      // A count of 0 means that the next operation is a long text or array, which is decoded in pieces.
       if (count > 0) decodeOperations(first, count, bytes.subarray(from, reader.pos)).forEach(add);
       else yield* decodePieces(reader, position, reserve, add);
       remaining -= Math.max(count, 1);
@@ -93,8 +100,8 @@ export function decodeAtOnce(bytes: Uint8Array, checks: UpdateChecks): DecodedUp
 }
 
 /**
- * Skips as many of the `remaining` operations as one step can decode, and stops before a long text or array. Returns
- * their number.
+ * Finds the end of the next batch: skips as many of the `remaining` operations as one step can decode, and reserves
+ * their memory. Stops before a long text or array. Returns the number of skipped operations.
  */
 function skipOneStep(reader: UpdateReader, position: Position, remaining: number, reserve: Reserve): number {
   const maxCount = Math.min(remaining, OPERATIONS_PER_STEP);
@@ -111,6 +118,7 @@ function isLongSequence(reader: UpdateReader, position: Position): boolean {
   const sequence = openSequence(reader, position);
   // A single value or character cannot be cut.
   const isDivisible = sequence !== undefined && sequence.left > 1;
+  // Skip one step's worth as a trial, and rewind. `sequence.left` then tells how much did not fit.
   if (isDivisible) skipPiece(reader, sequence, reader.pos + BYTES_PER_STEP);
   reader.pos = start;
   return isDivisible && sequence.left > 0;
@@ -127,6 +135,7 @@ function* decodePieces(
   for (let previous: Y.Item | undefined; sequence.left > 0;) {
     const [from, left] = [reader.pos, sequence.left];
     reserve(skipPiece(reader, sequence, from + BYTES_PER_STEP));
+    // Encode the piece as an operation: the original flags and place (`head`), the piece's size, and its content.
     const content = [encodeNumbers(left - sequence.left), reader.arr.subarray(from, reader.pos)];
     const piece = decodeOperations(position, 1, sequence.head, ...content)[0] as Y.Item;
     if (previous !== undefined) piece.origin = previous.lastId;
@@ -160,7 +169,10 @@ function* decodeDeletions(reader: UpdateReader, checks: UpdateChecks, reserve: R
 
 const NO_DELETIONS = Uint8Array.of(0);
 
-/** Decodes consecutive operations of a client. Yjs keeps references into a copy of the bytes. */
+/**
+ * Decodes `count` consecutive operations by wrapping them in an update with one client and no deletions. This copies
+ * `bytes`, so the result has no references into them.
+ */
 function decodeOperations({ client, clock }: Position, count: number, ...bytes: readonly Uint8Array[]): Struct[] {
   return Y.decodeUpdate(joinBytes([encodeNumbers(1, count, client, clock), ...bytes, NO_DELETIONS])).structs;
 }

@@ -3,8 +3,8 @@
  *
  *   byte     flags
  *   net      the sum of the actor's changes
- *   parts    with HAS_PARTS
- *   for each side with HAS_ACCOUNT, `down` first:
+ *   parts    only with HAS_PARTS: a bit mask of the parts of the initial rights that the actor has taken
+ *   for each side (`down` for decrements, then `up` for increments), if its flag HAS_ACCOUNT is set:
  *     published limit, requested, lost
  *     given        a count, followed by pairs of actor and rights
  *     taken over   the same, with HAS_TAKEOVERS
@@ -16,6 +16,7 @@ import { type Account, EMPTY_ACCOUNT, type RightsByActor, type Row, type Side, S
 import { ALL_PARTS, NO_PARTS } from './escrow-parts.js';
 
 const HAS_PARTS = 1;
+/** Set if `Row.isUsed` is false, as in a row that only requests rights. */
 const IS_UNUSED = 2;
 /** An empty account is left out. */
 const HAS_ACCOUNT: Readonly<Record<Side, number>> = { down: 4, up: 8 };

@@ -7,7 +7,7 @@
  */
 import { hashText, mix } from '../base/hash.js';
 
-/** 30, because many numbers of members divide it, and a set of 30 parts fits into a small integer. */
+/** 30 divides evenly among 2, 3, 5, 6, 10 or 15 nodes, and a mask of 30 bits fits into a small integer. */
 export const PARTS = 30;
 
 /** A set of parts as a bit mask: 0b101 contains the parts 0 and 2. */
@@ -28,8 +28,9 @@ export function withoutParts(parts: PartSet, removed: PartSet): PartSet {
 }
 
 /**
- * The parts of one counter that belong to the owner of `owned`: the same set, rotated by a hash of the key. With fewer
- * than 30 rights, some parts are empty. Without the rotation, one node would have the rights of all small counters.
+ * Maps the parts that a node owns in the cluster (`owned`) to its parts in one counter, by rotating the set by a hash
+ * of the key. In a counter with fewer than 30 rights, some parts are empty. Without the rotation, the same node would
+ * get the non-empty parts of all small counters.
  */
 export function partsInCounter(key: string, owned: PartSet): PartSet {
   const shift = (mix(hashText(key)) >>> 0) % PARTS;
@@ -52,10 +53,10 @@ export function rightsIn(parts: PartSet, total: number): number {
 }
 
 /**
- * The *reserve*: how many of the rights in its parts a node may spend before any other node knows that the counter
- * exists. It is a quarter, such as 8 of 30. If the node crashes, the next owner of the parts counts them as lost.
+ * The *reserve*: how many of its initial `rights` a node may spend before any other node knows that the counter exists.
+ * It is a quarter, such as 8 of 30. If the node crashes, the next owner of its parts counts the reserve as lost.
  */
 export function reserveOf(rights: number): number {
-  // A single right is not reserved, because a new counter would have none after a crash.
+  // A single right gets no reserve. Otherwise a crash would lose the only right, even of a counter never used.
   return rights < 2 ? 0 : Math.ceil(rights / 4);
 }

@@ -44,7 +44,7 @@ export type RightsByActor = ReadonlyMap<number, number>;
 
 /** One actor's account of one side. */
 export interface Account {
-  /** How far the position may go. */
+  /** The position that the actor has promised the other nodes not to pass. */
   readonly publishedLimit: number;
   /**
    * The actor requests rights until it has received this many in total. Example: after receiving 20, it requests 10
@@ -63,7 +63,7 @@ export interface Account {
 export interface Row {
   /** The sum of the actor's changes: increments minus decrements. */
   readonly net: number;
-  /** Whether the counter was used. Requests for rights alone do not create a key. */
+  /** Whether the actor has used the counter. False if it has only requested rights, which must not create the key. */
   readonly isUsed: boolean;
   /** The parts of the initial rights that the actor has taken (escrow-parts.ts). */
   readonly parts: PartSet;
@@ -152,15 +152,15 @@ export function withTakeover(row: Row, side: Side, from: number, n: number): Row
   return withAccount(row, side, { ...account, takenOver });
 }
 
-/** Adds parts of the initial rights, which no other actor may have taken. */
+/** Claims parts of the initial rights. The caller ensures that no other actor has taken them. */
 export function withParts(row: Row, parts: PartSet): Row {
   return { ...row, parts: row.parts | parts };
 }
 
 /**
- * The row with which a restarted process continues as the same actor. The earlier process may have gone up to its
- * published limits before it crashed. Example: at the position 10 with the limit 15, 5 more rights are lost, and the
- * limit becomes 10.
+ * Adjusts the row that a restarted process inherits. Before its crash, the earlier process may have spent rights up to
+ * its published limits, so these rights count as lost. Example: at the position 10 with the limit 15, 5 more rights are
+ * lost, and the limit becomes 10.
  */
 export function withCrashLosses(row: Row, bounds: Bounds): Row {
   let next = row;

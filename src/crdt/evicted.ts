@@ -1,7 +1,6 @@
 /**
  * When a replica evicts a value from a cache (store/caches.ts), it leaves a *mark* in the value's slot. The write
- * itself remains, with its dot and time, so it still replaces and outranks the writes that it would have replaced and
- * outranked.
+ * itself remains, with its dot and time, so eviction does not change which write wins a merge.
  *
  * A mark is the timestamp of the write, scaled to a fraction between 0 and 1/2. References to values are whole numbers,
  * so the two cannot be confused. A mark takes no memory besides the slot.
@@ -25,7 +24,7 @@ export function timeOfEvicted(mark: number): number {
   return mark * SCALE;
 }
 
-/** Whether the value of a slot refers to a stored value: it is neither 0, after a removal, nor a mark. */
+/** Whether the number in a slot is a reference, which can be negative. False for 0 (a removal) and for a mark. */
 export function hasStoredValue(value: number): boolean {
   return value >= 1 || value < 0;
 }

@@ -24,12 +24,12 @@ import { CELL, NO_SLOT, type Slots } from './slots.js';
 
 /** Sets the time, in milliseconds since 1970, or NEVER. */
 export function expireAt(slots: Slots, head: number, actor: number, dot: number, time: number): number {
-  // From now on, the store looks for expiry times in the states that change.
+  // The store skips its index of expiring keys until this flag is set.
   slots.mayExpire = true;
   return overwrite(slots, head, actor, dot, time, NUMBERS);
 }
 
-/** Marks the key as incomplete, until its time is set or removed. */
+/** Marks the key as being imported. The mark stays until `expireAt` or `clear` replaces it. */
 export function markIncomplete(slots: Slots, head: number, actor: number, dot: number): number {
   return overwrite(slots, head, actor, dot, INCOMPLETE, NUMBERS);
 }
@@ -77,7 +77,7 @@ export const expiry: Crdt = {
   name: 'expiry',
   hasChildren: false,
   isSlotKept: () => true,
-  // An expiry is not a key, and no reader sees it.
+  // Never live, because readers must not see this cell as a key of its own.
   isLive: () => false,
   expiry: {
     time(slots, head) {

@@ -7,8 +7,8 @@
  *
  * - When a node goes down, its share is hidden. If the node was only unreachable, its share counts again on return.
  * - When an incarnation ends, its share is void, even if a later incarnation reuses the actor.
- * - A gauge whose shares are all zero does not exist, and is a ghost. After it was dropped, the version vector stands in
- *   for its slots: a share has become zero if a replica has seen its dot, and has neither this slot nor a later one.
+ * - A gauge whose shares are all zero counts as deleted, and its cell is eventually dropped. No tombstone is needed: if
+ *   a replica has seen the dot of a share, but has neither that share nor a later one, the share has become zero.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -34,7 +34,10 @@ export function setShare(slots: Slots, head: number, actor: number, dot: number,
   return head;
 }
 
-/** Whether the slot was written by an earlier incarnation than the one that now writes as its actor. */
+/**
+ * Whether the share dates from before the last restart of its node. A restarted node can reuse its actor;
+ * `actors.since` is the last dot that earlier incarnations issued as that actor.
+ */
 function isVoid(slots: Slots, slot: number): boolean {
   return slots.dot(slot) <= slots.actors.since(slots.actor(slot));
 }
@@ -61,11 +64,12 @@ function isLive(slots: Slots, head: number): boolean {
 }
 
 /**
- * Removes the shares that another replica has seen become zero, and has dropped. A share of zero stays, because its dot
- * makes this replica forward it. Returns the new head.
- * @param otherHead the whole state of that replica
+ * Removes each local share that another replica has seen but no longer has: the share became zero there, and was
+ * dropped. A local share of zero stays, because its dot is needed to forward the zero to peers. Returns the new head.
+ * @param otherHead the whole state of the other replica
+ * @param seen the version vector of the other replica
  */
-function removeEnded(slots: Slots, head: number, otherSlots: Slots, otherHead: number, seen: VersionVector): number {
+function removeDropped(slots: Slots, head: number, otherSlots: Slots, otherHead: number, seen: VersionVector): number {
   let newHead = head;
   for (let slot = head; slot !== NO_SLOT;) {
     const [next, actor] = [slots.next(slot), slots.actor(slot)];
@@ -86,12 +90,14 @@ function merge(
   otherHead: number,
   otherContext: VersionVector,
 ): number {
+  // A delta omits unchanged slots, so only a whole state shows that a share was dropped.
   const isWhole = isSentWhole(otherSlots, otherHead);
-  let newHead = isWhole ? removeEnded(slots, head, otherSlots, otherHead, otherContext) : head;
+  let newHead = isWhole ? removeDropped(slots, head, otherSlots, otherHead, otherContext) : head;
   for (let theirs = otherHead; theirs !== NO_SLOT; theirs = otherSlots.next(theirs)) {
     const actor = otherSlots.actor(theirs);
     const dot = otherSlots.dot(theirs);
-    // A share that this replica has seen is here, or has been replaced or dropped.
+    // Skip the CELL slot, which only marks a whole state. Also skip a share that this replica has already seen: it is
+    // either still here, or was replaced or dropped and must not return.
     if (actor === CELL || dot <= localContext.get(actor)) continue;
     slots.hasNewDots = true;
     const mine = slots.find(newHead, actor);
@@ -113,9 +119,9 @@ export const gauge: Crdt = {
   hasGhosts: true,
   isGhost: (slots, head) => !isLive(slots, head),
   merge,
-  forget: (slots, head, otherContext) => removeEnded(slots, head, slots, NO_SLOT, otherContext),
+  forget: (slots, head, otherContext) => removeDropped(slots, head, slots, NO_SLOT, otherContext),
   write: writeChain,
-  read: (slots, r, context) => readChain(slots, r, context, false),
+  read: (slots, r, context) => readChain(slots, r, context, /* hasBases */ false),
   canonical(slots, head, w) {
     for (const actor of actorsInOrder(slots, head)) {
       const slot = slots.find(head, actor);

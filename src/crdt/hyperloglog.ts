@@ -56,8 +56,8 @@ function rotate(word: number, bits: number): number {
 
 /**
  * The entry for an element, from a 64-bit hash of its UTF-16 code units. Two 32-bit lanes use the constants of
- * MurmurHash3's 32-bit form and of the first lane of its 128-bit form. This function must never change, because all
- * versions count in the same registers.
+ * MurmurHash3's 32-bit form and of the first lane of its 128-bit form. This function must never change, because an
+ * element would be counted twice if two releases hashed it differently.
  */
 export function entryOf(element: string): number {
   const { length } = element;
@@ -79,6 +79,7 @@ export function entryOf(element: string): number {
 export class Registers {
   /** Entries in ascending order, `#used` of them valid; undefined once `#dense` is in use. */
   #sparse: Uint32Array | undefined = new Uint32Array(FIRST_SPARSE);
+  /** The rank of each register, by index. Replaces `#sparse` when more than MAX_SPARSE registers are in use. */
   #dense: Uint8Array | undefined;
   #used = 0;
   /** The last estimate; negative if it must be recomputed. */
@@ -103,7 +104,7 @@ export class Registers {
     return changed;
   }
 
-  /** Returns whether any register was raised. */
+  /** Merges `other` by taking the maximum of each register. Returns whether any register was raised. */
   join(other: Registers): boolean {
     let changed = false;
     other.forEach((entry) => {
@@ -166,6 +167,7 @@ export class Registers {
     const index = indexOf(entry);
     const at = this.#find(index);
     if (at < this.#used && indexOf(sparse[at] as number) === index) {
+      // The indices are equal, so comparing the entries compares their ranks.
       if (entry <= (sparse[at] as number)) return false;
       sparse[at] = entry;
       return true;
@@ -217,7 +219,7 @@ function estimateFrom(ranks: Int32Array): number {
   return Math.round((REGISTERS / (2 * Math.LN2)) * (REGISTERS / z));
 }
 
-/** The function σ of the paper: the correction for the share of registers that are 0. */
+/** Ertl's σ: the correction for the fraction of registers that are 0. Sums a series until `z` stops changing. */
 function sigma(share: number): number {
   if (share === 1) return Number.POSITIVE_INFINITY;
   let [x, y, z] = [share, 1, share];
@@ -229,7 +231,7 @@ function sigma(share: number): number {
   return z;
 }
 
-/** The function τ of the paper: the correction for the share of registers below the highest rank. */
+/** Ertl's τ: the correction for saturated registers. `share` is the fraction of registers below the highest rank. */
 function tau(share: number): number {
   if (share === 0 || share === 1) return 0;
   let [x, y, z] = [share, 1, 1 - share];

@@ -35,14 +35,16 @@ export function positionBetween(before: string | undefined, after: string | unde
   return `${prefixBetween(before, after)}${digitsOf(mark)}`;
 }
 
-/** A position without its last mark. With any mark, it lies between the two others. */
+/** Chooses the new position except for its final mark. It lies between the neighbours whichever mark is appended. */
 function prefixBetween(before: string | undefined, after: string | undefined): string {
-  // Numbers at the ends rise and fall on the first level, so the positions of a queue stay short.
+  // At either end of the list, take only the neighbour's first level, and add or subtract 1. This keeps the positions
+  // of a queue short.
   if (after === undefined) return before === undefined ? MIDDLE : shifted(before.slice(0, 2 * WIDTH), 1);
   if (before === undefined) return shifted(after.slice(0, 2 * WIDTH), -1);
   // Searches for a free number on the last level of either neighbour, at falling distances.
   for (let step = STEP; step >= 1; step /= 2) {
     const next = shifted(before, step);
+    // If `after` begins with `next`, the order would depend on the mark, so this number is not free.
     if (next < after && !after.startsWith(next)) return next;
     const previous = shifted(after, -step);
     if (previous > before) return previous;
@@ -51,7 +53,7 @@ function prefixBetween(before: string | undefined, after: string | undefined): s
   return `${before}${MIDDLE}`;
 }
 
-/** The position with another number on its last level, without the mark. */
+/** Adds `by` to the number on the last level, clamped to the valid range, and cuts off the mark of that level. */
 function shifted(position: string, by: number): string {
   const start = position.length - 2 * WIDTH;
   let number = 0;
@@ -60,7 +62,7 @@ function shifted(position: string, by: number): string {
 }
 
 function digitsOf(n: number): string {
-  // Each half has 24 bits, so it can be shifted as an integer.
+  // Bit shifts work on only 32 bits, so split the 48-bit number into two halves.
   const high = Math.floor(n / 2 ** 24);
   const low = n - high * 2 ** 24;
   return String.fromCharCode(

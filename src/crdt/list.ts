@@ -4,8 +4,8 @@
  * cell is its position (list-position.ts).
  *
  * Concurrent insertions get different positions, so both survive, in the same order everywhere. Of two concurrent
- * changes of an element, the last one by hybrid clock wins. A removal removes what it has seen of the element; a
- * concurrent change of it survives.
+ * changes of an element, the last one by hybrid clock wins. A removal deletes only the writes that it has seen, so an
+ * element survives if it is changed concurrently.
  *
  * Not guaranteed: that an element is taken only once. Two regions can read and remove it at the same time.
  *

@@ -2,8 +2,8 @@
  * Encodes the state of a capped log (log-state.ts) for messages and digests. In a message:
  *
  *   marks     the last dot of each actor, and up to which dot it was cleared (deletion-marks.ts)
- *   caps      one for each actor that is not cleared. If there is none, nothing follows
- *   lift
+ *   caps      the maximum length declared by each actor with uncleared writes. Without such actors, nothing follows
+ *   lift      milliseconds added to the time of new entries, so that they sort after an entry from a wrong clock
  *   count     of the trims that the receiver lacks, and for each of them its id and its dots
  *   dots      of the last entry of each actor that a trim has removed; only after at least one trim
  *   count     of the entries that the receiver lacks, and for each of them, in ascending order:
@@ -11,6 +11,7 @@
  *     lift    only if the log has one
  *     value
  *
+ * A *trim* records that an append has displaced old entries: the entries below an id that the trim's dots cover.
  * A part of a long log has the same form, with some of the entries (`divide`).
  */
 import type { Reader, Writer } from '../base/bytes.js';
@@ -35,7 +36,7 @@ const MIN_TRIM_BYTES = 11;
 const MIN_DOT_BYTES = 2;
 /** The least size of an encoded entry: eight bytes for its time, and one each for its actor, dot and value. */
 const MIN_ENTRY_BYTES = 11;
-/** The most that a number takes. */
+/** The maximum size of an encoded number. */
 const NUMBER_BYTES = 9;
 /** The memory of an entry without its value. */
 const ENTRY_OBJECT_BYTES = 100;
@@ -60,7 +61,7 @@ export function write(
   writeWith((since === undefined ? entries?.all() : entries?.newerThan(since)) ?? [], slots, head, w, top, since);
 }
 
-/** Encodes the state with these entries. */
+/** Encodes the log in the format above, but includes only the given entries. */
 function writeWith(
   entries: readonly Entry[],
   slots: Slots,
@@ -112,7 +113,10 @@ function readDots(r: Reader, context: WireContext): VersionVector {
   return dots;
 }
 
-/** See `Crdt.divide`. Cost: the number of chunks of the log, and then that of each part's entries. */
+/**
+ * Divides a long log into parts that are encoded one by one (`Crdt.divide`). Each part has some of the entries as of
+ * this call, and the marks, caps and trims as of its encoding. This call is cheap, because it copies no entries.
+ */
 export function divide(
   slots: Slots,
   head: number,
@@ -137,7 +141,10 @@ export function divide(
   };
 }
 
-/** About the encoded length of `count` entries. @param bytes the sum of their `entryBytes` */
+/**
+ * Estimates the encoded length of `count` entries from their memory, `bytes`. The values are assumed to take the same
+ * space in both forms, so only the overhead per entry is exchanged.
+ */
 function encodedBytes(bytes: number, count: number): number {
   return bytes + count * (MIN_ENTRY_BYTES - ENTRY_OBJECT_BYTES);
 }
@@ -162,18 +169,19 @@ export function read(slots: Slots, r: Reader, context: WireContext): number {
     const start = r.position;
     const value = readLazyValue(r);
     const bytes = ENTRY_OBJECT_BYTES + r.position - start;
-    // Field by field, because an object that begins with a spread takes several times the memory.
+    // List the fields instead of spreading the id: an object that begins with a spread takes several times the memory.
     const entry = { time, actor, n, lift: entryLift, value, bytes, arrival: i + 1 };
     const previous = entries.at(-1);
     if (previous !== undefined && compareIds(slots, previous, entry) >= 0)
       throw new MerganserError('MALFORMED_MESSAGE', 'the entries of a log are out of order');
-    // A part of a long log can have entries that were cleared after the log was divided.
+    // Drop cleared entries. A part of a long log contains them if the clear happened after the log was divided.
     if (n > markOf(slots, head, actor)) entries.push(entry);
   }
   const state: LogState = { caps, entries: Entries.of(entries), trims, lift, droppedByCap, lastArrival: count };
   return addObject(slots, head, state);
 }
 
+/** Returns the caps by actor. The message lists them without actors, in the order of its marks. */
 function readCaps(slots: Slots, head: number, r: Reader): number[] {
   const writers: number[] = [];
   // The decoded chain has the reverse order of the encoded one.
@@ -227,7 +235,10 @@ export function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<v
   })();
 }
 
-/** `Crdt.version`. Each append changes a last write. A clear that leaves these unchanged lowers the number of entries. */
+/**
+ * Encodes just enough to detect any change of the log (`Crdt.version`): the number of entries, and each actor's last
+ * dot. An append changes a last dot. A clear either removes a last dot or lowers the number of entries.
+ */
 export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
   const state = cellObject<LogState>(slots, head);
   if (state === undefined) return;

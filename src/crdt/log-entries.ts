@@ -26,7 +26,9 @@ export interface Id {
 }
 
 export interface Entry extends Id {
-  /** The milliseconds that were added to the writer's time to get `time`, to get past a wrong clock (log.ts). */
+  /**
+   * Milliseconds included in `time` so that the entry sorts after an entry from a clock that was far ahead (log.ts).
+   */
   readonly lift: number;
   /** Large values stay encoded, which saves time and memory. */
   readonly value: LazyValue;
@@ -43,13 +45,13 @@ interface Chunk {
    * new entries.
    */
   dots: VersionVector | undefined;
-  /** By actor: no entry has a lower dot. Computed when `removeUpTo` first needs it. */
+  /** By actor: a lower bound for the dots of its entries. Computed when `removeUpTo` first needs it. */
   lowestDots: readonly number[] | undefined;
-  /** Another list uses the chunk as well, so it must be copied before a change. */
+  /** Copy-on-write flag: a clone or a reader also uses the chunk, so it must be copied before a change. */
   isShared: boolean;
 }
 
-/** Entries in order, part by part. */
+/** Ascending entries, split into consecutive arrays (*parts*), so that chunks can be returned without copying. */
 export type EntryParts = readonly (readonly Entry[])[];
 
 const CHUNK_LENGTH = 512;
@@ -134,7 +136,7 @@ export class Entries {
     return newer;
   }
 
-  /** The parts with at least one entry that `covered` does not contain. They are returned whole. */
+  /** Like `newerThan`, but returns whole chunks without copying. The caller must skip the entries that it knows. */
   partsNewerThan(covered: VersionVector): EntryParts {
     return this.#chunksNewerThan(covered).map(share);
   }
@@ -143,7 +145,9 @@ export class Entries {
   #chunksNewerThan(covered: VersionVector): Chunk[] {
     if (this.#chunks.length === 1 || covered.dots.length === 0) return this.#chunks;
     const frontEnd = this.#chunks.length - RECENT_CHUNKS;
-    while (this.#frontChunks < frontEnd) this.#frontDots.join(dotsIn(this.#chunks[this.#frontChunks++] as Chunk));
+    // `#frontDots` is maintained lazily. Extend it to all chunks except the recent ones.
+    for (; this.#frontChunks < frontEnd; this.#frontChunks++)
+      this.#frontDots.join(dotsIn(this.#chunks[this.#frontChunks] as Chunk));
     const searched = covered.covers(this.#frontDots) ? this.#chunks.slice(this.#frontChunks) : this.#chunks;
     return searched.filter((chunk) => !covered.covers(dotsIn(chunk)));
   }
@@ -160,15 +164,14 @@ export class Entries {
   }
 
   /**
-   * Removes the entries of each actor up to a dot. Cost: a step for each chunk below the id, and one for each entry of
-   * the chunks that have such dots.
+   * Removes each entry with a dot up to `lastDotOf` its actor. Chunks without such dots are skipped as a whole.
    * @param below only the entries below this id are removed; undefined for no such limit
    */
   removeUpTo(slots: Slots, below: Id | undefined, lastDotOf: (actor: number) => number): void {
     const isBelow = (entry: Entry | undefined): boolean =>
       entry !== undefined && (below === undefined || compareIds(slots, entry, below) < 0);
     const isRemoved = ({ actor, n }: Entry): boolean => n <= lastDotOf(actor);
-    // Usually, only the first entries are removed.
+    // Fast path: the entries to remove are usually at the front, where no chunk needs to be rebuilt.
     if (below !== undefined) while (isBelow(this.first) && isRemoved(this.first as Entry)) this.shift();
     for (let at = 0; isBelow(this.#chunks[at]?.entries[0]);) {
       const chunk = this.#chunks[at] as Chunk;
@@ -180,15 +183,17 @@ export class Entries {
         this.#bytes -= bytesOf(entries) - bytesOf(kept);
         this.#replace(at, 1, chunksOf(kept, CHUNK_LENGTH));
       }
+      // If the whole chunk was removed, the next chunk is now at the same index.
       if (kept.length > 0) at++;
     }
   }
 
-  /** Removes all but the last `n` entries, and raises `removed` to their dots. */
+  /** Removes all but the last `n` entries. Records the dots of the removed entries in `removed`. */
   keepNewest(n: number, removed: VersionVector): void {
     while (this.#length > n) {
       const { entries } = this.#chunks[0] as Chunk;
-      if (this.#length - entries.length < n) {
+      const keepsPartOfChunk = this.#length - entries.length < n;
+      if (keepsPartOfChunk) {
         const first = this.shift();
         removed.raise(first.actor, first.n);
         continue;
@@ -251,7 +256,7 @@ export class Entries {
     return arrival;
   }
 
-  /** The chunk for an entry: the last one that begins at or before it, or the first. */
+  /** The index of the chunk in which an id belongs: the last chunk that begins at or before the id, or else 0. */
   #chunkOf(slots: Slots, id: Id): number {
     let low = 0;
     let high = this.#chunks.length - 1;
@@ -263,7 +268,10 @@ export class Entries {
     return low;
   }
 
-  /** Adds entries to the chunk at an index, which may divide it. Returns the last sequence number in use. */
+  /**
+   * Merges the ascending entries `more` into the chunk at the index `at`, skipping duplicates. Splits the chunk if it
+   * grows too long. Returns the last `arrival` number in use.
+   */
   #merge(slots: Slots, at: number, more: readonly Entry[], lastArrival: number): number {
     const existing = this.#chunks[at]?.entries ?? [];
     const start = positionOf(slots, existing, more[0] as Entry);
@@ -276,13 +284,15 @@ export class Entries {
       while (next < existing.length && compareIds(slots, existing[next] as Entry, id) < 0)
         merged.push(existing[next++] as Entry);
       if (next < existing.length && compareIds(slots, existing[next] as Entry, id) === 0) continue;
-      merged.push(entry.arrival === ++arrival ? entry : { time, actor, n, lift, value, bytes, arrival });
+      arrival++;
+      // Entries are immutable, so an entry is copied if it needs a different `arrival`.
+      merged.push(entry.arrival === arrival ? entry : { time, actor, n, lift, value, bytes, arrival });
       this.#bytes += bytes;
     }
     const isAtEnd = next === existing.length && at >= this.#chunks.length - 1;
     while (next < existing.length) merged.push(existing[next++] as Entry);
     this.#length += merged.length - existing.length;
-    // A list that grows at its end leaves full chunks behind. Elsewhere, chunks keep room for more entries.
+    // When appending, fill each chunk completely. Elsewhere, split evenly to leave room for further insertions.
     const chunkCount = Math.ceil(merged.length / CHUNK_LENGTH);
     const length = isAtEnd ? CHUNK_LENGTH : Math.ceil(merged.length / chunkCount);
     this.#replace(at, 1, chunksOf(merged, length));
@@ -293,18 +303,18 @@ export class Entries {
   #replace(at: number, count: number, entries: readonly Entry[][]): void {
     const chunks = entries.map((part) => ({
       entries: part,
-      // The first search could compute these, but would take ten milliseconds in a log of a million entries.
+      // Compute the dots of full chunks now. Left to the first search, they would take 10 ms per million entries.
       dots: part.length === CHUNK_LENGTH ? dotsOf(part) : undefined,
       lowestDots: undefined,
       isShared: false,
     }));
     this.#frontChunks = Math.min(this.#frontChunks, at);
-    // Spreading a million entries into a call would overflow the stack.
+    // Avoid `splice(at, count, ...chunks)`, because too many arguments would overflow the stack.
     if (chunks.length === 1) this.#chunks.splice(at, count, chunks[0] as Chunk);
     else this.#chunks = [...this.#chunks.slice(0, at), ...chunks, ...this.#chunks.slice(at + count)];
   }
 
-  /** Returns a chunk that may be changed. */
+  /** Returns the chunk at the index for modification. A shared chunk is first replaced by a copy. */
   #ownedChunk(at: number): Chunk {
     const chunk = this.#chunks[at] as Chunk;
     if (!chunk.isShared) return chunk;

@@ -15,25 +15,28 @@ import { VersionVector } from './version-vector.js';
 /** Removes each entry that meets two conditions: it is below an id, and a version vector covers its dot. */
 export interface Trim {
   below: Id;
-  /** The mods of the log after the operation that trimmed it. */
+  /** The writes that the trimming replica had seen: each actor's last dot on the log, including the trim's own. */
   readonly dots: VersionVector;
 }
 
 export interface LogState {
-  /** By actor: the cap that its last write declared. It counts while that write is not cleared. */
+  /** By actor: the cap (maximum number of entries) that its last write declared. Ignored once that write is cleared. */
   readonly caps: number[];
   /** The entries that no operation has removed. After concurrent appends, they can be more than the cap. */
   entries: Entries;
-  /** None of them includes another, so there is about one for each actor that appended concurrently. */
+  /**
+   * The trims to forward to peers, and to apply to late entries. A trim is discarded when another one includes it, so
+   * there is about one trim for each actor that appended concurrently.
+   */
   trims: readonly Trim[];
   /**
-   * Milliseconds that are added to the time of each new entry, to get past the entry of a wrong clock (log.ts). It is
-   * at least the lift of each entry. After a clear, it can differ between replicas.
+   * Milliseconds that are added to the time of each new entry, so that it sorts after an entry from a clock that was
+   * far ahead (log.ts). No entry has a larger lift. After a clear, the number can differ between replicas.
    */
   lift: number;
   /**
-   * For each actor, the last entry that a trim has removed, at any replica. It travels with the trims, and serves only
-   * readers that follow the log. Dots that were cleared since do not count.
+   * For each actor, the highest dot among its entries that a trim has removed at any replica. It is replicated with the
+   * trims. Its only use is to tell a reader that follows the log whether it has missed entries.
    */
   readonly droppedByCap: VersionVector;
   /** The sequence number of the entry that became visible last. It is local, and not replicated. */
@@ -53,7 +56,7 @@ export function emptyLog(): LogState {
   };
 }
 
-/** The number of entries that the log shows at most. */
+/** The effective cap: the smallest cap declared by an actor with uncleared writes. */
 export function capIn(slots: Slots, head: number, { caps }: LogState): number {
   let cap = MAX_LOG_CAP;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
@@ -61,14 +64,18 @@ export function capIn(slots: Slots, head: number, { caps }: LogState): number {
   return cap;
 }
 
-/** Removes all but the newest `n` entries, at least one. The operation must be recorded in the slots already. */
+/**
+ * Removes all but the newest `n` entries (`n` ≥ 1), and records a trim. Call `recordWrite` first, because the trim
+ * takes its dots from the slots and must include the current operation.
+ */
 export function trimTo(slots: Slots, head: number, state: LogState, n: number): void {
   const { entries } = state;
   if (entries.length <= n) return;
   entries.keepNewest(n, state.droppedByCap);
   const below = entries.first as Entry;
   const only = state.trims.length === 1 ? state.trims[0] : undefined;
-  // Usually the new trim includes the only one. Reusing it saves an allocation in each append to a full log.
+  // Usually the log has a single trim, which the new trim includes. Update it in place, to save an allocation in each
+  // append to a full log.
   const isReused = only !== undefined && compareIds(slots, only.below, below) <= 0;
   const trim = isReused ? only : { below, dots: new VersionVector() };
   trim.below = below;
@@ -76,7 +83,7 @@ export function trimTo(slots: Slots, head: number, state: LogState, n: number): 
   if (!isReused) addTrim(slots, state, trim);
 }
 
-/** Removes the entries that the trim of another replica covers, and keeps the trim for further replicas. */
+/** Applies a trim from another replica, and stores it so that it is forwarded to peers. */
 export function applyTrim(slots: Slots, state: LogState, trim: Trim): void {
   if (state.trims.some((known) => includes(slots, known, trim))) return;
   addTrim(slots, state, copyTrim(trim));
@@ -111,7 +118,7 @@ export function isObsolete(slots: Slots, head: number, { dots }: Trim): boolean 
   return dots.dots.every((dot, actor) => dot <= markOf(slots, head, actor));
 }
 
-/** Removes what the marks of the actors cover (deletion-marks.ts). */
+/** Removes cleared entries and obsolete trims. An actor's entries are cleared up to the dot that `markOf` returns. */
 export function removeCleared(slots: Slots, head: number, state: LogState): void {
   state.entries.removeUpTo(slots, undefined, (actor) => markOf(slots, head, actor));
   state.trims = state.trims.filter((trim) => !isObsolete(slots, head, trim));

@@ -2,9 +2,10 @@
  * Capped log: the N entries with the largest ids. An id is (time, actor, dot `n`); the writer provides the time, or the
  * hybrid clock does. An append that is older than these N may never be shown.
  *
- * Only operations remove entries, and only those that their replica has seen. A clear removes all of them
- * (deletion-marks.ts), and an append those beyond its cap (log-state.ts). The version vector can therefore stand in for
- * the records of these removals, and a cleared log is a ghost.
+ * Only operations remove entries, and only entries that their replica has seen. A clear removes all seen entries, by
+ * raising each actor's *mark*: the dot up to which its writes are deleted (deletion-marks.ts). An append removes the
+ * entries beyond the *cap* N, and records that as a *trim* (log-state.ts). Since removed entries were always seen, the
+ * version vector suffices to keep them from returning. So a cleared log is a *ghost*: a tombstone that may be dropped.
  *
  * A merge removes nothing by itself. If it leaves more than N entries, the oldest ones are *hidden* until the next
  * append removes them. They must stay, because a clear of the newer ones may be on its way.
@@ -12,9 +13,9 @@
  * Example: with the cap 1, `us` appends an entry at 12:00 and clears the log, while `eu` appends one at 11:59. `ap`
  * receives both entries, and shows that of 12:00. After the clear it shows that of 11:59, like the other regions.
  *
- * Cap: each append declares one. The smallest counts, among the last appends of the actors that are not cleared. An
- * append that was too old to be kept counts as well, so a log can be empty without being a ghost. The next append then
- * clears it first, which ends its cap.
+ * Cap: each append declares a cap. The log remembers each actor's last cap until that append is cleared, and uses the
+ * smallest. This holds even if the appended entry was too old to be kept, so an empty log can still have a cap, and is
+ * then not a ghost. The next append clears such a log first, to discard the old cap.
  *
  * Lift: after a single append with a clock that was far ahead, its entry would remain the newest for years, or hide all
  * new entries. An append that finds the log's latest time too far ahead of its own clock is therefore placed just after
@@ -23,8 +24,8 @@
  * append in 2026 is stored with a time just after it and a lift of five years, and readers see 2026.
  *
  * Following: readers pass the dots that they know. `since` returns all other entries, also hidden ones, which a
- * clear can bring into view. `hasMissedEntries` tells whether the cap dropped entries before the reader got them, here or
- * at another replica.
+ * clear can bring into view. `hasMissedEntries` tells whether the cap dropped entries before the reader got them, here
+ * or at another replica.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -57,7 +58,7 @@ import type { VersionVector } from './version-vector.js';
 export type { Entry };
 export { clear };
 
-/** A time with this lift is still a safe integer. */
+/** Limits the lift, so that time + lift stays a safe integer. */
 const MAX_LIFT_MS: number = 2 ** 52 - 1;
 
 /**
@@ -79,7 +80,7 @@ export interface NewEntry {
   /** The result of `liftAt`. */
   readonly lift: number;
   readonly value: LazyValue;
-  /** The result of `entryBytes` (log-codec.ts). */
+  /** The memory that the entry takes, from `entryBytes` (log-codec.ts). */
   readonly bytes: number;
   /** The number of entries to keep: the result of `capOf`, if there is one. */
   readonly cap: number;
@@ -93,7 +94,9 @@ export function append(
   { time, lift, value, bytes, cap }: NewEntry,
 ): number {
   let state = cellObject<LogState>(slots, head);
-  let newHead = recordWrite(slots, state?.entries.length === 0 ? clear(slots, head, actor, dot) : head, actor, dot);
+  // An empty log can still have caps from earlier appends. Clear it, so that only the new cap applies.
+  let newHead = state?.entries.length === 0 ? clear(slots, head, actor, dot) : head;
+  newHead = recordWrite(slots, newHead, actor, dot);
   if (state === undefined || state.entries.length === 0) {
     state = emptyLog();
     newHead = addObject(slots, newHead, state);
@@ -105,7 +108,7 @@ export function append(
   return newHead;
 }
 
-/** Removes all but the newest `n` of more entries. `n` is at least 1. */
+/** Removes all but the newest `n` entries, without changing the cap. Requires 1 ≤ `n` < the size of the log. */
 export function keepNewest(slots: Slots, head: number, actor: number, dot: number, n: number): number {
   const state = cellObject<LogState>(slots, head) as LogState;
   state.caps[actor] = capIn(slots, head, state);
@@ -130,6 +133,7 @@ export function wouldExceed(slots: Slots, head: number, bytes: number, cap: numb
   if (state === undefined) return false;
   const { entries } = state;
   if (entries.bytes + bytes <= maxBytes) return false;
+  // In a full log, the new entry displaces the oldest entries, which frees their bytes.
   const growth = bytes - entries.bytesOfOldest(entries.length + 1 - cap);
   return growth > 0 && entries.bytes + growth > maxBytes;
 }
@@ -149,7 +153,7 @@ export function since(slots: Slots, head: number, covered: VersionVector): Entry
   return cellObject<LogState>(slots, head)?.entries.partsNewerThan(covered) ?? [];
 }
 
-/** Whether the cap dropped entries that `covered` does not contain. Entries that a clear has seen do not count. */
+/** Whether the cap dropped entries before a reader with the dots `covered` got them. Cleared entries do not count. */
 export function hasMissedEntries(slots: Slots, head: number, covered: VersionVector): boolean {
   const dropped = cellObject<LogState>(slots, head)?.droppedByCap.dots ?? [];
   return dropped.some((dot, actor) => dot > covered.get(actor) && dot > markOf(slots, head, actor));
@@ -164,7 +168,7 @@ function merge(local: Side, other: Side): number {
   const { slots } = local;
   let mine = cellObject<LogState>(slots, local.head);
   const theirs = cellObject<LogState>(other.slots, other.head);
-  // The slots still have the dots from before the merge.
+  // Merge the caps first, because `mergeCaps` compares the dots that `mergeMarks` overwrites.
   if (mine !== undefined && theirs !== undefined) mergeCaps(local, mine, other, theirs);
   let wasCleared = false;
   let head = mergeMarks(local, other, 'seen writes', () => (wasCleared = true));
@@ -178,6 +182,7 @@ function merge(local: Side, other: Side): number {
   mine.lift = Math.max(mine.lift, theirs.lift);
   for (const trim of theirs.trims) if (!isObsolete(slots, head, trim)) applyTrim(slots, mine, trim);
   mine.droppedByCap.join(theirs.droppedByCap);
+  // If the sender has a lower mark for any actor, it has missed a clear, and may have sent cleared entries.
   const lacksClear = theirs.caps.some(
     (_, actor) => markOf(other.slots, other.head, actor) < markOf(slots, head, actor),
   );
@@ -197,7 +202,10 @@ function lastDot({ slots, head }: Side, actor: number): number {
   return slot === NO_SLOT ? 0 : slots.dot(slot);
 }
 
-/** Adds the received entries that no operation has removed. @param lacksClear whether their sender lacked a clear */
+/**
+ * Adds the received entries, except those that are cleared or trimmed here.
+ * @param lacksClear whether the sender has missed a clear that this replica knows
+ */
 function addEntries(slots: Slots, head: number, mine: LogState, theirs: LogState, lacksClear: boolean): void {
   if (mine.entries.length > 0) {
     const isKept = (entry: Entry): boolean =>
@@ -206,7 +214,8 @@ function addEntries(slots: Slots, head: number, mine: LogState, theirs: LogState
     mine.lastArrival = mine.entries.addAll(slots, kept, mine.lastArrival);
     return;
   }
-  // An empty log shares the entries. Adding a million of them one by one would block a joining node.
+  // The local log is empty, so take a copy-on-write clone of all entries, and apply the removals afterwards. Adding a
+  // million entries one by one would block a joining node.
   mine.entries = theirs.entries.clone();
   mine.lastArrival = theirs.lastArrival;
   for (const trim of mine.trims) removeTrimmed(slots, mine, trim);

@@ -15,6 +15,7 @@ export class LongStrings {
   #buffers: (Uint8Array | number)[] = [NONE];
   /** By index: the cell whose state refers to the string, or NO_OWNER. */
   #owners: number[] = [NO_OWNER];
+  /** Head of the free list in `#buffers`. */
   #free = NONE;
   #bytes = 0;
   /** The next index that `moveNext` examines. */
@@ -25,7 +26,7 @@ export class LongStrings {
     return this.#bytes;
   }
 
-  /** Keeps the buffer itself, which must never change. Returns its reference. */
+  /** Stores the buffer without copying it, so it must never change afterwards. Returns its reference. */
   add(bytes: Uint8Array, owner: number): number {
     const index = this.#free === NONE ? this.#buffers.length : this.#free;
     if (this.#free !== NONE) this.#free = this.#buffers[index] as number;

@@ -4,7 +4,7 @@
  * cells of its own, one per element. A change to a large map sends only the changed fields.
  *
  * If regions concurrently create a field as different types, readers see the register, or else the type with the lowest
- * tag; the others are kept and reported, as for keys.
+ * tag; the fields of the other types are kept, and the conflict is reported.
  *
  * Example: `us` sets the field `age` as a register, while `eu` increments it as a counter. Readers see the register.
  *

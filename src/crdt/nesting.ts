@@ -17,7 +17,7 @@ export function isContainerCell(type: Crdt, parentType: Crdt | undefined): boole
   return type.hasChildren && type !== parentType;
 }
 
-/** Whether a cell of this type may be a child of the given type or, without one, a top-level key. */
+/** Whether a cell of this type may be a child of `parentType`. Any type may be a top-level key, which has no parent. */
 export function mayBeChildOf(type: Crdt, parentType: Crdt | undefined): boolean {
   if (parentType === undefined) return true;
   return parentType.childTypes === undefined ? type === parentType : parentType.childTypes.includes(type);

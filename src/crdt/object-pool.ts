@@ -1,8 +1,8 @@
 /**
  * JavaScript objects to which slots refer by index (slots.ts).
  *
- * The objects are stored in segments, so growth copies nothing. The entry of a dropped object is used again; until then
- * it holds the index of the entry that was dropped before it.
+ * The objects are stored in segments, so growth copies nothing. The entries of dropped objects form a free list: each
+ * holds the index of the next free entry in place of an object.
  *
  * Invariant: no object has the index 0.
  */
@@ -13,7 +13,7 @@ export class ObjectPool {
   #segments: unknown[][] = [[undefined]];
   /** The first index that was never used. */
   #end = 1;
-  /** The index that was dropped last; 0 if there is none. */
+  /** Head of the free list; 0 if the list is empty. */
   #free = 0;
 
   /** Stores an object. Returns its index. */

@@ -53,12 +53,12 @@ type CommonParts =
   | 'clone'
   | 'free';
 
-/** How a type merges, encodes and copies its state, if the content of a slot is a number. */
+/** The `Crdt` functions for a type that stores a plain number in each slot. */
 export const STATE_WITH_NUMBERS: Pick<Crdt, CommonParts> = {
   ...observedRemove(NUMBERS),
   // Always the whole state, because the receiver treats missing entries as removed.
-  write: (slots, head, w, top) => writeChain(slots, head, w, top, undefined),
-  read: (slots, r, context) => readChain(slots, r, context, false),
+  write: (slots, head, w, top) => writeChain(slots, head, w, top, /* since */ undefined),
+  read: (slots, r, context) => readChain(slots, r, context, /* hasBases */ false),
   canonical: (slots, head, w) => writeCanonicalEntries(slots, head, w, (slot) => w.int(slots.value(slot))),
   clone: cloneChain,
   free: (slots, head) => slots.freeChain(head),
@@ -68,7 +68,7 @@ export function objectAt<T>(slots: Slots, slot: number): T {
   return slots.objects.get(slots.value(slot)) as T;
 }
 
-/** The same for a type whose content is a JavaScript object. */
+/** The `Crdt` functions for a type in which each live slot refers to an immutable JavaScript object. */
 export function stateWithObjects<T>(codec: ObjectCodec<T>): Pick<Crdt, CommonParts | 'content'> {
   const content: ContentCodec = {
     storage: OBJECTS,
@@ -78,7 +78,7 @@ export function stateWithObjects<T>(codec: ObjectCodec<T>): Pick<Crdt, CommonPar
   return { ...stateWithContent(content), content: 'object per slot' };
 }
 
-/** The same for a type whose content is stored outside the slot, as `codec` describes. */
+/** The `Crdt` functions for a type that stores its content outside the slots. `codec` encodes, copies and frees it. */
 export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
   const { storage } = codec;
   return {

@@ -144,18 +144,21 @@ export function mergeDots(
   otherContext: VersionVector,
   storage: EntryStorage,
 ): number {
+  // First apply the other side's removals, then add its new entries.
   forgetDots(slots, head, otherContext, storage, otherSlots, otherHead);
   let newHead = head;
   for (let slot = otherHead; slot !== NO_SLOT; slot = otherSlots.next(slot)) {
     const actor = otherSlots.actor(slot);
+    // A CELL slot belongs to no actor, and holds no entry.
     if (actor === CELL) continue;
     const dot = otherSlots.dot(slot);
     const isNew = dot > localContext.get(actor);
+    // The flag tells the store to forward the cell to its peers.
     if (isNew) slots.hasNewDots = true;
     const mine = slots.find(newHead, actor);
     const theirValue = otherSlots.value(slot);
     if (mine === NO_SLOT) {
-      // An entry that is not new, but absent, was removed here.
+      // Add only a new entry. If this replica has seen the dot but has no slot, it has removed the entry.
       if (isNew) newHead = slots.insert(newHead, actor, dot, copyEntry(slots, otherSlots, theirValue, storage));
     } else if (dot > slots.dot(mine)) {
       // The other side has a later operation of this actor. Its entry counts unless it was seen and removed here.
@@ -170,7 +173,10 @@ export function mergeDots(
   return newHead;
 }
 
-/** Removes the entries that the other side has seen (`otherContext`), unless it still has them. */
+/**
+ * Removes the local entries that the other side has seen (`otherContext`) but no longer has. Without the last two
+ * arguments, the other side's state counts as empty.
+ */
 export function forgetDots(
   slots: Slots,
   head: number,

@@ -1,8 +1,8 @@
 /**
  * Pairs of numbers to which slots refer by index, for types that need two numbers per slot (sorted.ts).
  *
- * The pairs are stored in segments, so growth copies nothing. A dropped pair is used again; until then its first number
- * is the index of the pair that was dropped before it.
+ * The pairs are stored in segments, so growth copies nothing. Dropped pairs form a free list: the first number of each
+ * is the index of the next free pair.
  *
  * Invariant: no pair has the index 0.
  * Cost: 16 bytes per pair.
@@ -14,7 +14,7 @@ export class PairPool {
   #segments: Float64Array[] = [];
   /** The first index that was never used. */
   #end = 1;
-  /** The index that was dropped last; 0 if there is none. */
+  /** Head of the free list; 0 if the list is empty. */
   #free = 0;
 
   /** Stores a pair. Returns its index. */
@@ -47,7 +47,7 @@ export class PairPool {
     this.#free = index;
   }
 
-  /** Drops all pairs, and keeps the memory of some for new ones. */
+  /** Drops all pairs. Keeps the first segment for reuse. */
   clear(): void {
     this.#segments.length = Math.min(this.#segments.length, 1);
     this.#end = 1;

@@ -14,7 +14,10 @@ import { NUMBERS, overwrite } from './observed-remove.js';
 import { STATE_WITH_NUMBERS } from './observed-remove-codec.js';
 import { CELL, NO_SLOT, type Slots } from './slots.js';
 
-/** Replaces all reports that this replica has seen. `n` is 0 for a clear. */
+/**
+ * Replaces all reports that this replica has seen, even higher ones: the caller must compare `n` with `highest` first.
+ * An `n` of 0 clears the peak.
+ */
 export function report(slots: Slots, head: number, actor: number, dot: number, n: number): number {
   return overwrite(slots, head, actor, dot, n, NUMBERS);
 }

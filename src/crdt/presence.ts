@@ -51,8 +51,8 @@ export function leaveAll(slots: Slots, head: number, actor: number, dot: number)
 }
 
 /**
- * Removes the entries of ended incarnations, or others that `isRemoved` selects. The removal is a write of `actor`,
- * whose own sessions stay.
+ * Removes the entries that `isRemoved` selects: by default, the entries of ended incarnations (past runs of a node).
+ * The removal needs a dot to be replicated, so `actor` writes its own sessions again, unchanged.
  */
 export function removeEnded(
   slots: Slots,
@@ -75,7 +75,8 @@ export function isEnded(slots: Slots, slot: number): boolean {
   const { actors } = slots;
   const actor = slots.actor(slot);
   if (slots.value(slot) === REMOVED) return false;
-  // The incarnation that made this write. One that is too old to be listed has certainly ended.
+  // Successive incarnations of a node can share an actor, so look up which of them issued this dot. An incarnation that
+  // is too old to be listed has certainly ended.
   const issuer = issuerOf(actors.issuers(actor), slots.dot(slot));
   return issuer === undefined || issuer.incarnation <= actors.nodes.endedUpTo(actors.get(actor).node);
 }
@@ -86,7 +87,10 @@ export function sessionsOf(slots: Slots, head: number, actor: number): MemberSes
   return slot !== NO_SLOT && isOfNewestIncarnation(slots, slot) ? sessionsAt(slots, slot) : undefined;
 }
 
-/** Whether the slot has sessions that the newest incarnation of its actor has announced, and not an earlier one. */
+/**
+ * Whether the slot has sessions that the newest incarnation of its actor has announced. `actors.since` is the last dot
+ * of the earlier incarnations.
+ */
 function isOfNewestIncarnation(slots: Slots, slot: number): boolean {
   return slots.value(slot) !== REMOVED && slots.dot(slot) > slots.actors.since(slots.actor(slot));
 }
@@ -190,6 +194,7 @@ export const presence: Crdt = {
   name: 'presence',
   hasChildren: true,
   dependsOnLiveness: true,
-  // The store keeps the children that have a score sorted by (score, name): here, the visible members by name.
+  // The store sorts children by (score, name), and omits children without a score. So a constant score lists the
+  // visible members by name.
   score: (slots, head) => (isPresent(slots, head) ? 0 : undefined),
 };

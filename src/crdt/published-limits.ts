@@ -3,9 +3,11 @@
  *
  * The actor publishes a *limit* for its net change towards each bound (escrow.ts). If it crashes, the other nodes count
  * its rights up to the last limit that they have received as spent. So the actor must never pass that limit, but it
- * does not know exactly which one that is. A publication is *backed up* once another node is known to have it. The last
- * one received can be the newest that is backed up, or any later one. This class lists these candidates, and the actor
- * stays within the lowest. Example:
+ * does not know exactly which of its publications have arrived.
+ *
+ * A publication is *backed up* once another node is known to have it. The last limit received is therefore either the
+ * newest backed-up publication, or a later publication that is still unacknowledged. This class lists these
+ * *candidates*, and the actor stays within the lowest. Example:
  *
  *   event                                  candidates   the actor may go up to
  *   the limit 40 is backed up              40           40
@@ -77,8 +79,8 @@ export class PublishedLimits {
   }
 
   /**
-   * Replaces the two oldest candidates that are not backed up by one. It has the lower limits, and counts as backed up
-   * only when both are, so the actor never goes further than with both in the list.
+   * Shortens the list by combining the two oldest candidates that are not backed up. The result has the lower limits
+   * and the later dot of the two, so it never lets the actor go further than the separate candidates would.
    */
   #combineTwoOldestPending(): void {
     const [older, newer] = this.#candidates.slice(1, 3) as [Publication, Publication];

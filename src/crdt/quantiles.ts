@@ -24,6 +24,9 @@ import type { Slots } from './slots.js';
 
 export { clear } from './deletion-marks.js';
 
+/** An encoded bucket takes at least one byte each for its key and its count. */
+const MIN_BUCKET_BYTES = 2;
+
 export interface Summary {
   /** Number of values. */
   readonly count: number;
@@ -52,6 +55,7 @@ function writeBuckets(sketch: Buckets, w: Writer, since: number): void {
   }
 }
 
+/** Reverses `writeBuckets`. The encoding has no dots, so all buckets get `dot`, the actor's last one. */
 function readBuckets(r: Reader, dot: number): Buckets {
   const sketch = new Buckets();
   sketch.dot = dot;
@@ -62,7 +66,7 @@ function readBuckets(r: Reader, dot: number): Buckets {
     throw new MerganserError('MALFORMED_MESSAGE', 'the sum, minimum or maximum of a sketch is invalid');
   }
   let key = -MAX_KEY - 1;
-  const buckets = r.count(2);
+  const buckets = r.count(MIN_BUCKET_BYTES);
   if (buckets === 0) throw new MerganserError('MALFORMED_MESSAGE', 'a sketch has no values');
   for (let left = buckets; left > 0; left--) {
     const step = r.uint();
@@ -81,7 +85,7 @@ const partType = singleWriter<Buckets>({
   minBytes: 27,
   write: writeBuckets,
   read: readBuckets,
-  canonical: (sketch, w) => writeBuckets(sketch, w, 0),
+  canonical: (sketch, w) => writeBuckets(sketch, w, /* since */ 0),
 });
 
 /**
@@ -109,14 +113,15 @@ export function valuesAt(slots: Slots, head: number, points: readonly number[]):
   const { count, min, max } = total;
   const sketches = [...partsOf<Buckets>(slots, head).values()];
   const ranks = points.map((point) => Math.floor(point * (count - 1)));
-  // Minimum and maximum are known exactly.
+  // The first and the last rank return the exact minimum and maximum. Any other rank returns the representative value
+  // of its bucket, clamped to that range.
   return keysAt(sketches, ranks).map((key, i) => {
     if (ranks[i] === 0) return min;
     return ranks[i] === count - 1 ? max : Math.min(max, Math.max(min, valueOf(key)));
   });
 }
 
-/** Undefined if there are no values. */
+/** Count, sum, minimum and maximum over all actors; undefined if there are no values. */
 export function summary(slots: Slots, head: number): Summary | undefined {
   const sketches = partsOf<Buckets>(slots, head);
   if (sketches.size === 0) return undefined;
@@ -132,8 +137,8 @@ export function summary(slots: Slots, head: number): Summary | undefined {
 }
 
 /**
- * Values with the number of times that each must be added to get the same quantiles, minimum and maximum; in ascending
- * order.
+ * Describes the sketch as ascending pairs of a value and a count. Adding each value that many times to an empty sketch
+ * reproduces the quantiles, the minimum and the maximum.
  */
 export function histogram(slots: Slots, head: number): [value: number, times: number][] {
   const total = summary(slots, head);
@@ -145,11 +150,11 @@ export function histogram(slots: Slots, head: number): [value: number, times: nu
   for (const sketch of partsOf<Buckets>(slots, head).values())
     for (let i = 0; i < sketch.used; i++) addTo(sketch.key(i), sketch.count(i));
   if (total.count === 1) return [[total.min, 1]];
-  // Minimum and maximum are known exactly, all other values by their buckets.
+  // The minimum and the maximum are listed separately with their exact values, so take them out of their buckets.
   for (const value of [total.min, total.max]) addTo(keyOf(value), -1);
   const between = [...counts].filter(([, n]) => n > 0).sort(([a], [b]) => a - b);
   const valueIn = (key: number): number => Math.min(total.max, Math.max(total.min, valueOf(key)));
   return [[total.min, 1], ...between.map(([key, n]): [number, number] => [valueIn(key), n]), [total.max, 1]];
 }
 
-export const quantiles: Crdt = sketchType(14, 'quantiles', partType);
+export const quantiles: Crdt = sketchType(/* tag */ 14, 'quantiles', partType);

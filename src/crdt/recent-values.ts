@@ -20,25 +20,27 @@ export interface Recent {
   readonly owner: number;
   /** Approximate memory in bytes. */
   readonly size: number;
-  /** The encoded value in the arena; 0 until it is needed. */
+  /** The reference to the value's bytes in the arena; 0 until `Slots.reference` first encodes the value. */
   reference: number;
   encode(w: Writer): void;
 }
 
 export class RecentValues {
-  /** By place. The first one is not used. */
+  /** By place. Place 0 is unused, because a slot with the number 0 has no value. */
   readonly #values: (Recent | undefined)[] = [undefined];
+  /** The place that was filled last. The oldest values follow it in the ring. */
   #newest = 0;
+  /** The total `size` of all cached values. */
   #size = 0;
 
-  /** The recent value to which the value of a slot refers; undefined if that is a reference to bytes. */
+  /** Looks up the number in a slot. Returns undefined if the number is not a place, such as a reference to bytes. */
   get(value: number): Recent | undefined {
     return value > 0 && value <= PLACES ? this.#values[value] : undefined;
   }
 
   /**
-   * Stores a value in the next place of the ring, and returns that place. Evicts further values until there is memory.
-   * @param evict removes the value at a place, and makes its slot refer to bytes
+   * Advances in the ring, evicting the oldest values until the new one fits. Stores it, and returns its place.
+   * @param evict must make the slot of the value at this place refer to bytes, and call `remove`
    */
   add(recent: Recent, evict: (place: number) => void): number {
     do {

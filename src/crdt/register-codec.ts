@@ -16,7 +16,7 @@ import { NEVER } from '../base/expiry-time.js';
 import { FIRST_TIMESTAMP, toMilliseconds } from '../base/hlc.js';
 import { type LazyValue, writeValue } from '../base/value.js';
 
-/** Codes in front of the time of an encoded write. They are smaller than any time. */
+/** Prefix codes of an encoded write. All are below FIRST_TIMESTAMP, so a reader can tell a code from the time. */
 const EXPIRES = 0;
 const CACHED = 1;
 export const EVICTED = 2;
@@ -60,7 +60,8 @@ export function readHeader(r: Reader, first: number = r.uint()): WriteHeader {
   if (ttl !== undefined) next = r.uint();
   const isCopy = next === COPIED;
   const added = isCopy || next === ADDED ? r.int() : 0;
-  // ADDED with the sum 0 is invalid. The code then takes the place of the time, and callers refuse it.
+  // `encodeWrite` never writes ADDED with the sum 0. For such malformed input, `time` becomes the code ADDED itself,
+  // which register-state.ts refuses as an invalid time.
   const time = added !== 0 || isCopy ? r.uint() : next;
   const until = ttl === undefined ? NEVER : millisecondOf(time) + ttl;
   return { time, until, isCached, added, isCopy };
@@ -75,7 +76,7 @@ export function hasExpiryAt(bytes: Uint8Array, start: number): boolean {
   return bytes[bytes[start] === CACHED ? start + 1 : start] === EXPIRES;
 }
 
-/** The result of `plainValueAt` for a write with increments. Readers see another value than the stored one. */
+/** The result of `plainValueAt` for a write with increments, where the stored bytes are not the visible value. */
 export const NOT_PLAIN = 0;
 
 /**
@@ -90,7 +91,7 @@ export function plainValueAt(bytes: Uint8Array, start: number): number {
   return (bytes[at] as number) < FIRST_TIMESTAMP ? NOT_PLAIN : endOfNumber(bytes, at);
 }
 
-/** Where the encoded number at `start` ends: its last byte is below 128. */
+/** The position after the varint at `start`. Only the last byte of a varint is below 128. */
 function endOfNumber(bytes: Uint8Array, start: number): number {
   let at = start;
   while ((bytes[at] as number) > 127) at++;

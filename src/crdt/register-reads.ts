@@ -4,7 +4,7 @@
  *
  *   value, values           for a caller that may read again: caches the decoded value
  *   valueOnce               for a caller that reads many registers, such as a query: leaves the cache alone
- *   readPrimitive           the same without creating a string, if the value allows it
+ *   readPrimitive           like `valueOnce`, but points at the bytes of a primitive value instead of decoding them
  *   lazyValue, lazyValues   for a node that sends the value on: a large value stays encoded
  *   shows, showsEncoded     compare without decoding
  *
@@ -47,7 +47,12 @@ export function isNumber(slots: Slots, head: number): boolean {
   return shown === undefined || (!EncodedValue.is(shown) && isInteger(shown));
 }
 
-/** @param maxDecoded a lower limit than MAX_DECODED_BYTES, which also holds for cached values. It must be above the length of any integer */
+/**
+ * Like `value`, but does not add the value to the cache, and returns a long value still encoded.
+ * @param maxDecoded values of more bytes stay encoded. A limit below MAX_DECODED_BYTES applies even to values that are
+ *   already decoded in the cache. It must exceed the length of any integer, because increments are added only to
+ *   decoded values
+ */
 export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_DECODED_BYTES): LazyValue | undefined {
   if (readPrimitive(slots, head, primitive)) return primitive.value;
   const slot = shownSlot(slots, head);
@@ -98,7 +103,10 @@ function lazyValueAt(slots: Slots, head: number, slot: number): LazyValue {
   return restOf(r);
 }
 
-/** The value after the header of a write. A block can change, but a longer string never does, so all readers share it. */
+/**
+ * Wraps the rest of the reader, which must stand after the header of a write. A short value is copied, because its
+ * block in the arena can be overwritten. A long value has an immutable buffer of its own, which is shared.
+ */
 function restOf(r: Reader): EncodedValue {
   return new EncodedValue(r.source.length > MAX_BLOCK_BYTES ? r.rest() : r.rest().slice());
 }
@@ -108,6 +116,7 @@ export function shows(slots: Slots, head: number, expected: Storable): boolean {
   const slot = shownSlot(slots, head);
   if (slot === NO_SLOT) return false;
   const isEncoded = EncodedValue.is(expected);
+  // After increments, the stored bytes differ from the visible value, so decoded values must be compared.
   const hasSum = sumOfIncrements(slots, head, headerOf(slots, slot).time) !== 0;
   if (hasSum) return valueWithSums(slots, head, slot) === (isEncoded ? expected.decode() : expected);
   const recent = recentWrite(slots, slots.value(slot));
@@ -140,15 +149,16 @@ export function showsEncoded(slots: Slots, head: number, expected: Uint8Array, s
 }
 
 /**
- * The reference to the bytes of the register's only write; NO_BLOCK if it has not exactly one, or if the bytes are not
- * in a block of the arena. Long values and values on disk are not, and have negative references (byte-arena.ts).
+ * If the register has exactly one write, and its bytes are in a block of the arena, returns their reference. Otherwise
+ * returns NO_BLOCK. Long values and values on disk are outside the blocks, and have negative references
+ * (byte-arena.ts).
  */
 function onlyWriteInBlock(slots: Slots, head: number): number {
   const sole = slots.soleBlock(head);
   return sole === NO_BLOCK ? searchOnlyWrite(slots, head) : sole;
 }
 
-/** `onlyWriteInBlock` for a state of any form. */
+/** The slow path of `onlyWriteInBlock`, which also handles several slots and cached writes. */
 function searchOnlyWrite(slots: Slots, head: number): number {
   let only = NO_SLOT;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
@@ -162,8 +172,8 @@ function searchOnlyWrite(slots: Slots, head: number): number {
 }
 
 /**
- * The slots of all concurrent writes, the winner first. The copies that actors made to increment a write
- * (register-sums.ts) are left out, except one if the write itself was deleted.
+ * The slots of all concurrent writes, the winner first. An actor that increments another actor's write keeps a copy of
+ * it (register-sums.ts). Each write is listed only once: by its original, or by one copy if the original was deleted.
  */
 function concurrentWrites(slots: Slots, head: number): number[] {
   const writes: number[] = [];

@@ -33,7 +33,7 @@ export const REGISTER_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren' | 'expiry
   canonical: (slots, head, w) => writeCanonical(slots, head, w, (slot) => hasValue(slots, slot)),
 };
 
-/** What a register needs to be the entry of a cache. */
+/** The functions with which the store evicts registers that serve as cache entries. */
 export const REGISTER_CACHE: NonNullable<Crdt['cache']> = {
   isEvictable,
   evict,
@@ -41,7 +41,7 @@ export const REGISTER_CACHE: NonNullable<Crdt['cache']> = {
     writeCanonical(slots, head, w, (slot) => hasValue(slots, slot) && !headerOf(slots, slot).isCached),
 };
 
-/** Whether there are values, all of which belong to caches. */
+/** Whether the register has a value, and all its concurrent writes were made as cache entries. */
 function isEvictable(slots: Slots, head: number): boolean {
   if (!hasAnyValue(slots, head)) return false;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
@@ -49,6 +49,7 @@ function isEvictable(slots: Slots, head: number): boolean {
   return true;
 }
 
+/** Frees all values. Each slot keeps the time of its write, so the same write still wins. */
 function evict(slots: Slots, head: number): void {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     if (!hasValue(slots, slot)) continue;
@@ -58,7 +59,7 @@ function evict(slots: Slots, head: number): void {
   }
 }
 
-/** If an evicted write wins over all values, evicts these as well, because no reader will see them. */
+/** If the winning write is evicted, also evicts the values that lost to it, because no reader will see them. */
 function evictHiddenValues(slots: Slots, head: number): void {
   const areHidden = isAnyEvicted(slots, head) && !showsValue(slots, head);
   if (areHidden && isEvictable(slots, head)) evict(slots, head);

@@ -2,8 +2,10 @@
  * Increments of the number in a register (register.ts). Concurrent increments add up. An increment belongs to the write
  * that it changes: if another write wins, it has no effect.
  *
- * Each actor keeps the sum of its increments in its own slot, together with the write. If another actor made the write,
- * it keeps a *copy*, which has the same time. The register shows the number of the write plus all sums with this time.
+ * Each actor keeps the sum of its increments in its own slot, together with the write. To increment another actor's
+ * write, it first stores a *copy* of that write with the same time. The register shows the written number plus all
+ * sums with this time.
+ *
  * Example: `us` writes 10 at the time 7, and then both regions increment it:
  *
  *   slot of `us`   time 7, value 10, added 1
@@ -43,8 +45,8 @@ export function increment(
 ): number {
   const shown = shownSlot(slots, head);
   if (shown !== NO_SLOT) return addToWrite(slots, head, shown, actor, dot, n);
-  // Without a value, all actors copy the same imaginary write of 0, so that concurrent increments add up. Evicted
-  // writes would win over it, so `overwrite` removes them.
+  // The register has no value. Every actor then acts as if it copied the same write, 0 at the earliest possible time,
+  // so that concurrent increments add up. An evicted write would win over that time, so `overwrite` removes all others.
   checkSum(0, n, n);
   const header = { time: FIRST_TIMESTAMP, until, isCached, added: n, isCopy: true };
   return overwrite(slots, head, actor, dot, storeWrite(slots, header, 0), BYTES);
@@ -62,7 +64,10 @@ function addToWrite(slots: Slots, head: number, shown: number, actor: number, do
   return replaceOwn(slots, head, actor, dot, storeWrite(slots, { ...header, added }, written), BYTES);
 }
 
-/** Errors: COUNTER_OVERFLOW. @param added the sum of the actor's increments, including `n` */
+/**
+ * Errors: COUNTER_OVERFLOW if `shown` + `n`, or the actor's own sum, is out of range.
+ * @param added the sum of the actor's increments, including `n`
+ */
 function checkSum(shown: number | string, n: number, added: number): void {
   if (!Number.isSafeInteger(added) || !isInteger(typeof shown === 'number' ? shown + n : plus(shown, n)))
     throw new MerganserError('COUNTER_OVERFLOW', `adding ${n} would leave the safe integers`);
@@ -79,6 +84,7 @@ export function valueWithSums(slots: Slots, head: number, slot: number): Value {
   return plus(written, sumOfIncrements(slots, head, headerOf(slots, slot).time));
 }
 
+/** Whether a value of this type can have increments. Texts can, because an integer may be written as a text. */
 export function mayHaveSums(written: Value): written is number | string {
   return typeof written === 'number' || typeof written === 'string';
 }

@@ -37,6 +37,7 @@ class RecentWrite implements Recent, WriteHeader {
   readonly time: number;
   /** When the value expires, in milliseconds since 1970, or NEVER. */
   readonly until: number;
+  /** Whether the key is a cache entry, which replicas may evict. Unrelated to the cache of recent writes. */
   readonly isCached: boolean;
   /** The sum of this actor's increments of the value. */
   readonly added: number;
@@ -66,14 +67,14 @@ class RecentWrite implements Recent, WriteHeader {
  * that is needed. Any other value arrives encoded, and goes to the arena.
  */
 export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): number {
-  // From now on, the store looks for expiry times in the states that change.
+  // The store skips its index of expiring keys until this flag is set.
   if (header.until !== NEVER) slots.mayExpire = true;
   // The owner is the cell that is about to change (`Slots.home`). The states of a decoded frame have no cell, and
   // therefore no cache.
   const { owner } = slots;
   const isPrimitive = typeof value !== 'object' || value === null;
   if (owner !== NO_OWNER && isPrimitive) {
-    // A string is copied, because a slice would keep the whole text in memory from which it was cut.
+    // Copy a string, because it may be a slice that keeps a much larger string in memory.
     const copy = typeof value === 'string' ? ownText(value) : value;
     const valueBytes = typeof copy === 'string' ? copy.length : 0;
     return slots.storeRecent(new RecentWrite(owner, header, copy, valueBytes, NOT_ENCODED));
@@ -100,12 +101,15 @@ export function headerOf(slots: Slots, slot: number): WriteHeader {
   return recentWrite(slots, stored) ?? readHeader(readerOf(slots, slot));
 }
 
-/** `headerOf(slots, slot).until`. Each merge needs it, so it decodes no header that has no expiry. */
+/**
+ * A faster `headerOf(slots, slot).until`, because every merge calls it. For a write in a block of the arena, the first
+ * bytes show whether it has an expiry, so the header is decoded only if it does.
+ */
 export function untilOf(slots: Slots, slot: number): number {
   const { arena } = slots;
   const stored = slots.value(slot);
-  const isLasting = stored >= FIRST_BLOCK && !hasExpiryAt(arena.bufferOf(stored), arena.startOf(stored));
-  return isLasting ? NEVER : headerOf(slots, slot).until;
+  const neverExpires = stored >= FIRST_BLOCK && !hasExpiryAt(arena.bufferOf(stored), arena.startOf(stored));
+  return neverExpires ? NEVER : headerOf(slots, slot).until;
 }
 
 /** The value that was written to a slot, deeply frozen. Later increments are not added. The slot must have a value. */
@@ -122,7 +126,8 @@ function decode(slots: Slots, slot: number, reference: number): Value {
   const valueBytes = r.left;
   const decoded = readCheckedValue(r);
   const owner = slots.arena.owner(reference);
-  // Only the current state of a cell has an owner and may use the cache.
+  // A write needs an owner to be cached, because the cache finds the slot through that cell when it drops the write.
+  // Only the current state of a cell has an owner.
   if (owner !== NO_OWNER && slots.cachesReads)
     slots.setValue(slot, slots.storeRecent(new RecentWrite(owner, header, decoded, valueBytes, reference)));
   return decoded;

@@ -60,8 +60,8 @@ export function assign(
 }
 
 /**
- * Like `assign`, for an encoded write without an expiry: its time and its value, from `start` to `end`. If the register
- * has nothing but an encoded write of this actor, the new write reuses its memory where possible.
+ * Like `assign`, for a write that is already encoded. `bytes` holds its time and its value from `start` to `end`. The
+ * write must have no expiry.
  */
 export function assignEncoded(
   slots: Slots,
@@ -72,14 +72,18 @@ export function assignEncoded(
   start: number,
   end: number,
 ): number {
-  if (slots.soleBlock(head) !== NO_BLOCK && slots.rewrite(head, actor, dot, bytes, start, end - start)) return head;
+  // Fast path: overwrite the register's only write in place. `rewrite` refuses if another actor made that write.
+  const wasRewritten = slots.soleBlock(head) !== NO_BLOCK && slots.rewrite(head, actor, dot, bytes, start, end - start);
+  if (wasRewritten) return head;
   return overwrite(slots, head, actor, dot, slots.storeBytes(bytes, start, end - start), BYTES);
 }
 
 /**
- * Writes the value again with another expiry. It keeps the time of its write, so a concurrent write of another
- * value wins.
- * @param now the time of the write if the value was incremented; concurrent increments then have no effect
+ * Changes the expiry by writing the current value again. The register must have a value. The new write keeps the
+ * original time, so that a concurrent write of another value wins.
+ *
+ * An incremented value is the exception: its total becomes a new write at the hybrid timestamp `now`. Concurrent
+ * increments belong to the old write, and are lost.
  */
 export function expireAt(slots: Slots, head: number, actor: number, dot: number, until: number, now: number): number {
   const winner = winnerOf(slots, head);

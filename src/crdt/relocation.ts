@@ -3,7 +3,7 @@
  * Each such value records its *owner*: the cell whose state refers to it.
  */
 
-/** The owner of a value that belongs to no cell, such as a value in a decoded frame. It never moves. */
+/** The owner of a value that belongs to no cell, such as a value in a decoded frame. Such a value never moves. */
 export const NO_OWNER = 0;
 
 /**

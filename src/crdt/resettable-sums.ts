@@ -20,10 +20,11 @@ export function hasUnresetSum(slots: Slots, head: number, slot: number): boolean
 }
 
 /**
- * Merges an actor's BASE slot into the chain, after its sum. Returns the new head.
- * @param otherSum the actor's slot with the sum on the other side
- * @param otherBase its BASE slot there, or NO_SLOT
- * @param isSumLater whether that sum was later than the local one
+ * A callback with which a type merges an actor's BASE slot. `mergeSums` calls it after merging that actor's sum.
+ * Returns the new head.
+ * @param otherSum the slot in `otherSlots` with the actor's sum
+ * @param otherBase the actor's BASE slot in `otherSlots`, or NO_SLOT
+ * @param isSumLater whether the other side's sum had a later dot than the local sum, and has replaced it
  */
 export type MergeBase = (
   slots: Slots,
@@ -34,7 +35,7 @@ export type MergeBase = (
   isSumLater: boolean,
 ) => number;
 
-/** Merges the slots of all actors except those that were seen and removed here. Returns the new head. */
+/** Keeps each actor's sum with the later dot. Ignores sums that this replica has dropped. Returns the new head. */
 export function mergeSums(
   slots: Slots,
   head: number,
@@ -86,6 +87,7 @@ export function dropRemoved(
       slot = slots.next(slot);
       continue;
     }
+    // From now on, new sums start with a BASE slot of zero, which replaces the old one at replicas that still have it.
     slots.hasDroppedSums = true;
     const base = slots.find(newHead, baseKindOf(actor));
     newHead = slots.remove(newHead, slot);

@@ -19,25 +19,25 @@ interface Method {
   readonly takes?: string;
   /** The method of the store's handle that executes it, if that has another name. */
   readonly handleMethod?: string;
-  /** Whether the write adds no content, so that `ttl` and `expireAt` are refused. Deletions need not say so. */
+  /** Set if the write adds no content, and so refuses `ttl` and `expireAt`. Implied by `effect: 'delete'`. */
   readonly noExpiry?: true;
   /** Replaces the last operand if the caller leaves it out. */
   readonly defaultOperand?: unknown;
-  /** How error messages call the operands, if not as the layout does. */
+  /** Names of the operands in error messages. By default, the layout (`takes`) provides them. */
   readonly operandNames?: readonly string[];
 }
 
-/** A write without operands must declare its effect, from which its permission follows. */
+/** A write without operands must declare its `effect`, which determines the permission that it requires. */
 type Write = Method & ({ readonly takes: string } | { readonly effect: 'write' | 'delete' });
 
 interface Type {
   /** The number of the type in messages. */
   readonly tag: number;
-  /** Whether writes change a share of the client's session, which ends with the session. */
+  /** Whether each client session writes its own contribution (share), which is removed when the session ends. */
   readonly writesShares?: boolean;
   readonly writes: Readonly<Record<string, Write>>;
   readonly reads: Readonly<Record<string, Method>>;
-  /** Subscriptions, each with the read that it repeats after a change. */
+  /** Maps each subscription method to the read that it runs again after a change. */
   readonly live: Readonly<Record<string, string>>;
 }
 

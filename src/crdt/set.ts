@@ -35,6 +35,6 @@ export const set: Crdt = {
   name: 'set',
   hasChildren: true,
   isSlotKept: () => true,
-  // The value of a live slot is always PRESENT, so it is left out.
+  // Digests include only actors and dots, because the value of a live slot is always PRESENT.
   canonical: (slots, head, w) => writeCanonicalEntries(slots, head, w),
 };

@@ -14,7 +14,7 @@ type Range = readonly [min: number, max: number];
 const DURATION: Range = [1, Number.MAX_SAFE_INTEGER];
 const SAFE: Range = [Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER];
 
-/** The options of each type that has some. All are whole numbers. */
+/** The option names by type. All options are whole numbers. */
 interface OptionNames {
   /** Decimal places. */
   counter: 'scale';
@@ -37,7 +37,7 @@ const RANGES: { readonly [Type in keyof OptionNames]: Readonly<Record<OptionName
   top: { items: [1, MAX_TOP_ITEMS] },
 };
 
-/** Checks each option by itself. Types without options refuse all. */
+/** Checks that each option is known and within its range, and returns `options`. Does not check combinations. */
 export function checkRanges<Type extends keyof OptionNames>(type: Type, options: Options<Type>): Options<Type> {
   const ranges: Readonly<Record<string, Range>> = Object.hasOwn(RANGES, type) ? RANGES[type] : {};
   for (const [name, value] of Object.entries(checkKnown(options, ranges as never)))
@@ -46,7 +46,8 @@ export function checkRanges<Type extends keyof OptionNames>(type: Type, options:
 }
 
 /**
- * The checked bucket width and retention of a window. @param defaultBucket the bucket width if the options have none
+ * Validates and returns the bucket width and the retention of a window.
+ * @param defaultBucket the bucket width to assume if the options have none
  */
 export function spansIn(options: Options<'window'>, defaultBucket: number): Options<'window'> {
   const { bucket, keep } = checkRanges('window', options);
@@ -72,7 +73,7 @@ export function boundsIn(options: Options<'bounded'>): Bounds | undefined {
   const bounds: Bounds = { min, max, initial: initial ?? min ?? Math.min(0, max as number) };
   if (bounds.initial < (min ?? bounds.initial) || bounds.initial > (max ?? bounds.initial))
     throw new MerganserError('BAD_ARGUMENT', `initial must lie within the bounds ${textOfBounds(bounds)}`);
-  // Distances are added up as rights, and must be safe integers as well.
+  // The counter tracks its distance to each bound (its rights, escrow.ts), so the distances must be safe integers too.
   const distances = [initialRights(bounds, 'down'), initialRights(bounds, 'up'), (max ?? 0) - (min ?? 0)];
   if (!distances.every(Number.isSafeInteger))
     throw new MerganserError('BAD_ARGUMENT', `the bounds lie too far apart: ${textOfBounds(bounds)}`);

@@ -36,6 +36,9 @@ export interface PartCodec<P> {
   canonical(part: P, w: Writer): void;
 }
 
+/**
+ * Builds the `PartType` for `sketchType` from a codec. It adds the part's last dot, which decides what a peer lacks.
+ */
 export function singleWriter<P extends ActorPart<P>>(codec: PartCodec<P>): PartType<P> {
   return {
     minBytes: codec.minBytes,

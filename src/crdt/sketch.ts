@@ -4,7 +4,8 @@
  *
  * A sketch therefore consists of *parts*, which a query combines. Each part belongs to the actor that began it, and
  * holds a *run* of writes. A deletion removes a part if it has seen the first write of that part. Concurrent writes to
- * the part are removed too. The actor's mark (deletion-marks.ts) lies just below that first write.
+ * the part are removed too. Each actor has a *mark*, the dot up to which its writes are deleted (deletion-marks.ts).
+ * The mark lies just below the first write of the actor's part, so it also distinguishes that part from earlier ones.
  *
  * Example: `us` deletes a sketch with a part of `eu`, while `eu` and `ap` each add a value. The value of `eu` is lost
  * with its part. `ap` had not seen the sketch yet and has begun a new part, which stays.
@@ -22,7 +23,7 @@ import { markOf, mergeMarks, objectWithMarks, readMarks, type Side, writeMarks }
 import type { Slots } from './slots.js';
 import { VersionVector } from './version-vector.js';
 
-/** The functions of a part. `actor` is the actor that began it. */
+/** How one type of sketch copies, merges and encodes its parts. `actor` is always the actor that began the part. */
 export interface PartType<P> {
   /** Minimum size of an encoded part, including its actor. */
   readonly minBytes: number;
@@ -47,7 +48,7 @@ export type Parts<P> = ReadonlyMap<number, P>;
 
 export interface Sketch<P> {
   readonly parts: Map<number, P>;
-  /** A result of combining the parts, which a query may keep here. Every change resets it. */
+  /** Caches the estimate over all parts; only unique.ts fills it. Merges and the writes of unique.ts reset it. */
   cachedResult: number | undefined;
 }
 
@@ -77,8 +78,11 @@ function merge<P>(local: Side, other: Side, type: PartType<P>): number {
   const { slots } = local;
   const mine = cellObject<Sketch<P>>(slots, local.head);
   if (mine !== undefined) mine.cachedResult = undefined;
+  // Apply the other side's deletions to the local parts.
   let head = mergeMarks(local, other, 'whole run', (actor) => mine?.parts.delete(actor));
   for (const [actor, theirs] of partsOf<P>(other.slots, other.head)) {
+    // Skip a received part if it was deleted (the mark is infinite), or if its actor has since begun a new part (the
+    // merged mark differs from the sender's).
     const mark = markOf(slots, head, actor);
     const isDeleted = mark === Number.POSITIVE_INFINITY || mark !== markOf(other.slots, other.head, actor);
     if (isDeleted) continue;
@@ -89,7 +93,7 @@ function merge<P>(local: Side, other: Side, type: PartType<P>): number {
   return head;
 }
 
-/** Encodes what follows the marks. */
+/** Encodes the parts that have changed after `since`; without `since`, all parts. Call `writeMarks` first. */
 export function writeParts<P>(
   parts: Parts<P>,
   type: PartType<P>,

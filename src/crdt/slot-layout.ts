@@ -5,18 +5,21 @@
  * A *home slot* lies in the record of its cell (store/cells.ts). A record has 16 words, and fills one cache line:
  *
  *   word   0, 1          2      3     4       5      6, 7    8 to 15
- *          of the cell   HEAD   DOT   ACTOR   NEXT   value   the name of the cell
+ *          cell fields   HEAD   DOT   ACTOR   NEXT   value   the name of the cell
  *
  * All other slots lie in the *pool*. There, 16 slots form a group, so that the values are aligned without gaps:
  *
  *   word   0 to 31     32 to 79
  *          16 values   16 × (DOT, ACTOR, NEXT)
  *
- * Example: slot 18 is the third of the second group. Its value is the Float64 40 + 2, and its words begin at
- * 80 + 32 + 2 × 3. The slot HOME + 7 is the home slot of cell 7.
+ * Example: slot 18 is the third of the second group. A group takes 80 words, or 40 Float64. So the slot's value has the
+ * index 40 + 2, and its words begin at 80 + 32 + 2 × 3. The slot HOME + 7 is the home slot of cell 7.
  */
 
-/** The words of a slot. DOT has the lower 32 bits of the dot. ACTOR has its upper 16 bits, above the actor. */
+/**
+ * The offsets of a slot's words. DOT has the lower 32 bits of the dot. ACTOR has the actor in its lower half, and the
+ * upper 16 bits of the dot in its upper half. NEXT has the number of the next slot in the cell's chain.
+ */
 export const DOT = 0;
 export const ACTOR = 1;
 export const NEXT = 2;
@@ -49,7 +52,7 @@ export const FRONT_WORDS = 12;
 export const HEAD = 2;
 /** The first word of the home slot in a record. */
 export const HOME_WORD = 3;
-/** The value of the home slot in a record, counted in Float64. */
+/** The offset of the home slot's value in a record, in units of Float64: the words 6 and 7. */
 export const HOME_VALUE = 3;
 
 /** The index of the first word of a cell's record in its segment. */

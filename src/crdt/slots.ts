@@ -85,7 +85,7 @@ export const FIRST_BLOCK: number = TWO_32;
 
 /** Reused to encode each recent value. */
 const draft = new Writer();
-/** The references that `prefetchValues` has found. */
+/** Scratch space for `prefetchValues`. Its length limits the number of cells per call. */
 const PREFETCHED = new Float64Array(16);
 
 export class Slots {
@@ -122,24 +122,26 @@ export class Slots {
   readonly objects: ObjectPool = new ObjectPool();
   readonly pairs: PairPool = new PairPool();
   readonly #recents = new RecentValues();
-  /** Whether values that are read enter `#recents`. */
+  /**
+   * Whether reads put decoded values into `#recents`. Snapshots can turn it off, because they do not count that memory.
+   */
   cachesReads = true;
   #records: CellRecords;
   /** The segments of the pool. */
   #values: Float64Array[] = [];
   /** Int32 views of the segments in `#values`. */
   #words: Int32Array[] = [];
-  /** The first slot number without memory. */
+  /** The number of slots for which the pool has memory. */
   #capacity = 0;
   /** The first slot number that was never used. */
   #end = 1;
-  /** The first free slot of the pool, which begins a chain of the others. */
+  /** Head of the free list of pool slots, which are linked through NEXT. */
   #firstFree = NO_SLOT;
 
   /** @param records the records of the cells; absent for states without cells, such as those of a frame */
   constructor(actors: ActorTable, records?: CellRecords) {
     this.actors = actors;
-    this.arena = new ByteArena(records === undefined);
+    this.arena = new ByteArena(/* isTemporary */ records === undefined);
     this.#records = records ?? { words: [], values: [] };
     this.#addSegment(new ArrayBuffer(FIRST_SEGMENT_BYTES));
   }
@@ -207,8 +209,9 @@ export class Slots {
   }
 
   /**
-   * The usual state of a register is a single home slot that refers to a block of the arena. Returns this reference;
-   * NO_BLOCK for any other state of a register. Reads the record once, where the methods above look it up for each field.
+   * Fast path for the usual state of a register: a single home slot that refers to a block of the arena. Returns that
+   * reference, or NO_BLOCK for any other state. It reads the cell's record directly, which is faster than calling
+   * `next` and `value`.
    */
   soleBlock(head: number): number {
     if (head < HOME) return NO_BLOCK;
@@ -218,7 +221,10 @@ export class Slots {
     return value >= FIRST_BLOCK ? value : NO_BLOCK;
   }
 
-  /** Loads the blocks of cells of any type into the processor's cache, so that it waits for several of them at once. */
+  /**
+   * Loads the values of the first few cells into the CPU cache before they are read, so that the cache misses overlap.
+   * The cells may have any type.
+   */
   prefetchValues(cells: ArrayLike<number>): void {
     const count = Math.min(cells.length, PREFETCHED.length);
     for (let i = 0; i < count; i++) PREFETCHED[i] = this.soleBlock(headIn(this.#records, cells[i] as number));
@@ -283,7 +289,7 @@ export class Slots {
     return this.arena.store(bytes, start, length, this.owner);
   }
 
-  /** Copies the bytes to which a slot of `from` refers. */
+  /** Copies the bytes to which a slot of `from` refers into this arena. Returns the value for the new slot. */
   copyBytes(from: Slots, value: number): number {
     return this.arena.copy(from.arena, from.reference(value), this.owner);
   }
@@ -298,7 +304,7 @@ export class Slots {
     return this.#recents.get(value);
   }
 
-  /** The reference to the bytes of a slot's value, which is encoded if necessary. */
+  /** The arena reference for a slot's value. A recent value that has no bytes yet is encoded and stored first. */
   reference(value: number): number {
     const recent = this.#recents.get(value);
     if (recent === undefined) return value;
@@ -370,7 +376,8 @@ export class Slots {
 
   /** Called by compaction: finds the cell's reference to the block at `address`, and replaces it with the new one. */
   readonly #relocate: Relocate = (cell, address, move) => {
-    // The file of spilled values also names cells that were dropped. Their heads are no slots (store/cells.ts).
+    // A value on disk can name an owner that was dropped since. The head of a dropped cell is not a valid slot
+    // (store/cells.ts), which is why the loop tests `>` and not `!==`.
     for (let slot = headIn(this.#records, cell); slot > NO_SLOT; slot = this.next(slot)) {
       const value = this.value(slot);
       const recent = this.#recents.get(value);

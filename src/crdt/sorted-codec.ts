@@ -1,5 +1,7 @@
 /**
- * Encodes the state of a member of a sorted set (sorted-slots.ts), always as a whole. In a message:
+ * Encodes the state of a member of a sorted set, always as a whole. Each actor has a slot with the sum of its
+ * additions. It may also have a BASE slot, which holds either a score that the actor has set or the removed part of its
+ * sum (sorted-slots.ts). The layout in a message:
  *
  *   count       of the actors, and for each of them:
  *     actor     its number × FLAGS_LIMIT + flags
@@ -18,21 +20,26 @@ import { baseKindOf, isActorKind, NO_SLOT, type Slots } from './slots.js';
 import { addedBy, isScore, MAX_SCORE, NO_SCORE, numberAt, timeAt } from './sorted-slots.js';
 import type { VersionVector } from './version-vector.js';
 
+/** The actor has a BASE slot. */
 const HAS_BASE = 1;
+/** The BASE slot holds a score that was set, rather than a removed sum. */
 const HAS_SCORE = 2;
 /** The sum, or the number of the BASE slot, is a double instead of an integer. */
 const DOUBLE_SUM = 4;
 const DOUBLE_BASE = 8;
+/** All combinations of flags are below this value, so they can share one integer with the actor's number. */
 const FLAGS_LIMIT = 16;
 /** An encoded actor has at least its number, its dot and its sum. */
 const MIN_ACTOR_BYTES = 3;
 
+/** Encodes the state that starts at the slot `head`. */
 export function write(slots: Slots, head: number, w: Writer, top: VersionVector): void {
   let count = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (isActorKind(slots.actor(slot))) count++;
   w.uint(count);
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const actor = slots.actor(slot);
+    // Skip BASE slots: each is written below, together with the sum of its actor.
     if (!isActorKind(actor)) continue;
     const base = slots.find(head, baseKindOf(actor));
     w.uint(actor * FLAGS_LIMIT + flagsOf(slots, slot, base));
@@ -61,7 +68,7 @@ function writeNumber(w: Writer, n: number): void {
 
 function readNumber(r: Reader, isDouble: boolean): number {
   const n = isDouble ? r.float() : r.int();
-  // The negation also refuses NaN.
+  // Written as a negated `<=`, so that NaN is rejected too.
   if (!(Math.abs(n) <= MAX_SCORE)) throw new MerganserError('MALFORMED_MESSAGE', 'a score lies beyond ±2^53');
   // Turns −0 into 0.
   return n === 0 ? 0 : n;

@@ -18,7 +18,7 @@ import { actorOfKind, baseKindOf, isBaseKind, NO_SLOT, type Slots } from './slot
 
 /** Limit of scores, additions and sums. Whole numbers are exact up to here. */
 export const MAX_SCORE: number = Number.MAX_SAFE_INTEGER;
-/** Takes the place of the time in a BASE slot without a live score. */
+/** Stored as the time of a BASE slot that holds a removed sum rather than a score. */
 export const NO_SCORE = -1;
 
 /** The score of the member whose first slot is `head`. */
@@ -31,21 +31,24 @@ export function score(slots: Slots, head: number): number {
   let isExact = addsExactly(sum);
   let terms = 0;
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
+    // Skip BASE slots, and actors with no additions after the dot of their BASE slot.
     if (!hasUnresetSum(slots, head, slot)) continue;
     const added = addedBy(slots, head, slot);
     isExact &&= addsExactly(added);
     sum += added;
     terms++;
   }
-  // A rounded sum of several additions depends on their order, and the order of the slots differs between replicas.
+  // Floating-point rounding depends on the order of the additions, and replicas order their slots differently. If
+  // rounding is possible, add the terms again in a fixed order, so that all replicas get the same score.
   return isExact || terms < 2 ? sum : scoreInOrder(slots, head);
 }
 
-/** Whether a sum of such numbers is never rounded. */
+/** Whether `n` is an integer, and small enough that one such term per slot adds up without rounding. */
 function addsExactly(n: number): boolean {
   return Number.isInteger(n) && Math.abs(n) <= LARGE_SUM;
 }
 
+/** The score of a member that consists only of one actor's own slot and BASE slot. */
 function scoreOfOneActor(slots: Slots, slot: number, base: number): number {
   const number = numberAt(slots, base);
   const hasAdded = slots.dot(slot) > slots.dot(base);

@@ -5,16 +5,17 @@
  *
  * Example: `us` sets the score to 10, while `eu` adds 2. After merging, the score is 12.
  *
- * Setting or removing deletes everything observed: the sum of each actor up to its dot, and each score that was set.
- * Concurrent additions survive exactly, as with a counter's reset. Of concurrently set scores, the one with the largest
- * (hybrid clock, actor) is shown; all are kept until a later operation observes them. A sum restarts at zero when its
- * actor sets or removes the member. Only its actor writes a sum or a score, so the later dot is newer; at equal dots, a
- * removal wins.
+ * Setting or removing a member deletes everything that the writing replica has seen: each actor's additions so far, and
+ * each score that was set. Concurrent additions survive. If several scores are set concurrently, readers see the score
+ * with the largest (hybrid clock, actor); the others are kept until a later set or removal has seen them.
  *
- * A member without a live score and without additions after the bases has been removed and may be dropped. If its actor
- * writes again, another replica may still have the dropped slot. The new slot therefore starts with a base of zero just
- * below its first dot (`wasDropped`), which replaces the old base there: it has a later dot, or the same dot and a
- * later sum.
+ * An actor's sum restarts at zero when that actor sets or removes the member. Each sum and each score has a single
+ * writer, so a merge keeps the version with the later dot. At equal dots, a removal wins.
+ *
+ * A removal records each removed sum in a second slot of the actor, the BASE slot, which is subtracted from the score.
+ * A member with neither a score nor additions left is a tombstone, and may be dropped. If an actor adds to the member
+ * after that, its sum restarts at zero, while another replica may still have the old BASE slot and would subtract it.
+ * `add` therefore writes a BASE slot of zero just below the new dot, which replaces the old BASE slot in `mergeBase`.
  *
  * Not guaranteed: that a score which was set is shown, if another one was set concurrently. Scores and sums are doubles
  * within ±2^53: whole numbers add up exactly; fractions are rounded in an order that is the same on all replicas.
@@ -40,14 +41,14 @@ export function assign(slots: Slots, head: number, actor: number, dot: number, t
   return restartOwn(slots, removeOthers(slots, head, actor), actor, dot, score, time);
 }
 
-/** Removes everything observed of the member. */
+/** Removes the scores and additions that this replica has seen. Concurrent writes survive. */
 export function remove(slots: Slots, head: number, actor: number, dot: number): number {
   return restartOwn(slots, removeOthers(slots, head, actor), actor, dot, 0, NO_SCORE);
 }
 
 /**
  * Adds to the score; an absent member starts at zero. Errors: COUNTER_OVERFLOW; then nothing has changed.
- * @param wasDropped whether earlier slots of this actor may have been dropped here
+ * @param wasDropped whether earlier slots of this actor may have been dropped from this replica as a tombstone
  */
 export function add(slots: Slots, head: number, actor: number, dot: number, n: number, wasDropped: boolean): number {
   const slot = slots.find(head, actor);
@@ -98,7 +99,10 @@ function isLive(slots: Slots, head: number): boolean {
   return false;
 }
 
-/** States of this type are always sent whole. */
+/**
+ * States are always sent whole. So if the other replica has seen an actor's dot but sends no slot for it, it has
+ * removed that slot. `dropRemoved` removes such slots here too, and `mergeSums` then keeps each actor's later sum.
+ */
 function merge(
   slots: Slots,
   head: number,
@@ -111,13 +115,18 @@ function merge(
   return mergeSums(slots, remaining, localContext, otherSlots, otherHead, mergeBase);
 }
 
+/**
+ * Keeps the later of an actor's two BASE slots. `mergeSums` calls this for each actor after merging the sums;
+ * `isSumLater` means that the other replica had the later sum.
+ */
 const mergeBase: MergeBase = (slots, head, otherSlots, otherSum, otherBase, isSumLater) => {
   if (otherBase === NO_SLOT) return head;
   const actor = otherSlots.actor(otherSum);
   const localBase = slots.find(head, baseKindOf(actor));
   if (localBase !== NO_SLOT) {
     const difference = otherSlots.dot(otherBase) - slots.dot(localBase);
-    // At equal dots, only a removal wins: over a live score, or over another removal with an earlier sum.
+    // At equal dots, the other slot wins only if it is a removal. It beats a local score, because it removed that
+    // score. It beats a local removal if it comes with the later sum, as the zero written by `add` does.
     const winsTie = !isScore(otherSlots, otherBase) && (isSumLater || isScore(slots, localBase));
     const isOtherLater = difference > 0 || (difference === 0 && winsTie);
     if (!isOtherLater) return head;

@@ -26,18 +26,18 @@ export interface TrackedItem {
   count: number;
   /** How much of `count` may be wrong. */
   error: number;
-  /** The dot of the last change, or a later one. */
+  /** The dot of the item's last change. A received item has the last dot of its table instead, which may be later. */
   dot: number;
   /** Position in the heap of its table, if the table has a heap. */
   at: number;
 }
 
-/** Compares (count, item) with another item: negative if it is lower. */
+/** Orders items by count, then by name. Negative if (`count`, `item`) comes before `other`. */
 function compare(count: number, item: string, other: TrackedItem): number {
   return count - other.count || compareText(item, other.item);
 }
 
-/** About the memory of a tracked item. */
+/** The approximate memory of a tracked item, in bytes. */
 export function itemBytes(item: string): number {
   return TRACKED_BYTES + utf8Length(item);
 }
@@ -53,7 +53,7 @@ export class Table {
   /** The sum of `itemBytes` of all items. */
   bytes = 0;
   readonly #items = new Map<string, TrackedItem>();
-  /** Min-heap; undefined until an item has to be replaced. */
+  /** A min-heap of the items, to find the next one to replace. Built on demand, and discarded by merges. */
   #heap: TrackedItem[] | undefined;
 
   get size(): number {
@@ -76,21 +76,22 @@ export class Table {
     if (existing !== undefined) {
       existing.count += n;
       existing.dot = dot;
-      if (this.#heap !== undefined) sink(this.#heap, existing.at);
+      if (this.#heap !== undefined) siftDown(this.#heap, existing.at);
       if (this.#items.size > capacity) this.#shrinkTo(capacity);
       return;
     }
     if (this.#items.size >= capacity) this.#shrinkTo(capacity - 1);
+    // Copy the string, because it may be a slice that would keep a much longer string in memory.
     const copy = ownText(item);
     const tracked: TrackedItem = { item: copy, count: this.floorCount + n, error: this.floorCount, dot, at: 0 };
     this.#items.set(copy, tracked);
     this.bytes += itemBytes(copy);
     if (this.#heap === undefined) return;
     this.#heap.push(tracked);
-    rise(this.#heap, this.#heap.length - 1);
+    siftUp(this.#heap, this.#heap.length - 1);
   }
 
-  /** Merges one item of another version of the table. */
+  /** Merges one item of another version of the table. The higher count wins; items up to the floor are ignored. */
   mergeItem(other: TrackedItem): void {
     if (compare(this.floorCount, this.floorItem, other) >= 0) return;
     const mine = this.#items.get(other.item);
@@ -110,6 +111,7 @@ export class Table {
     this.#heap = undefined;
   }
 
+  /** Merges an earlier or later version of the same writer's table into this table. */
   join(other: Table): void {
     this.raiseFloor(other.floorCount, other.floorItem);
     for (const tracked of other.values()) this.mergeItem(tracked);
@@ -146,7 +148,7 @@ export class Table {
     this.bytes -= itemBytes(item);
   }
 
-  /** Drops the items with the lowest counts. */
+  /** Drops the lowest items until `size` are left. The last dropped item becomes the floor. */
   #shrinkTo(size: number): void {
     const heap = this.#ensureHeap();
     while (heap.length > size) {
@@ -157,7 +159,7 @@ export class Table {
       this.floorItem = smallest.item;
       if (last === smallest) return;
       heap[0] = last;
-      sink(heap, 0);
+      siftDown(heap, 0);
     }
   }
 
@@ -179,7 +181,7 @@ function put(heap: TrackedItem[], tracked: TrackedItem, at: number): void {
 }
 
 /** Moves an item towards the top of the heap, to its place. */
-function rise(heap: TrackedItem[], from: number): void {
+function siftUp(heap: TrackedItem[], from: number): void {
   const tracked = heap[from] as TrackedItem;
   let at = from;
   while (at > 0) {
@@ -193,7 +195,7 @@ function rise(heap: TrackedItem[], from: number): void {
 }
 
 /** Moves an item towards the bottom of the heap, to its place. */
-function sink(heap: TrackedItem[], from: number): void {
+function siftDown(heap: TrackedItem[], from: number): void {
   const tracked = heap[from] as TrackedItem;
   let at = from;
   for (;;) {
@@ -221,6 +223,7 @@ export interface Estimate {
  * does not track an item may have counted it up to its floor. Errors add up.
  */
 export function largestOf(tables: readonly Table[], n: number): Estimate[] {
+  // Each estimate starts from the assumption that all other tables have counted the item up to their floors.
   let floors = 0;
   for (const { floorCount } of tables) floors += floorCount;
   const estimates = new Map<string, { item: string; count: number; error: number }>();
@@ -228,8 +231,8 @@ export function largestOf(tables: readonly Table[], n: number): Estimate[] {
     for (const { item, count, error } of table.values()) {
       const sum = estimates.get(item);
       if (sum === undefined) {
-        const elsewhere = floors - table.floorCount;
-        estimates.set(item, { item, count: count + elsewhere, error: error + elsewhere });
+        const otherFloors = floors - table.floorCount;
+        estimates.set(item, { item, count: count + otherFloors, error: error + otherFloors });
       } else {
         // The estimate had assumed this table's floor, which the real count now replaces.
         sum.count += count - table.floorCount;

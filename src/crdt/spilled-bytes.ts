@@ -25,12 +25,12 @@ export interface SpillFile {
 const PAGE_BYTES = (2 << 20) + 1024;
 /** The owner and the length, with four bytes each. */
 const HEADER_BYTES = 8;
-/** Shorter strings stay in memory: they would gain little. */
+/** Shorter strings stay in memory, because moving them would free very little. */
 const MIN_BYTES = 64;
 /** Records begin at multiples of this many bytes, so that 32 bits can refer to 32 GiB. */
 const UNIT = 8;
 const TWO_32 = 2 ** 32;
-/** The file is compacted when it has more pages than this, and less than half of them is in use. */
+/** Compaction starts when more pages than this hold strings, and they are less than half full on average. */
 const TOLERATED_PAGES = 8;
 /** Limits the file to just under 32 GiB. */
 const MAX_PAGES = 16_000;
@@ -52,29 +52,33 @@ interface Page {
 export class SpilledBytes {
   readonly #file: SpillFile;
   readonly #pages: Page[] = [];
-  readonly #unused: Page[] = [];
-  /** Full pages whose write has failed. */
+  /** Empty pages, which are reused before the file grows. */
+  readonly #freePages: Page[] = [];
+  /** Full pages that could not be written. They stay in memory until `retryWrites` succeeds. */
   #unwritten: Page[] = [];
   /** The page to which new strings are added. */
   #current: Page | undefined;
-  /** The memory of a page that was written, for the next one. */
-  #buffer: Uint8Array | undefined;
-  /** The page that `compact` empties, and the position of its next record. */
-  #evacuated: Page | undefined;
+  /** The buffer of the last written page, kept for reuse by the next page. */
+  #spareBuffer: Uint8Array | undefined;
+  /** The page that `compact` is emptying, over several calls. */
+  #compactingPage: Page | undefined;
+  /** The offset of the next record to examine in `#compactingPage`. */
   #cursor = 0;
   /** Length of the records whose strings are in use, in bytes. */
   #liveBytes = 0;
   /**
-   * Whether memory is short; node/memory/spill.ts sets it. New strings without an owner then go to disk at once,
-   * because they cannot be moved later.
+   * Set by node/memory/spill.ts. While it is true, new strings without an owner go straight to disk. They could not be
+   * moved later, because a move has to update the reference in the owner's state.
    */
   isMemoryShort = false;
-  readonly #copyWithin = (reference: number): number => this.add(this.read(reference), this.owner(reference));
+  /** Copies a string to the current page, and returns its new reference. */
+  readonly #copyToCurrentPage = (reference: number): number => this.add(this.read(reference), this.owner(reference));
 
   constructor(file: SpillFile) {
     this.#file = file;
   }
 
+  /** Whether a reference of the arena points into this file, rather than into memory. */
   static isReference(reference: number): boolean {
     return reference <= -TWO_32;
   }
@@ -83,14 +87,14 @@ export class SpilledBytes {
     return lengthOf(reference);
   }
 
-  /** Whether a new string of this length, without an owner, belongs here. */
+  /** Whether the arena should store a new string without an owner here, rather than in memory. */
   takesNew(length: number): boolean {
     return this.isMemoryShort && length >= MIN_BYTES && this.#canGrow;
   }
 
   /** Copies the string. Returns its reference. */
   add(bytes: Uint8Array, owner: number): number {
-    const size = sizeOf(bytes.length);
+    const size = recordSize(bytes.length);
     const page = this.#pageFor(size);
     const memory = page.memory as Uint8Array;
     const at = page.usedBytes;
@@ -114,17 +118,18 @@ export class SpilledBytes {
     return headerIn(this.#readFile(positionOf(reference), HEADER_BYTES)).getUint32(0);
   }
 
+  /** Marks a string as no longer used. Releasing the last string of a page frees the page. */
   release(reference: number): void {
     const page = this.#pageAt(positionOf(reference));
-    const size = sizeOf(lengthOf(reference));
+    const size = recordSize(lengthOf(reference));
     page.liveBytes -= size;
-    // The string may have been the one without an owner.
+    // This may be the string that `compact` could not move, so let `compact` try the page again.
     page.isImmovable = false;
     this.#liveBytes -= size;
-    if (page.liveBytes === 0 && page !== this.#evacuated) this.#reuse(page);
+    if (page.liveBytes === 0 && page !== this.#compactingPage) this.#freePage(page);
   }
 
-  /** Tries again to write the pages that the disk has not taken. Returns whether more strings can be added. */
+  /** Retries the failed page writes. Returns whether more strings can be added. */
   retryWrites(): boolean {
     this.#unwritten = this.#unwritten.filter((page) => !this.#write(page));
     return this.#canGrow;
@@ -132,28 +137,35 @@ export class SpilledBytes {
 
   /** Whether `compact` has work to do. */
   get needsCompaction(): boolean {
-    const inUse = this.#pages.length - this.#unused.length;
-    return this.#evacuated !== undefined || (inUse > TOLERATED_PAGES && this.#liveBytes * 2 < inUse * PAGE_BYTES);
+    const usedPages = this.#pages.length - this.#freePages.length;
+    return (
+      this.#compactingPage !== undefined ||
+      (usedPages > TOLERATED_PAGES && this.#liveBytes * 2 < usedPages * PAGE_BYTES)
+    );
   }
 
-  /** Examines some records of a nearly empty page, and moves those in use. */
+  /**
+   * Does one small step of compaction: examines the next records of the emptiest page, and moves the strings in use.
+   * @param relocate moves a string and updates its owner's reference; returns false if no owner refers to the string
+   */
   compact(relocate: Relocate): void {
-    if (this.#evacuated === undefined) {
-      this.#evacuated = this.#emptiestPage();
+    if (this.#compactingPage === undefined) {
+      this.#compactingPage = this.#emptiestPage();
       this.#cursor = 0;
     }
-    const page = this.#evacuated;
+    const page = this.#compactingPage;
     if (page === undefined) return;
     try {
       this.#moveNextRecords(page, relocate);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
-      // Gives up the page, because each write compacts first. Only reads of its strings then fail with the error.
+      // The page cannot be read, so skip the rest of it. Compaction runs before each write to the store, so rethrowing
+      // would make unrelated writes fail. This way, only reads of this page's strings fail.
       this.#cursor = page.usedBytes;
     }
     if (this.#cursor < page.usedBytes && page.liveBytes > 0) return;
-    this.#evacuated = undefined;
-    if (page.liveBytes === 0) this.#reuse(page);
+    this.#compactingPage = undefined;
+    if (page.liveBytes === 0) this.#freePage(page);
     else page.isImmovable = true;
   }
 
@@ -164,8 +176,8 @@ export class SpilledBytes {
       const header = headerIn(this.#readFile(position, HEADER_BYTES));
       const length = header.getUint32(4);
       const reference = referenceTo(position, length);
-      if (relocate(header.getUint32(0), reference, this.#copyWithin)) this.release(reference);
-      this.#cursor += sizeOf(length);
+      if (relocate(header.getUint32(0), reference, this.#copyToCurrentPage)) this.release(reference);
+      this.#cursor += recordSize(length);
     }
   }
 
@@ -180,15 +192,15 @@ export class SpilledBytes {
   }
 
   get #canGrow(): boolean {
-    return this.#unwritten.length === 0 && this.#pages.length - this.#unused.length < MAX_PAGES;
+    return this.#unwritten.length === 0 && this.#pages.length - this.#freePages.length < MAX_PAGES;
   }
 
-  /** The current page, or a new one if it has no room. */
+  /** Returns a page with room for `size` bytes. If the current page is too full, flushes it and starts another. */
   #pageFor(size: number): Page {
     const current = this.#current;
     if (current !== undefined && current.usedBytes + size <= PAGE_BYTES) return current;
     if (current !== undefined && !this.#write(current)) this.#unwritten.push(current);
-    const page = this.#unused.pop() ?? {
+    const page = this.#freePages.pop() ?? {
       number: this.#pages.length,
       memory: undefined,
       usedBytes: 0,
@@ -196,27 +208,27 @@ export class SpilledBytes {
       isImmovable: false,
     };
     if (page.number === this.#pages.length) this.#pages.push(page);
-    page.memory = this.#buffer ?? new Uint8Array(PAGE_BYTES);
-    this.#buffer = undefined;
+    page.memory = this.#spareBuffer ?? new Uint8Array(PAGE_BYTES);
+    this.#spareBuffer = undefined;
     return (this.#current = page);
   }
 
-  /** Writes a page to the file. Returns false if the disk has not taken it. */
+  /** Writes a page to the file and releases its buffer. Returns false if the write failed. */
   #write(page: Page): boolean {
     if (page.memory === undefined) return true;
     if (!this.#file.write(page.memory.subarray(0, page.usedBytes), page.number * PAGE_BYTES)) return false;
-    this.#buffer = page.memory;
+    this.#spareBuffer = page.memory;
     page.memory = undefined;
     return true;
   }
 
   /** Makes a page without strings in use available for new ones. */
-  #reuse(page: Page): void {
+  #freePage(page: Page): void {
     page.usedBytes = 0;
     if (page === this.#current) return;
     page.memory = undefined;
     this.#unwritten = this.#unwritten.filter((other) => other !== page);
-    this.#unused.push(page);
+    this.#freePages.push(page);
   }
 
   /**
@@ -231,6 +243,7 @@ export class SpilledBytes {
     return emptiest;
   }
 
+  /** Reads a range of the file, or of the page's buffer if the page is not on disk yet. */
   #readFile(position: number, length: number): Uint8Array {
     const { memory } = this.#pageAt(position);
     const bytes = new Uint8Array(length);
@@ -246,7 +259,7 @@ export class SpilledBytes {
 }
 
 /** Length of the record of a string. */
-function sizeOf(length: number): number {
+function recordSize(length: number): number {
   return Math.ceil((HEADER_BYTES + length) / UNIT) * UNIT;
 }
 

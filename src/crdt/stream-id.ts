@@ -2,19 +2,20 @@
  * Identifiers of stream entries, as in Redis: `1700000000000-5`, a time in milliseconds and a number that distinguishes
  * entries of the same time. Both are whole numbers below 2^64.
  *
- * The cell of an entry needs a name whose order by bytes is that of the identifiers. In a *sort key*, each number
- * therefore follows a letter for the number of its digits: the key of 12-5 is c12b5.
+ * Entries are sorted by the names of their cells, but as text, 12 would sort before 5. Names therefore use a *sort
+ * key*, in which each number is prefixed with a letter for its length: `b` for one digit, `c` for two, and so on. The
+ * sort key of 12-5 is c12b5.
  *
- * A new identifier is larger than all that its node has seen, and almost certainly different from those that other
- * regions choose at the same time, because a pseudo-random *mark* is added to its second number.
+ * A new identifier is larger than every identifier that the node has seen in the stream. A pseudo-random *mark* is
+ * added to its second number, so that two regions almost never choose the same identifier.
  */
 
 /** 2^64 − 1, the largest number. */
 const MAX_NUMBER = 2n ** 64n - 1n;
 const MAX_NUMBER_TEXT = `${MAX_NUMBER}`;
 const NUMBER = /^(?:0|[1-9]\d{0,19})$/;
-/** The letter before numbers with one digit is `b`. */
-const LETTER_BEFORE: number = 'a'.charCodeAt(0);
+/** Adding a number of digits to this character code gives the length prefix in a sort key. */
+const LETTER_BASE: number = 'a'.charCodeAt(0);
 
 export const FIRST_ID = '0-0';
 export const LAST_ID: string = `${MAX_NUMBER_TEXT}-${MAX_NUMBER_TEXT}`;
@@ -25,7 +26,7 @@ export function isId(id: string): boolean {
   return rest.length === 0 && isNumber(ms) && isNumber(number);
 }
 
-/** Whether a text is one of the numbers of an identifier. */
+/** Whether a text is a valid half of an identifier: a decimal number below 2^64, without leading zeros. */
 export function isNumber(text: string): boolean {
   return NUMBER.test(text) && (text.length < MAX_NUMBER_TEXT.length || text <= MAX_NUMBER_TEXT);
 }
@@ -36,12 +37,12 @@ export function sortKeyOf(id: string): string {
 }
 
 export function idOfSortKey(key: string): string {
-  const end = key.charCodeAt(0) - LETTER_BEFORE + 1;
+  const end = key.charCodeAt(0) - LETTER_BASE + 1;
   return `${key.slice(1, end)}-${key.slice(end + 1)}`;
 }
 
 function letterFor(digits: number): string {
-  return String.fromCharCode(LETTER_BEFORE + digits);
+  return String.fromCharCode(LETTER_BASE + digits);
 }
 
 export function isAfter(id: string, other: string): boolean {
@@ -49,7 +50,7 @@ export function isAfter(id: string, other: string): boolean {
 }
 
 /**
- * A new identifier after `last`. Returns undefined if there is none.
+ * A new identifier after `last`. Returns undefined if the identifiers are exhausted.
  * @param now milliseconds since 1970
  * @param mark a pseudo-random number below 2^32
  */
@@ -57,6 +58,7 @@ export function newId(last: string, now: number, mark: number): string | undefin
   const dash = last.indexOf('-');
   const ms = last.slice(0, dash);
   const time = `${now}`;
+  // Compare as text, because `ms` may exceed the safe integers. The number with more digits is the larger one.
   const isClockAhead = time.length === ms.length ? time > ms : time.length > ms.length;
   return isClockAhead ? `${time}-${mark}` : idAfter(ms, last.slice(dash + 1), mark + 1);
 }

@@ -5,9 +5,9 @@
  *
  * The name of an entry's cell contains its identifier, so the order of the names is the order of the entries
  * (stream-id.ts, store/handles/stream-cells.ts). Entries that two regions add at the same time have different
- * identifiers, so both survive. A removal removes the writes that it has seen.
+ * identifiers, so both survive. A removal affects only the writes that its replica has seen.
  *
- * Cost: that of a register per entry, and its identifier.
+ * Cost: one register and one identifier per entry.
  */
 import type { Crdt } from './crdt.js';
 import { REGISTER_STATE } from './register-state.js';

@@ -28,19 +28,19 @@ export { clear } from './deletion-marks.js';
 
 /** An encoded item has at least its length, its count and its error. */
 const MIN_ITEM_BYTES = 3;
-/** `canonicalInSteps` pauses after items with this much memory. */
+/** `canonicalInSteps` yields each time it has encoded this many bytes of items, as measured by `itemBytes`. */
 const BYTES_PER_STEP = 64 << 10;
 
 /** Encodes a table with the items that changed after the dot `since`. */
 function writeTable(table: Table, w: Writer, since: number): void {
-  writeStart(table, w);
+  writeHeader(table, w);
   const changed = [...table.values()].filter(({ dot }) => dot > since);
   w.uint(changed.length);
   for (const tracked of changed) writeItem(tracked, w);
 }
 
-/** Writes everything except the items. */
-function writeStart(table: Table, w: Writer): void {
+/** Encodes the total of a table and its floor: the last item that was replaced to make room, with its count. */
+function writeHeader(table: Table, w: Writer): void {
   w.uint(table.total);
   w.uint(table.floorCount);
   w.string(table.floorItem);
@@ -52,6 +52,7 @@ function writeItem({ item, count, error }: Estimate, w: Writer): void {
   w.uint(error);
 }
 
+/** Decodes the output of `writeTable`. All items get `dot`, the table's last dot. Errors: MALFORMED_MESSAGE. */
 function readTable(r: Reader, dot: number): Table {
   const table = new Table();
   table.dot = dot;
@@ -73,13 +74,14 @@ function readTable(r: Reader, dot: number): Table {
   return table;
 }
 
+/** The sketch consists of one *part* per actor. Here, a part is the actor's table. */
 const partType = singleWriter<Table>({
   // Actor, dot, total, count and item of the floor, and the number of items.
   minBytes: 6,
   write: writeTable,
   read: readTable,
   canonical(table, w) {
-    writeStart(table, w);
+    writeHeader(table, w);
     for (const tracked of [...table.values()].sort(byName)) writeItem(tracked, w);
   },
 });
@@ -88,7 +90,10 @@ function byName(a: Estimate, b: Estimate): number {
   return a.item < b.item ? -1 : 1;
 }
 
-/** The size of all tables. @param overhead of an item besides its text; by default, that in memory */
+/**
+ * The size of all tables, in bytes.
+ * @param overhead the bytes per item in addition to its text; by default, the overhead in memory
+ */
 function bytesOf(slots: Slots, head: number, overhead = TRACKED_BYTES): number {
   let bytes = 0;
   for (const table of partsOf<Table>(slots, head).values())
@@ -99,11 +104,12 @@ function bytesOf(slots: Slots, head: number, overhead = TRACKED_BYTES): number {
 /** The table of an actor at one moment. */
 interface TableCopy {
   readonly actor: number;
-  readonly start: Table;
+  /** The table without its items. */
+  readonly header: Table;
   readonly items: TrackedItem[];
 }
 
-/** Copies what has changed after `since`, with the actors in order. */
+/** Copies the tables and items that changed after `since`, sorted by the names of their actors. */
 function copyTables(slots: Slots, head: number, since?: VersionVector): TableCopy[] {
   const tables = partsOf<Table>(slots, head);
   return ownersInOrder(slots, tables).flatMap((actor) => {
@@ -111,11 +117,14 @@ function copyTables(slots: Slots, head: number, since?: VersionVector): TableCop
     const sinceDot = since?.get(actor) ?? 0;
     if (table.dot <= sinceDot) return [];
     const items = [...table.values()].filter(({ dot }) => dot > sinceDot).map((tracked) => ({ ...tracked }));
-    return { actor, start: table.withoutItems(), items };
+    return { actor, header: table.withoutItems(), items };
   });
 }
 
-/** See `Crdt.divide`. */
+/**
+ * Splits the changes after `since` into pieces of about `partBytes`, so that a large state can be encoded over several
+ * steps. Writes may happen between the pieces. Returns undefined if the state fits into one piece.
+ */
 function divide(
   slots: Slots,
   head: number,
@@ -124,12 +133,14 @@ function divide(
 ): StateParts | undefined {
   if (bytesOf(slots, head, MIN_ITEM_BYTES) <= partBytes) return undefined;
   const tables = copyTables(slots, head, since);
+  // An actor's mark is the dot up to which its writes are deleted, so it changes when the actor's table is deleted.
   const marks = new Map(tables.map(({ actor }) => [actor, markOf(slots, head, actor)]));
   const pieces = piecesOf(tables, partBytes);
   return {
     writeNext(presentHead, w, vv) {
       const { done, value: piece } = pieces.next();
-      // A table that was deleted meanwhile would count as a piece of its actor's next table.
+      // Leave out tables that were deleted since the copy. The receiver would merge their items into the actor's new
+      // table.
       const remaining = [...piece].filter(([actor]) => markOf(slots, presentHead, actor) === marks.get(actor));
       writeMarks(slots, presentHead, w, vv);
       writeParts(new Map(remaining), partType, w, vv, undefined);
@@ -138,16 +149,16 @@ function divide(
   };
 }
 
-/** Returns the last piece. */
+/** Splits the tables into pieces. The last piece is returned rather than yielded, so that it arrives with `done`. */
 function* piecesOf(tables: readonly TableCopy[], partBytes: number): Generator<Parts<Table>, Parts<Table>> {
   let part = new Map<number, Table>();
   let bytes = 0;
-  for (const { actor, start, items } of tables) {
-    part.set(actor, start.copy());
+  for (const { actor, header, items } of tables) {
+    part.set(actor, header.copy());
     for (const tracked of items) {
       if (bytes >= partBytes) {
         yield part;
-        part = new Map([[actor, start.copy()]]);
+        part = new Map([[actor, header.copy()]]);
         bytes = 0;
       }
       (part.get(actor) as Table).mergeItem(tracked);
@@ -157,13 +168,14 @@ function* piecesOf(tables: readonly TableCopy[], partBytes: number): Generator<P
   return part;
 }
 
+/** Encodes a large state for digests, over several steps. Returns undefined if one step is enough. */
 function canonicalInSteps(slots: Slots, head: number, w: Writer): Steps<void> | undefined {
   if (bytesOf(slots, head) <= BYTES_PER_STEP) return undefined;
   return (function* writeInSteps(): Steps<void> {
     let bytes = 0;
-    for (const { actor, start, items } of copyTables(slots, head)) {
+    for (const { actor, header, items } of copyTables(slots, head)) {
       writeActor(slots, actor, w);
-      writeStart(start, w);
+      writeHeader(header, w);
       for (const tracked of yield* sortInSteps(items, byName)) {
         writeItem(tracked, w);
         bytes += itemBytes(tracked.item);
@@ -210,6 +222,7 @@ export function wouldExceed(
   const tables = partsOf<Table>(slots, head);
   if (tables.size === 0) return false;
   const bytes = bytesOf(slots, head);
+  // Fast path: even the longest item fits, including its overhead.
   if (bytes + 2 * MAX_ELEMENT_BYTES <= maxBytes) return false;
   const growth = (tables.get(actor) ?? new Table()).growthBy(item, capacity);
   return growth > 0 && bytes + growth > maxBytes;

@@ -1,6 +1,8 @@
 /**
- * Unique: an estimate of the number of distinct elements that were added in any region, in a few kilobytes
- * (hyperloglog.ts). Adding an element that changes no register is not a write.
+ * Unique: estimates the number of distinct elements that were added in any region, in a few kilobytes. It is a
+ * HyperLogLog (hyperloglog.ts): the hash of an element selects a *register* and gives a *rank*, and each register keeps
+ * its highest rank. An *entry* packs a register's index and a rank into one number. Adding an element that raises no
+ * register is not a write.
  *
  * Recent register changes are kept with their dots, so that a peer receives only those it lacks. Changes that have left
  * this list, or arrived as part of a whole state, are covered by a version vector, the `floor`; a peer that does not
@@ -9,11 +11,12 @@
  * Example: a peer has everything up to the 90th write of `us`. The changes of the writes 95 and 98 are still in the
  * list, and the floor is at 80. The peer receives these two changes instead of the registers.
  *
- * The sketch can only be deleted as a whole (sketch.ts). All actors write to the same part, so that the registers are
- * kept once. It has several parts only if actors began it at the same time; later writes then go to the first of them.
+ * The sketch can only be deleted as a whole (sketch.ts). It consists of *parts*, each with a full set of registers.
+ * Usually all actors share one part. There are several only if actors created the sketch concurrently; later writes
+ * then go to `firstPart`.
  * Not guaranteed: membership tests and removal of single elements.
- * Cost: for each part, the registers and up to 512 recent changes of 24 bytes. The first count after a change
- * combines all parts.
+ * Cost: for each part, the registers and up to 512 recent changes of 24 bytes. The first count after a change combines
+ * all parts.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  */
@@ -30,13 +33,14 @@ import { VersionVector } from './version-vector.js';
 
 export { clear } from './deletion-marks.js';
 
-interface UniqueState {
+interface UniquePart {
   readonly registers: Registers;
   /**
    * Changes that `floor` does not cover, oldest first. Each takes three numbers: entry (register and rank, see
    * hyperloglog.ts), actor, dot.
    */
   readonly recent: number[];
+  /** Covers the dots of all register changes that are not in `recent`. */
   readonly floor: VersionVector;
 }
 
@@ -45,6 +49,8 @@ const MAX_RECENT_CHANGES = 512;
 const STRIDE = 3;
 const ACTOR = 1;
 const DOT = 2;
+/** An encoded change has at least one byte each for its entry, actor and dot. */
+const MIN_CHANGE_BYTES = 3;
 /** Size of the dense encoding: four registers in three bytes. */
 const DENSE_BYTES = (REGISTERS * 3) / 4;
 
@@ -53,8 +59,8 @@ const RECENT = 0;
 const SPARSE = 1;
 const DENSE = 2;
 
-/** Raises a register under a dot. Has no effect if the register is already as high. */
-function raiseRegister(state: UniqueState, entry: number, actor: number, dot: number): void {
+/** Raises a register to the rank in `entry`, and appends the change to `recent`. Ignores a rank that is not higher. */
+function raiseRegister(state: UniquePart, entry: number, actor: number, dot: number): void {
   if (!state.registers.raise(entry)) return;
   const { recent, floor } = state;
   if (recent.length === MAX_RECENT_CHANGES * STRIDE) {
@@ -65,11 +71,11 @@ function raiseRegister(state: UniqueState, entry: number, actor: number, dot: nu
   recent.push(entry, actor, dot);
 }
 
-function emptyPart(): UniqueState {
+function emptyPart(): UniquePart {
   return { registers: new Registers(), recent: [], floor: new VersionVector() };
 }
 
-const partType: PartType<UniqueState> = {
+const partType: PartType<UniquePart> = {
   // Actor, form and count.
   minBytes: 3,
   copy: ({ registers, recent, floor }) => ({
@@ -81,7 +87,8 @@ const partType: PartType<UniqueState> = {
     for (let i = 0; i < recent.length; i += STRIDE) {
       raiseRegister(into, recent[i] as number, recent[i + ACTOR] as number, recent[i + DOT] as number);
     }
-    // All other registers came with dots that the floor covers.
+    // Merge the changes that are not in `recent`. Their exact dots are unknown, so if they raise a register, take over
+    // the floor that covers them. An empty floor means that there are no such changes.
     if (floor.dots.length > 0 && into.registers.join(registers)) into.floor.join(floor);
   },
   hasChanged: ({ recent, floor }, _actor, since) => !since.covers(floor) || countNew(recent, since) > 0,
@@ -91,6 +98,7 @@ const partType: PartType<UniqueState> = {
   },
   read(r, _actor, context, mods) {
     const form = r.byte();
+    // Whole registers arrive without dots, so their floor is `mods`: each actor's last write to the sketch.
     const state = form === RECENT ? readRecent(r, context) : { registers: readWhole(form, r), recent: [], floor: mods };
     return state.registers.used === 0 ? undefined : state;
   },
@@ -120,9 +128,9 @@ function writeRecent(recent: readonly number[], w: Writer, top: VersionVector, s
   }
 }
 
-function readRecent(r: Reader, context: WireContext): UniqueState {
+function readRecent(r: Reader, context: WireContext): UniquePart {
   const state = emptyPart();
-  const count = r.count(3);
+  const count = r.count(MIN_CHANGE_BYTES);
   if (count > MAX_RECENT_CHANGES)
     throw new MerganserError('MALFORMED_MESSAGE', `${count} changed registers are over the limit`);
   for (let left = count; left > 0; left--) {
@@ -146,6 +154,7 @@ function writeWhole(registers: Registers, w: Writer): void {
     return;
   }
   w.byte(DENSE);
+  // A rank takes 6 bits, so four registers are packed into three bytes.
   const packed = new Uint8Array(DENSE_BYTES);
   for (let index = 0, at = 0; index < REGISTERS; index += 4) {
     let bits = 0;
@@ -157,7 +166,7 @@ function writeWhole(registers: Registers, w: Writer): void {
   w.bytes(packed);
 }
 
-/** The counterpart of `writeWhole`, whose first byte is the form. */
+/** Decodes the output of `writeWhole`. The caller has already read the first byte, `form`. */
 function readWhole(form: number, r: Reader): Registers {
   const registers = new Registers();
   if (form === SPARSE) readSparse(registers, r);
@@ -185,7 +194,8 @@ function readDense(registers: Registers, r: Reader): void {
   const packed = r.view(DENSE_BYTES);
   if (packed.length !== DENSE_BYTES) throw new MerganserError('MALFORMED_MESSAGE', 'registers are missing');
   for (let index = 0; index < REGISTERS; index++) {
-    // A register takes 6 bits and spans at most two bytes.
+    // A register takes 6 bits and spans at most two bytes. Read both bytes, and shift out the bits that follow the
+    // register: 16 − 6 = 10, minus its offset in the first byte.
     const bit = index * 6;
     const twoBytes = ((packed[bit >>> 3] as number) << 8) | (packed[(bit >>> 3) + 1] ?? 0);
     const rank = (twoBytes >>> (10 - (bit & 7))) & 63;
@@ -204,25 +214,25 @@ function checkEntry(entry: number): number {
 /** Whether adding the element would raise a register. */
 export function wouldRaiseRegister(slots: Slots, head: number, element: string): boolean {
   const entry = entryOf(element);
-  for (const { registers } of partsOf<UniqueState>(slots, head).values())
+  for (const { registers } of partsOf<UniquePart>(slots, head).values())
     if (registers.rank(indexOf(entry)) >= rankOf(entry)) return false;
   return true;
 }
 
 /** Records a write, and adds a part if the sketch has none. Returns the new head. */
 function prepareWrite(slots: Slots, head: number, actor: number, dot: number): number {
-  const sketch = cellObject<Sketch<UniqueState>>(slots, head);
+  const sketch = cellObject<Sketch<UniquePart>>(slots, head);
   if (sketch !== undefined) sketch.cachedResult = undefined;
   if (sketch !== undefined && sketch.parts.size > 0) return recordChange(slots, head, actor, dot);
   return addPart(slots, recordWrite(slots, head, actor, dot), actor, emptyPart());
 }
 
-/** The part to which all actors write: that of the actor with the first name. */
-function firstPart(slots: Slots, head: number): UniqueState {
-  const parts = partsOf<UniqueState>(slots, head);
+/** The part to which all actors write. Parts are ordered by the name of the actor that created them. */
+function firstPart(slots: Slots, head: number): UniquePart {
+  const parts = partsOf<UniquePart>(slots, head);
   let first = -1;
   for (const actor of parts.keys()) if (first === -1 || slots.actors.compare(actor, first) < 0) first = actor;
-  return parts.get(first) as UniqueState;
+  return parts.get(first) as UniquePart;
 }
 
 export function add(slots: Slots, head: number, actor: number, dot: number, element: string): number {
@@ -232,7 +242,7 @@ export function add(slots: Slots, head: number, actor: number, dot: number, elem
 }
 
 /** The registers of all parts together. The caller must not change them. */
-function jointRegisters(parts: Parts<UniqueState>): Registers {
+function jointRegisters(parts: Parts<UniquePart>): Registers {
   const [largest = new Registers(), ...others] = [...parts.values()]
     .map(({ registers }) => registers)
     .sort((a, b) => b.used - a.used);
@@ -241,7 +251,7 @@ function jointRegisters(parts: Parts<UniqueState>): Registers {
   return all;
 }
 
-/** The registers of the estimate, for `addRegisters`. */
+/** Encodes the combined registers of all parts, as input for `addRegisters` or `JointEstimate`. */
 export function registersOf(slots: Slots, head: number): Uint8Array {
   return encodeRegisters(jointRegisters(partsOf(slots, head)));
 }
@@ -268,11 +278,11 @@ export function addRegisters(slots: Slots, head: number, actor: number, dot: num
   return newHead;
 }
 
-/** Counts the distinct elements of several estimates together, in the memory of one. */
+/** Estimates the size of the union of several sketches, by merging them into a single set of registers. */
 export class JointEstimate {
   readonly #all = new Registers();
 
-  /** @param bytes the `registersOf` an estimate */
+  /** Adds a sketch. @param bytes its registers, as encoded by `registersOf` */
   add(bytes: Uint8Array): void {
     this.#all.join(decodeRegisters(bytes));
   }
@@ -289,7 +299,7 @@ export class JointEstimate {
 
 /** The estimated number of distinct elements, as an integer. */
 export function count(slots: Slots, head: number): number {
-  const sketch = cellObject<Sketch<UniqueState>>(slots, head);
+  const sketch = cellObject<Sketch<UniquePart>>(slots, head);
   return sketch === undefined ? 0 : (sketch.cachedResult ??= jointRegisters(sketch.parts).estimate());
 }
 

@@ -29,7 +29,7 @@ export class VersionVector {
     if (n > this.get(actor)) this.set(actor, n);
   }
 
-  /** Raises each entry to that of the other vector. */
+  /** Sets each entry to the maximum of both vectors. */
   join(other: VersionVector): void {
     for (let i = 0; i < other.dots.length; i++) this.raise(i, other.dots[i] as number);
   }
@@ -53,7 +53,7 @@ export class VersionVector {
     return new VersionVector(this.dots.slice());
   }
 
-  /** Lowers each entry to that of the other vector, so that both vectors cover the result. */
+  /** Sets each entry to the minimum of both vectors, so that only the dots that both cover remain. */
   meet(other: VersionVector): void {
     for (let i = 0; i < this.dots.length; i++) this.dots[i] = Math.min(this.dots[i] as number, other.get(i));
   }

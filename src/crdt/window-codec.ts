@@ -5,7 +5,7 @@
  *   count     of the actors, with a flag for whether the state is whole; and for each of them:
  *     actor
  *     keep    how long buckets are kept
- *     drops   a count, and for each record its dot and `below`
+ *     drops   a count, and for each drop record its dot and `below`, the time before which it removes buckets
  *     sums    a count, and for each bucket its start, dot and sum. Sums that the receiver has are left out
  *
  * A dot is encoded as its distance below `top`, the sender's version vector.
@@ -20,11 +20,13 @@ import { NO_SLOT, type Slots } from './slots.js';
 import type { VersionVector } from './version-vector.js';
 import { ALL_TIMES, applyDrop, contributionOf, mergeSum, type Contribution, type WindowState } from './window-state.js';
 
-/** Each number takes at least one byte. */
+/**
+ * The smallest encodings of a drop record (two numbers) and a sum (three). `Reader.count` checks counts against them.
+ */
 const MIN_DROP_BYTES = 2;
 const MIN_SUM_BYTES = 3;
 
-/** @param since the dots that the receiver has; undefined for the whole state */
+/** Encodes the state. @param since the dots that the receiver already has; undefined to encode all sums */
 export function write(
   slots: Slots,
   head: number,
@@ -33,7 +35,8 @@ export function write(
   since: VersionVector | undefined,
 ): void {
   writeMods(slots, head, w, top);
-  // The repair of damaged memory can remove the dot of an actor (store/repair.ts), which makes its sums void.
+  // Leave out actors without a slot, because `read` rejects their sums. An actor can lose its slot when damaged memory
+  // is repaired (store/repair.ts).
   const contributions = [...(cellObject<WindowState>(slots, head)?.contributions ?? [])].filter(
     ([actor]) => slots.find(head, actor) !== NO_SLOT,
   );
@@ -101,7 +104,10 @@ export function canonical(slots: Slots, head: number, w: Writer): void {
   }
 }
 
-/** `Crdt.version`. An addition raises the dot of its actor, and a removal lowers the number of sums. */
+/**
+ * A cheaper `canonical`, from which the version of the key is computed. It omits the sums, and still changes with every
+ * write: an addition raises the dot of its actor, and a removal lowers the number of sums.
+ */
 export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
   for (const [actor, { sums, oldest }] of withSums(slots, head)) {
     writeActor(slots, actor, w);
@@ -111,7 +117,7 @@ export function canonicalVersion(slots: Slots, head: number, w: Writer): void {
   }
 }
 
-/** The contributions that have sums, by the names of their actors. */
+/** The contributions that have sums, sorted by the names of their actors. */
 function withSums(slots: Slots, head: number): [actor: number, Contribution][] {
   return [...(cellObject<WindowState>(slots, head)?.contributions ?? [])]
     .filter(([, { sums }]) => sums.size > 0)

@@ -11,16 +11,16 @@
 /** The `below` of a clear, which drops the buckets of all times. */
 export const ALL_TIMES: number = Number.MAX_SAFE_INTEGER;
 
-/** The `keep` of an addition that leaves the retention to others. If all do, it is DEFAULT_KEEP_MS. */
+/** The `keep` of an actor that has declared no retention time. If no actor declares one, DEFAULT_KEEP_MS applies. */
 export const UNDECLARED = 0;
 
 export interface Sum {
-  /** Of the last addition to the bucket. */
+  /** The dot of the last addition to the bucket. */
   readonly dot: number;
   readonly n: number;
 }
 
-/** Drops the sums of buckets that start before `below` and were last changed at `dot` or earlier. */
+/** A *drop record*: removes the sums of buckets that start before `below` and last changed at `dot` or earlier. */
 export interface Drop {
   readonly below: number;
   readonly dot: number;
@@ -30,11 +30,14 @@ export interface Drop {
 export interface Contribution {
   /** How long buckets are kept, in milliseconds, as the actor's last addition declared it; or UNDECLARED. */
   keep: number;
-  /** Sorted by descending `below` and ascending `dot`; no record covers another. Replaced, never changed. */
+  /**
+   * Sorted by descending `below` and ascending `dot`; no record makes another one redundant. The array is never
+   * modified in place, because `copyState` shares it between copies.
+   */
   drops: readonly Drop[];
   /** Start of the bucket → sum, for buckets that no record drops. */
   readonly sums: Map<number, Sum>;
-  /** Start of the first bucket, so that most additions need not search for expired ones. */
+  /** The start of the oldest bucket, or infinity. Saves most additions from scanning for expired buckets. */
   oldest: number;
 }
 
@@ -67,7 +70,7 @@ export function applyDrop(contribution: Contribution, drop: Drop): void {
   deleteSums(contribution, (start, dot) => isDroppedBy(drop, start, dot));
 }
 
-/** @param isDeleted receives the start of a bucket, and the dot of its sum */
+/** Deletes the sums for which `isDeleted` returns true, and recomputes `oldest`. */
 export function deleteSums(contribution: Contribution, isDeleted: (start: number, dot: number) => boolean): void {
   contribution.oldest = Number.POSITIVE_INFINITY;
   for (const [start, { dot }] of contribution.sums) {
@@ -81,7 +84,7 @@ export function setSum(contribution: Contribution, start: number, sum: Sum): voi
   contribution.oldest = Math.min(contribution.oldest, start);
 }
 
-/** Takes over a sum of another state, if it is later and not dropped. */
+/** Merges a received sum. It replaces the local sum if it has a later dot and no drop record applies to it. */
 export function mergeSum(contribution: Contribution, start: number, sum: Sum): void {
   const isLater = sum.dot > (contribution.sums.get(start)?.dot ?? 0);
   const isDropped = contribution.drops.some((drop) => isDroppedBy(drop, start, sum.dot));

@@ -9,8 +9,9 @@
  * that start before `below` and were last changed at `dot` or earlier. An addition that the dropping replica had not
  * seen has a later dot and counts. Therefore no clock, however wrong, can make a window refuse later additions.
  *
- * An addition that opens a bucket drops expired ones (`expiryLimits`). Two readings of clocks must agree that a bucket
- * is old, so that one wrong reading drops nothing too early. The second reading is the start of another bucket.
+ * An addition that creates a bucket also drops expired buckets (`expiryLimits`). The retention time is called `keep`.
+ * Two clock readings must agree that a bucket has expired, so that one wrong reading cannot drop data early. The first
+ * reading is the current time. The second is the start of a newer bucket, which shows its writer's clock at that write.
  * Example: `keep` is one hour, and `us` adds at 13:01.
  *
  *   - Its own buckets from before 11:00 are dropped. First reading: at 13:01 they are older than twice `keep`. Second
@@ -22,8 +23,8 @@
  * A clock that stays wrong for longer than `keep` affects only the additions of its own node. If actors declare
  * different values of `keep`, the smallest one counts, as long as its actor has sums.
  *
- * A window without sums is a tombstone, which a replica drops with its records once all members have them. The version
- * vectors then stand in for the records: a sum was removed if a replica has seen its dot, and lacks it.
+ * A window without sums is a tombstone. Once all members have its drop records, a replica discards the window. Version
+ * vectors then replace the records: if a replica has seen the dot of a sum but lacks the sum, the sum was removed.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
  *
@@ -55,7 +56,7 @@ import {
   type WindowState,
 } from './window-state.js';
 
-/** An addition drops buckets of its own actor, and of others, that start before these times. */
+/** An addition drops the buckets that start before these times: `own` for its actor, `others` for all other actors. */
 export interface ExpiryLimits {
   readonly own: number;
   readonly others: number;
@@ -158,7 +159,7 @@ export function buckets(slots: Slots, head: number, from: number, to: number): M
   return finish(bucketsInSteps(slots, head, from, to));
 }
 
-/** Like `buckets`, with pauses. Additions that are made during a pause may be included. */
+/** Like `buckets`, but yields to other work between steps. The result may include additions made in between. */
 export function* bucketsInSteps(slots: Slots, head: number, from: number, to: number): Steps<Map<number, number>> {
   const sumsByStart = new Map<number, number>();
   // The exact sums of the buckets that have left the safe integers.
@@ -192,14 +193,17 @@ function merge(
   const mine = cellObject<WindowState>(slots, head) ?? { contributions: new Map() };
   for (const [actor, { keep, drops, sums }] of theirs.contributions) {
     const contribution = contributionOf(mine, actor);
-    // The local dots are still those from before the merge.
+    // Take the received `keep`, unless this replica has a later write of the actor. This comparison must come before
+    // `mergeLatest`, which merges the actors' last dots.
     const isOutdated =
       contribution.sums.size > 0 && lastDot(otherSlots, otherHead, actor) < lastDot(slots, head, actor);
     if (!isOutdated) contribution.keep = keep;
     for (const drop of drops) applyDrop(contribution, drop);
+    // Skip sums that this replica has seen before: it either still has them, or has removed them.
     for (const [start, sum] of sums) if (sum.dot > localContext.get(actor)) mergeSum(contribution, start, sum);
   }
   const newHead = mergeLatest(slots, head, localContext, otherSlots, otherHead);
+  // If `mine` was created above, attach it to the cell. The CELL slot holds the reference to the state object.
   const needsObject = mine.contributions.size > 0 && slots.find(newHead, CELL) === NO_SLOT;
   return needsObject ? addObject(slots, newHead, mine) : newHead;
 }
@@ -208,7 +212,10 @@ function lastDot(slots: Slots, head: number, actor: number): number {
   return slots.dot(slots.find(head, actor));
 }
 
-/** Deletes the sums that another replica has seen, and no longer has. @param theirs its whole state, if it has one */
+/**
+ * Deletes the sums that another replica has removed: `otherContext` covers their dots, but `theirs` lacks them.
+ * @param theirs the other replica's whole state; undefined if it no longer has the window
+ */
 function deleteRemoved(slots: Slots, head: number, otherContext: VersionVector, theirs?: WindowState): void {
   for (const [actor, contribution] of cellObject<WindowState>(slots, head)?.contributions ?? []) {
     const theirSums = theirs?.contributions.get(actor)?.sums;
