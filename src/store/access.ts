@@ -1,7 +1,8 @@
 /**
- * Finds the cells of keys for handles, and changes their states. A read begins with `readableCell`, a write with
- * `writableCell`, and `mutate` changes the state under a new dot, the sequence number of the write. write-guard.ts
- * decides whether a read or write is accepted. A cell is a number (cells.ts).
+ * The layer between handles (the API objects of the data types) and the replica: finds the cell of a key, and changes
+ * its state. A read begins with `readableCell`, a write with `writableCell`, and `mutate` changes the state under a new
+ * dot, the sequence number of the write. write-guard.ts decides whether a read or write is accepted. A cell stores one
+ * key, element or field, and is identified by a number (cells.ts).
  *
  * Example: `counter.increment(5)` finds cell 7 of the key. `mutate` adds 5 to its state under the next dot of this
  * node, and records cell 7 in the changes feed.
@@ -14,14 +15,20 @@
  *
  * Several cells can have one name: keys that regions created as different types, and the expiry of a key. The methods
  * first try the usual case of a single cell, and examine all cells of the name (same-name.ts) only if there are more.
- * After a `cells.find` without a result, `cells.rival` is a cell of another type with the same name, or NO_CELL.
+ *
+ * A lookup takes two calls: `cells.encode` writes the name into a shared buffer and returns its `length`, and
+ * `cells.find` searches for the name in that buffer. After a `cells.find` without a result, `cells.rival` is a cell of
+ * another type with the same name, or NO_CELL.
+ *
+ * A cell has flags. LIVE: readers see a value in it. CONTESTED: a cell of another type has the same name. EXPIRES: the
+ * key has an expiry. The mask CHECKED is CONTESTED | EXPIRES, the flags that require a check before each use.
  *
  * A `tag` is the number of a data type. While `replica.overlay` is defined, a large frame from a peer is only partly
  * merged, and its changes to a cell must be merged before the cell is used (frames/overlay.ts).
  *
  * Invariants: `mutate` validates everything before it changes anything; a write that is refused here leaves no cell
  * behind.
- * Cost: finding a key is one hash and one lookup; `incrementCell` is a store into typed arrays.
+ * Cost: finding a key is one hash and one lookup; `incrementCell` only writes to typed arrays.
  */
 import { checkFunction, checkSafeInteger, describeValue } from '../base/argument.js';
 import { utf8 } from '../base/text.js';
@@ -57,8 +64,10 @@ import { WriteGuard } from './write-guard.js';
 /** Seed of the hash that numbers Yjs clients. */
 const YJS_CLIENT_SEED = 0x79646f63;
 const COUNTER = counters.counter.tag;
+/** The most cells for a new key with an expiry: the key, its expiry, and the first child of a container. */
+const CELLS_PER_EXPIRING_KEY = 3;
 
-/** A result of `plainCell`. */
+/** Returned by `plainCell` if no cell of any type has the name. */
 export const UNUSED_NAME: number = -1;
 
 export class Access {
@@ -73,11 +82,16 @@ export class Access {
    * `ExpiryCleanup.removeNow`.
    */
   removeExpired: (key: string) => void = () => undefined;
-  /** Called after this actor has begun to add to a counter. engine.ts sets it to `ScaleCleanup.renew`. */
+  /**
+   * Called after this node's first increment of a counter. engine.ts sets it to `ScaleCleanup.renew`, which writes the
+   * counter's scale (its unit) again, because another node may be removing the scale after a reset.
+   */
   onFirstIncrement: (cell: number) => void = () => undefined;
   /** The expiry of keys that are created without one. */
   defaultExpiry: DefaultExpiry | undefined;
-  /** Whether handles see expired keys, of any type, because they are being removed. */
+  /**
+   * Set by expiry-cleanup.ts while it removes an expired key. Handles then see expired keys, without type conflicts.
+   */
   showsExpired = false;
   readonly #watch: Watch;
   #yjsClients = 0;
@@ -92,7 +106,7 @@ export class Access {
     this.#watch = new Watch(replica);
   }
 
-  /** Validates a key, and returns this object for its new handle (handle-source.ts). Errors: BAD_KEY, KEY_TOO_LONG. */
+  /** Validates the key of a new handle, and returns the `Access` for that handle. Errors: BAD_KEY, KEY_TOO_LONG. */
   accessTo(key: string): this {
     checkKey(key);
     return this;
@@ -117,8 +131,7 @@ export class Access {
     if (cell !== NO_CELL && this.isUsable(cell)) return cell;
     checkNewKey(tag, key);
     this.#checkType(tag);
-    // A default expiry makes a new key take up to three cells: its own, its expiry, and the first child of a container.
-    if (this.defaultExpiry !== undefined) checkCapacity(cells, 3);
+    if (this.defaultExpiry !== undefined) checkCapacity(cells, CELLS_PER_EXPIRING_KEY);
     if (cell !== NO_CELL || cells.rival !== NO_CELL) return this.#examinedWritableCell(tag, key, length, NO_PARENT);
     return this.replica.findOrCreate(tag, length, NO_PARENT);
   }
@@ -138,8 +151,9 @@ export class Access {
   }
 
   /**
-   * A fast path: the cell of a live key that is the only cell of its name, so that it has no expiry cell
-   * either. UNUSED_NAME if no cell has the name, and NO_CELL in all other cases. Errors: BAD_KEY, KEY_TOO_LONG.
+   * A fast lookup for a *plain* key: a live key with no other cell of the same name, and so without an expiry cell.
+   * Returns its cell, or UNUSED_NAME if no cell has the name. In all other cases returns NO_CELL, and the caller must
+   * take the general path. Errors: BAD_KEY, KEY_TOO_LONG.
    * @param fields the number of children that the caller is about to use; their records are prefetched
    */
   plainCell(tag: number, key: string, fields: number): number {
@@ -160,8 +174,8 @@ export class Access {
     if (overlay !== undefined) return false;
     const flags = cells.flags(cell);
     if ((flags & CHECKED) === 0) return true;
-    // CHECKED is CONTESTED | EXPIRES. A live key that has an expiry, but is not contested, is usable until it expires.
-    return (flags & (CHECKED | LIVE)) === (EXPIRES | LIVE) && !expiryIndex.expireIfDue(cell);
+    const needsOnlyExpiryCheck = (flags & (CHECKED | LIVE)) === (EXPIRES | LIVE);
+    return needsOnlyExpiryCheck && !expiryIndex.expireIfDue(cell);
   }
 
   /** The cell that stores the expiry of a valid key (crdt/expiry.ts), or NO_CELL. */
@@ -247,6 +261,7 @@ export class Access {
   incrementFast(cell: number, n: number, obstacles: number = CHECKED): boolean {
     const { guard } = this;
     const { cells, changes, self, slots, vv } = this.replica;
+    // Once any sum is large, the total of a counter could overflow, which only the slow path checks.
     if (slots.hasLargeSums || !Number.isSafeInteger(n)) return false;
     // The guard is active during a snapshot, during a transaction, and while writes are refused. For a snapshot,
     // `saveForSnapshots` copies the state. In the other two cases it returns false, because they need `mutate`.
@@ -280,16 +295,18 @@ export class Access {
     replica.slots.compact();
     if (this.guard.isActive) this.guard.beforeChange(cell);
     const head = replica.cells.head(cell);
-    // `watch` creates empty cells without checking that all members know the type.
+    // Check the type at the first write to a cell, because `watch` creates empty cells without that check.
     if (head === NO_SLOT) this.#checkType(replica.cells.tag(cell));
     const { dots } = replica.vv;
     const dot = (dots[replica.self] as number) + 1;
-    // An implicit argument of `change`: a new slot goes into the cell's own record if there is room.
+    // Each cell's record has room for one slot, its *home*. If `change` allocates a slot, it uses the home if it is
+    // free.
     replica.slots.home = homeOf(cell);
     const newHead = change(head, dot);
     dots[replica.self] = dot;
     replica.cells.setHead(cell, newHead);
     replica.changes.touch(cell);
+    // `reindex` updates the flags and indexes. It returns the cell of the key if this change has created the key.
     const createdKey = replica.reindex(cell);
     // `showsExpired` means that this change is part of the removal of an expired key.
     if (createdKey !== NO_CELL && this.defaultExpiry !== undefined && !this.showsExpired)
@@ -314,14 +331,14 @@ export class Access {
   // Watchers, the clock, and unique names.
 
   /**
-   * Calls `changed` on `notifyWatchers` if the key has changed. Returns a function that removes the watcher. Errors:
-   * BAD_ARGUMENT, KEY_TOO_LONG.
+   * Registers a watcher: each `notifyWatchers` calls `changed` if the key has changed. Returns a function that removes
+   * the watcher. Errors: BAD_ARGUMENT, KEY_TOO_LONG.
    */
   watch(tag: number, key: string, changed: () => void): () => void {
     checkFunction('a watcher', changed);
     this.guard.checkReadable();
     const cell = this.replica.findOrCreate(tag, this.#encodeKey(key), NO_PARENT);
-    // Merge what has arrived, so that it does not count as a later change.
+    // Merge the key's pending changes from a large frame now, so that the watcher does not see them as new.
     this.replica.resolveTree(cell);
     return this.#watch.add(cell, changed);
   }
@@ -330,6 +347,7 @@ export class Access {
     this.#watch.notify();
   }
 
+  /** Whether nothing was written since the last `notifyWatchers`. */
   get hasNotifiedWatchers(): boolean {
     return this.#watch.isUpToDate;
   }
@@ -395,14 +413,17 @@ export class Access {
   #encodeElement(parent: number, element: string): number {
     const length = typeof element === 'string' ? this.replica.cells.encode(element, parent) : 0;
     if (length > 0 && length <= MAX_ELEMENT_BYTES + PARENT_BYTES) return length;
-    // The name is invalid, so `checkElement` throws. If the parent was created for this write only, `reindex` lists it
-    // to be dropped.
+    // The name is invalid, so `checkElement` will throw. The caller may have just created an empty parent for this
+    // write. `reindex` schedules an empty parent for removal, so that the refused write leaves no cell behind.
     this.replica.reindex(parent);
     checkElement(element);
     return length;
   }
 
-  /** Errors: UNKNOWN_TYPE if a member has not registered the type. That member could not apply any later frame. */
+  /**
+   * Refuses a custom type that some member has not registered, because that member could apply neither this write nor
+   * any later frame. Errors: UNKNOWN_TYPE.
+   */
   #checkType(tag: number): void {
     if (tag < FIRST_REGISTERED_TAG) return;
     const { cluster, node } = this.replica;

@@ -25,7 +25,7 @@ const MAX_TEXT_BYTES = 1024;
 
 export class ByteKeys {
   readonly #access: Access;
-  /** The encoded write of a register: its time, then its value. */
+  /** Scratch buffer of `setText` for the encoded write: its timestamp, then its value. */
   readonly #write = new Writer();
 
   constructor(access: Access) {
@@ -33,7 +33,8 @@ export class ByteKeys {
   }
 
   /**
-   * Reads the value of a register or counter into `into`. Returns whether the key exists. Errors: those of every read.
+   * Reads the value of a register or counter into `into`. Returns true if the value was read, false if the key does not
+   * exist, and undefined if the caller must use a handle. Throws if the store refuses reads.
    */
   read(bytes: Uint8Array, start: number, end: number, into: EncodedPrimitive): boolean | undefined {
     const access = this.#access;
@@ -41,13 +42,15 @@ export class ByteKeys {
     if (!this.#isFastPathOpen(start, end)) return undefined;
     access.guard.checkReadable();
     const register = cells.find(REGISTER, cells.encodePart(bytes, start, end, NO_PARENT), NO_PARENT);
-    // If there is no register, `rival` is the key of another type with this name.
+    // If there is no register, `find` has set `rival` to the key of another type with this name, or to NO_CELL.
     const cell = register === NO_CELL ? cells.rival : register;
     if (cell === NO_CELL) return false;
+    // `isUsable` is false if the key has expired, or if several types share its name.
     if (!access.isUsable(cell) || !cells.hasFlag(cell, LIVE)) return undefined;
     const tag = cells.tag(cell);
     if (tag === REGISTER) return registers.readPrimitive(slots, cells.head(cell), into) ? true : undefined;
-    // The increments of exactly-once sessions are stored outside the counter's cell (handles/session-sums.ts).
+    // The increments of exactly-once sessions are stored outside the counter's cell (handles/session-sums.ts). If the
+    // store has any, leave the read to a handle, which adds them.
     if (tag !== COUNTER || sessionSums.size > 0) return undefined;
     into.kind = ANY_INTEGER;
     into.number = counters.value(slots, cells.head(cell));
@@ -56,8 +59,9 @@ export class ByteKeys {
 
   /**
    * Sets a register to a text, which is the part of `bytes` from `textStart` to `textEnd`. The value does not
-   * expire. Returns whether the register was set. Errors: those of every write.
-   * @param followsWrite whether another write has just read the wall clock
+   * expire. Returns whether the register was set. Throws if the store refuses writes or has no memory.
+   * @param followsWrite true directly after another write. The timestamp then reuses that write's reading of the wall
+   *   clock, which is faster
    */
   setText(
     bytes: Uint8Array,
@@ -82,6 +86,7 @@ export class ByteKeys {
     this.#encodeText(followsWrite ? replica.clock.nextAtOnce() : replica.clock.next(), bytes, textStart, textEnd);
     const { buffer, length: writeEnd } = this.#write;
     if (cells.hasFlag(cell, LIVE) && !cells.hasFlag(cell, CHECKED)) {
+      // The register stays live and has no expiry, so skip `mutate`, which would also update the indexes.
       slots.compact();
       overwriteLiveRegister(replica, guard, cell, buffer, 0, writeEnd);
     } else access.mutate(cell, (head, dot) => registers.assignEncoded(slots, head, self, dot, buffer, 0, writeEnd));
@@ -101,7 +106,10 @@ export class ByteKeys {
     for (let i = 0; i < size; i++) buffer[at + i] = bytes[start + i] as number;
   }
 
-  /** Adds to a counter that exists. Returns its new value. Errors: those of every read. */
+  /**
+   * Adds `n` to an existing counter. Returns the new value, or undefined if the caller must use a handle. Throws if the
+   * store refuses reads.
+   */
   increment(bytes: Uint8Array, start: number, end: number, n: number): number | undefined {
     const access = this.#access;
     const { cells, sessionSums, slots } = access.replica;
@@ -110,9 +118,11 @@ export class ByteKeys {
     const cell = cells.find(COUNTER, cells.encodePart(bytes, start, end, NO_PARENT), NO_PARENT);
     if (cell === NO_CELL || !access.isUsable(cell)) return undefined;
     const sum = counters.value(slots, cells.head(cell)) + n;
+    // The last argument lists the flags that rule out the fast path. It omits EXPIRES, which `isUsable` has checked.
     return Number.isSafeInteger(sum) && access.incrementFast(cell, n, CONTESTED) ? sum : undefined;
   }
 
+  /** Whether no large frame is being merged (`overlay`), the node has no caches, and the key is not too long. */
   #isFastPathOpen(start: number, end: number): boolean {
     const { caches, overlay } = this.#access.replica;
     return overlay === undefined && caches === undefined && end - start <= MAX_KEY_BYTES;

@@ -56,10 +56,14 @@ export class Caches {
   readonly #prefixes: readonly string[];
   readonly #order: EvictionOrder;
   /**
-   * The writes that all connected members have. Other values are evicted last, because an evicted value is not sent.
+   * Covers the writes that all connected members have; refreshed by each `evict`. A value beyond this vector is evicted
+   * late, because it can no longer be replicated once it is evicted.
    */
   #acknowledged = new VersionVector();
-  /** Number of attempts in a row that have failed, and have left only kept values. */
+  /**
+   * Consecutive failed evictions during which every cached value had already failed before (`hasOnlyKept`). Once this
+   * count reaches `size`, each value has been retried, and `evict` reports that nothing can be evicted.
+   */
   #failures = 0;
 
   constructor(replica: ReplicaParts, prefixes: readonly string[]) {
@@ -97,7 +101,9 @@ export class Caches {
     return !isReservedName(key) && this.#prefixes.some((prefix) => key.startsWith(prefix));
   }
 
-  /** Must be called when a key begins or ceases to exist. */
+  /**
+   * Adds a cached key to the eviction order, or removes it. The replica calls this when any key appears or disappears.
+   */
   note(cell: number, isLive: boolean): void {
     if (!isLive) this.#order.remove(cell);
     else if (this.#replica.type(cell).cache !== undefined && this.holds(this.#replica.cells.name(cell)))
@@ -130,7 +136,8 @@ export class Caches {
       remaining -= ENTRY_BYTES + slots.valueBytes(cells.head(cell));
       const isReleased = this.#release(cell);
       if (isReleased) this.evicted++;
-      // `#release` may have merged a frame that deletes the key, or that deletes it and adds it to the order again.
+      // Put the key back for a later retry. Check first, because `#release` may have merged a frame that deleted the
+      // key, or that deleted and recreated it, which has queued it again.
       else if (cells.hasFlag(cell, LIVE) && !this.#order.has(cell)) this.#order.keep(cell);
       this.#failures = !isReleased && this.#order.hasOnlyKept ? this.#failures + 1 : 0;
     }
@@ -140,9 +147,11 @@ export class Caches {
   /** Evicts the value of one key. Returns false if that is impossible. */
   #release(cell: number): boolean {
     const { beforeImages, cells, overlay, slots } = this.#replica;
+    // Bring the cell up to date, if a large frame has changes for it that are not merged yet.
     overlay?.resolve(cell);
     const { cache } = this.#replica.type(cell);
     if (cells.hasFlag(cell, WATCHED) || !isEvictable(cache, slots, cells.head(cell))) return false;
+    // Open snapshots must keep seeing the value.
     beforeImages.save(cell);
     cache?.evict(slots, cells.head(cell));
     this.#replica.reindex(cell);
@@ -150,7 +159,7 @@ export class Caches {
   }
 }
 
-/** A value that cannot be read from the disk cannot be evicted either. */
+/** Whether the state has a value to evict. False if the value was moved to disk and reading it back fails. */
 function isEvictable(cache: Crdt['cache'], slots: Slots, head: number): boolean {
   try {
     return cache?.isEvictable(slots, head) === true;

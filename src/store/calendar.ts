@@ -20,13 +20,16 @@ export interface Span {
 
 const HOUR_MS = 3_600_000;
 export const DAY_MS: number = 24 * HOUR_MS;
-/** Names of zones are case-insensitive. The limit keeps callers from filling the memory with variants. */
+/**
+ * Size limit of the cache ZONES. Zone names are case-insensitive, so callers could otherwise fill the memory with
+ * different spellings of one name.
+ */
 const MAX_ZONES = 1000;
 
 /** The clock of one time zone. */
 class Zone {
   readonly #format: Intl.DateTimeFormat;
-  /** The last requested day. */
+  /** The last result of `day`, cached. */
   #last: Span = { from: 0, to: 0 };
 
   constructor(name: string) {
@@ -52,7 +55,9 @@ class Zone {
     return this.#last;
   }
 
-  /** The local time of a moment, as milliseconds since 1970 as if it were UTC. */
+  /**
+   * The date and time that the zone's clocks show at `at`, converted to milliseconds since 1970 as if they were UTC.
+   */
   #localTime(at: number): number {
     const parts: Record<string, number> = {};
     for (const { type, value } of this.#format.formatToParts(at)) parts[type] = Number(value);
@@ -68,7 +73,7 @@ class Zone {
     const offsetBefore = this.#localTime(midnight - DAY_MS) - (midnight - DAY_MS);
     const offsetAfter = this.#localTime(midnight + DAY_MS) - (midnight + DAY_MS);
     if (offsetBefore === offsetAfter) return midnight - offsetBefore;
-    // A binary search for the first moment of the date.
+    // The clocks change, so use a binary search. `low` is always before the date, and `high` never is.
     let low = midnight - Math.max(offsetBefore, offsetAfter) - HOUR_MS;
     let high = midnight - Math.min(offsetBefore, offsetAfter) + HOUR_MS;
     while (high - low > 1) {
@@ -93,12 +98,13 @@ function daysSince1970(year: number, month: number, day: number): number {
   const leaps = Math.floor(y / 4) - Math.floor(y / 100) + Math.floor(y / 400);
   // From March on, every five months have 153 days.
   const daysBeforeMonth = Math.floor((153 * m + 2) / 5);
-  // The sum is 719,469 for 1 January 1970.
+  // Subtract 719,469, the value of this sum for 1 January 1970.
   return 365 * y + leaps + daysBeforeMonth + day - 719_469;
 }
 
 const ZONES = new Map<string, Zone>();
 
+/** Returns a zone from the cache, or creates it. Errors: BAD_ARGUMENT for an unknown name. */
 function zoneNamed(name: string): Zone {
   const existing = ZONES.get(name);
   if (existing !== undefined) return existing;

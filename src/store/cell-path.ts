@@ -12,9 +12,11 @@ import { NO_CELL, NO_PARENT } from './cells.js';
 import type { Replica } from './replica.js';
 
 export interface CellPath {
+  /** The one-byte code of the cell's type. */
   readonly tag: number;
   /** The container of the cell; undefined for a key. */
   readonly parent: CellPath | undefined;
+  /** The cell's own name in UTF-8: the name of the key, element or field. */
   readonly key: Uint8Array;
 }
 
@@ -51,15 +53,20 @@ export function cellAt(replica: Replica, { tag, parent, key }: CellPath): number
   return cells.find(tag, cells.encodeBytes(key, parentCell), parentCell);
 }
 
-/** Precedes the whole path of a parent. This byte cannot occur in UTF-8, so no name begins with it. */
+/**
+ * Marks a parent that is encoded as a whole path, not as a name. No name begins with 0xff, which is invalid in UTF-8.
+ */
 const NESTED = 0xff;
 const NO_KEY = new Uint8Array(0);
 /** Reused for the path of a cell's parent, because creating a writer takes longer than filling it. */
 const parentDraft = new Writer();
 
 /**
- * Encodes the path of a cell: its tag, its parent, and its name. The parent is empty for a key, and only a name if it
- * is a key of the same type. Any other parent is NESTED followed by its own path.
+ * Encodes the path of a cell: its tag, its parent, and its name. The parent has one of three forms:
+ *
+ *   empty                      the cell is a key, and has no parent
+ *   the parent's name          the parent is a key of the cell's type, as for an element of a set
+ *   NESTED, the parent's path  all other cases
  */
 export function writePathOf(replica: Replica, cell: number, w: Writer): void {
   const { cells } = replica;
@@ -68,7 +75,7 @@ export function writePathOf(replica: Replica, cell: number, w: Writer): void {
   if (parent === NO_PARENT) w.bytes(NO_KEY);
   else if (cells.tag(parent) === cells.tag(cell) && !cells.isChild(parent)) cells.writeName(parent, w);
   else {
-    // The recursive call for a nested parent needs the shared writer itself.
+    // If the parent is itself a child, the recursive call may use `parentDraft`, so this call needs its own writer.
     const parentPath = cells.isChild(parent) ? new Writer() : parentDraft;
     parentPath.restart();
     parentPath.byte(NESTED);
@@ -78,7 +85,7 @@ export function writePathOf(replica: Replica, cell: number, w: Writer): void {
   cells.writeName(cell, w);
 }
 
-/** Encodes a path. `writePathOf` must write the same bytes for its cell. */
+/** Like `writePathOf`, for a path that need not have a local cell. Both functions must produce the same bytes. */
 export function writePath({ tag, parent, key }: CellPath, w: Writer): void {
   w.byte(tag);
   if (parent === undefined) w.bytes(NO_KEY);

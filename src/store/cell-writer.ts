@@ -6,7 +6,8 @@ export interface CellWriter {
   /** Whether the store refuses writes. */
   readonly isFenced: boolean;
   /**
-   * Changes a cell. `change` receives the first slot of the state and the dot of the write, and returns the new head.
+   * Changes a cell as one local write. `change` receives the first slot of the state (`head`) and the sequence number
+   * of the write (`dot`), and returns the first slot of the new state.
    */
   mutate(cell: number, change: (head: number, dot: number) => number): void;
 }

@@ -9,8 +9,8 @@
  *   2        HEAD: the first slot of the state, which is a chain of slots (crdt/slots.ts)
  *   3 to 7   the *home slot*: room for one of these slots, so that most writes touch only the record. A container
  *            has no state, and keeps a directory of its first children there (indexes/adjacent-children.ts)
- *   8 to 15  KEY, padded with zeros, so that keys of equal length can be compared word by word. Of a key over 32 bytes,
- *            the first 28 and the address of the rest, the *tail*, in an arena of its own (crdt/byte-arena.ts)
+ *   8 to 15  KEY, padded with zeros, so that keys of equal length can be compared word by word. A key over 32 bytes
+ *            keeps 28 bytes here, then the address of the rest, the *tail*, in a separate arena (crdt/byte-arena.ts)
  *
  * KEY holds the *encoded name* of any cell, not only of a user's key. For a child cell, such as a set element, it
  * starts with the number of the parent cell. Example: the set `tags` is cell 7. The cell of its element `red` has the
@@ -102,12 +102,12 @@ export const CHECKED: number = CONTESTED | EXPIRES;
 export const META = 0;
 const FEED_ENTRY = 1;
 const KEY = 8;
-/** Key words that fit into a record. For longer keys the last of them, TAIL, has the address of the tail. */
+/** INLINE is the number of KEY words in a record. For a longer name, the last one (TAIL) holds the tail's address. */
 const INLINE = RECORD_WORDS - KEY;
 const TAIL = KEY + INLINE - 1;
 /**
- * For each length of a short name, room for its characters. A string is made from such an array in less than half the
- * time that the decoder of UTF-8 takes.
+ * Scratch arrays for `Cells.name`, one for each length of a short name. Building a string from an array of character
+ * codes is more than twice as fast as the UTF-8 decoder.
  */
 const CHARACTER_CODES: readonly number[][] = Array.from({ length: 48 }, (_, length) => Array.from({ length }, () => 0));
 /** Records are allocated in segments of SEGMENT_CELLS. The first segment begins with FIRST_CELLS, and grows. */
@@ -138,6 +138,7 @@ export class Cells {
   /** The segments of the records, as Int32 words, and the same memory as Float64 values. */
   #segments = this.records.words;
   #values = this.records.values;
+  /** Number of records in all segments, used or not. */
   #capacity = 0;
   /** The first cell number that was never used. */
   #end = 1;
@@ -148,6 +149,7 @@ export class Cells {
   room: number;
   readonly #memory: RecordMemory;
   readonly #tails = new ByteArena();
+  /** Callback for the compaction of `#tails`: moves the tail of a cell, and stores the new address in its record. */
   readonly #relocateTail: Relocate = (cell, address, move) => {
     this.#set(cell, TAIL, move(referenceTo(address, tailBytes(this.keyLength(cell)))) | 0);
     return true;
@@ -162,7 +164,7 @@ export class Cells {
    */
   prefetchedKeys = 0;
 
-  /** @param memory for the records; see `#newMemory` */
+  /** @param memory the buffer class in which the records are allocated; `#newMemory` explains the default */
   constructor(maxCells: number = MAX_CELLS, memory: RecordMemory = SharedArrayBuffer) {
     this.#memory = memory;
     this.room = maxCells;
@@ -210,14 +212,18 @@ export class Cells {
   /** The cell of the encoded name with this type, or NO_CELL. Sets `rival`. */
   find(tag: number, length: number, parent: number): number {
     this.rival = NO_CELL;
-    // `nameBitsOf` is written out here, because the call makes each increment slower.
+    // `nameBitsOf` is inlined by hand, because a call here slows down every counter increment.
     if (parent === NO_PARENT) return this.#findIndexed(tag, length << LENGTH_SHIFT);
     return this.#findBelow(tag, nameBitsOf(length, parent), parent);
   }
 
-  /** `find` for a child. @param nameBits the result of `nameBitsOf` */
+  /**
+   * `find` for a child: searches the directory in the parent's record, and then the hash index.
+   * @param nameBits the result of `nameBitsOf`
+   */
   #findBelow(tag: number, nameBits: number, parent: number): number {
     const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
+    // `left` is a bit set of the remaining candidates: bit n means that the cell `parent + n` may have the name.
     for (
       let left = adjacentWithHash(segment, recordAt(parent), this.#name.hash);
       left !== 0;
@@ -237,10 +243,11 @@ export class Cells {
     const entries = this.#index.table(hash);
     const fingerprint = KeyIndex.fingerprint(hash);
     const capacity = entries.length;
-    // Linear probing, up to the first empty entry. `KeyIndex.after` is written out for the same reason as in `find`.
+    // Linear probing, up to the first empty entry. `KeyIndex.after` is inlined by hand, for speed.
     for (let at = KeyIndex.startOf(hash, capacity); ; at = at + 1 === capacity ? 0 : at + 1) {
       const entry = entries[at] as number;
       if (entry === FREE_ENTRY) return NO_CELL;
+      // An entry holds a cell number and a few bits of the hash (the fingerprint), which rule out most other names.
       if (KeyIndex.matches(entry, fingerprint)) {
         const cell = KeyIndex.cellOf(entry);
         const tagOfName = this.#tagIfNamed(cell, nameBits);
@@ -275,8 +282,8 @@ export class Cells {
   }
 
   /**
-   * The cell of a child with this type, or NO_CELL. Sets `rival`. First tries the cell `guess`, which can be any number:
-   * a right guess saves encoding the name and reading the index.
+   * The cell of a child with this type, or NO_CELL. Sets `rival`. First tries the cell `guess`, which can be any
+   * number: a right guess saves encoding the name and reading the index.
    */
   findChild(guess: number, tag: number, name: ChildName, parent: number): number {
     const { length, words } = name;
@@ -296,8 +303,7 @@ export class Cells {
   }
 
   /**
-   * The cell of the encoded key if it has this type and certainly shares its name with no other cell, otherwise NO_CELL.
-   * Sets `rival`.
+   * Like `find` for a key, but also returns NO_CELL if a cell of another type has the same name. Sets `rival`.
    * @param following the number of records after the cell's record to prefetch. The fields of a map often lie there, so
    *   the processor waits for memory only once
    */
@@ -324,7 +330,7 @@ export class Cells {
     }
   }
 
-  /** Loads `count` records from that of `first` on, as far as they are in the same segment. */
+  /** Prefetches `count` records, starting with the cell `first`. Stops at the end of the segment. */
   #prefetchRecords(first: number, count: number): void {
     const segment = this.#segments[first >>> RECORDS_BITS] as Int32Array;
     const end = Math.min(recordAt(first) + count * RECORD_WORDS, segment.length);
@@ -341,6 +347,7 @@ export class Cells {
     const cells: number[] = [];
     if (parent !== NO_PARENT) {
       const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
+      // As in `#findBelow`, bit n of `left` stands for the candidate `parent + n` in the parent's directory.
       for (let left = adjacentWithHash(segment, recordAt(parent), hash); left !== 0; left = withoutLowestBit(left)) {
         const cell = parent + lowestBit(left);
         if (cell < this.#end && this.#tagIfNamed(cell, nameBits) !== NO_TAG) cells.push(cell);
@@ -359,7 +366,9 @@ export class Cells {
 
   /** Creates a cell with the encoded name, which must not exist yet. */
   create(tag: number, length: number, parent: number, flags: number): number {
-    assert(this.room-- > 0, 'the caller checks the capacity before it creates cells');
+    const hasRoom = this.room > 0;
+    this.room--;
+    assert(hasRoom, 'the caller checks the capacity before it creates cells');
     const cell = this.#allocate();
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(cell);
@@ -381,16 +390,20 @@ export class Cells {
   #storeTail(cell: number, length: number): number {
     const reference = this.#tails.storeWords(this.#name.words, INLINE - 1, tailBytes(length), cell);
     assert(reference > 0, 'the tails of all names take at most 16 GiB');
+    // The address is the low 32 bits of the reference.
     return reference | 0;
   }
 
-  /** Releases the tail of a cell, and moves a few others, so that the arena shrinks with the names. */
+  /** Frees the tail of a cell. Also compacts the arena a little, so that it shrinks as long names are dropped. */
   #releaseTail(cell: number): void {
     this.#tails.release(this.#get(cell, TAIL) >>> 0);
     if (this.#tails.needsCompaction) this.#tails.compact(this.#relocateTail);
   }
 
-  /** Lets `find` find a new child, which has the encoded name. */
+  /**
+   * Makes a new child findable: in the parent's directory if its number closely follows the parent's, otherwise in the
+   * hash index. The name buffer must still hold the child's name.
+   */
   #listChild(cell: number, parent: number): void {
     const segment = this.#segments[parent >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(parent);
@@ -409,14 +422,17 @@ export class Cells {
     return areOnlyAdjacent(this.#segments[parent >>> RECORDS_BITS] as Int32Array, recordAt(parent), count);
   }
 
-  /** Prepares for this many further cells, of which the same share needs the hash index as of the present ones. */
+  /**
+   * Grows the hash index in advance for `more` new cells. Children in a parent's directory need no index entry; the
+   * estimate assumes that their fraction of all cells stays the same.
+   */
   reserve(more: number): void {
     this.#index.reserve((this.#end + more) * (1 - this.#adjacentCount / this.#end));
   }
 
   /**
-   * Releases a cell. It must have left the feed, and its state must have been released. The cell that is dropped last is
-   * reused first.
+   * Releases a cell. It must have left the feed, and its state must have been released. The cell that is dropped last
+   * is reused first.
    */
   drop(cell: number): void {
     this.lookupVersion++;
@@ -446,6 +462,7 @@ export class Cells {
     if (words[base + HEAD] !== HOME + cell) return false;
     if (((words[base + HOME_WORD + ACTOR] as number) & 0xffff) !== actor) return false;
     const values = this.#values[cell >>> RECORDS_BITS] as Float64Array;
+    // `base` counts Int32 words, so halve it to index the Float64 view.
     const sum = (values[(base >>> 1) + HOME_VALUE] as number) + n;
     if (sum > limit || sum < -limit) return false;
     values[(base >>> 1) + HOME_VALUE] = sum;
@@ -464,6 +481,7 @@ export class Cells {
     (this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + HEAD] = head;
   }
 
+  /** The cell's entry in the changes feed (changes.ts); 0 if it has none. */
   feedEntry(cell: number): number {
     return ((this.#segments[cell >>> RECORDS_BITS] as Int32Array)[recordAt(cell) + FEED_ENTRY] as number) >>> 0;
   }
@@ -494,7 +512,7 @@ export class Cells {
     return this.#meta(cell) & 0xff;
   }
 
-  /** False for NO_CELL. */
+  /** Whether the cell has the flag, or any flag of a mask. False for NO_CELL. */
   hasFlag(cell: number, flag: number): boolean {
     return (this.#meta(cell) & flag) !== 0;
   }
@@ -508,6 +526,7 @@ export class Cells {
     return (this.#meta(cell) & CHILD) !== 0;
   }
 
+  /** Length of the encoded name in bytes. For a child, it includes the parent number. */
   keyLength(cell: number): number {
     return this.#meta(cell) >>> LENGTH_SHIFT;
   }
@@ -567,6 +586,7 @@ export class Cells {
       buffer[at + 1 + i] = (segment[(first + i) >>> 2] as number) >>> (((first + i) & 3) * 8);
   }
 
+  /** The name as a string, without the parent number. Short ASCII names bypass the UTF-8 decoder. */
   name(cell: number): string {
     const firstWord = this.isChild(cell) ? 1 : 0;
     const length = this.keyLength(cell) - firstWord * PARENT_BYTES;
@@ -575,13 +595,15 @@ export class Cells {
     let bits = 0;
     for (let i = 0, word = 0; i < length; i++, word >>= 8) {
       if ((i & 3) === 0) word = this.keyWord(cell, firstWord + (i >>> 2));
-      bits |= codes[i] = word & 0xff;
+      const byte = word & 0xff;
+      codes[i] = byte;
+      bits |= byte;
     }
     const isAscii = bits < 0x80;
     return isAscii ? String.fromCharCode.apply(null, codes) : fromUtf8(this.keyBytes(cell));
   }
 
-  /** Loads the records of these cells into the processor's cache, which then waits for many of them at once. */
+  /** Loads the records of these cells into the CPU cache in one tight loop, so that the cache misses overlap. */
   prefetchCells(cells: readonly number[]): void {
     let sum = 0;
     for (let i = 0; i < cells.length; i++) sum ^= this.#meta(cells[i] as number);
@@ -637,7 +659,9 @@ export class Cells {
     return (meta >>> TAG_SHIFT) & 0xff;
   }
 
-  /** Whether the tail at an address equals that of the encoded name, which has `size` words. */
+  /**
+   * Whether the tail stored at `address` equals the tail of the encoded name. @param size of the whole name, in words
+   */
   #hasEncodedTail(address: number, size: number): boolean {
     const stored = this.#tails.segmentOf(address).words;
     const { words } = this.#name;
@@ -666,6 +690,7 @@ export class Cells {
     return this.#name.hash;
   }
 
+  /** Recomputes the hash of a cell's name from its record. It equals the hash that `encode` computes for that name. */
   hashOf(cell: number): number {
     const segment = this.#segments[cell >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(cell);
@@ -678,7 +703,7 @@ export class Cells {
     return finishHash(hash);
   }
 
-  /** Returns the number for a new cell: that of a dropped one, or else the next unused one. */
+  /** Returns the number for a new cell. Reuses the number of a dropped cell if there is one. */
   #allocate(): number {
     const reused = this.#free.take();
     if (reused !== NO_CELL) return reused;

@@ -1,6 +1,6 @@
 /**
- * Finds the keys that have changed, here or by a merge, for work that follows them in the background. It reads the
- * changes feed (changes.ts), so writes cost nothing more.
+ * Collects the keys that local writes or merges have changed, for background work such as saving documents to their
+ * backing store. It reads the changes feed (changes.ts), so it adds no cost to writes.
  *
  * Cost: a quarter of a microsecond for each changed cell of the replica.
  */
@@ -12,6 +12,7 @@ export class ChangedKeys {
   readonly #replica: Replica;
   readonly #isWanted: (key: string) => boolean;
   readonly #changes: ChangesReader;
+  /** The result of the next `take`, as far as it is collected. */
   #keys = new Set<string>();
 
   constructor(replica: Replica, isWanted: (key: string) => boolean) {
@@ -21,7 +22,7 @@ export class ChangedKeys {
     replica.onDrop.add(this.#noteDropped);
   }
 
-  /** The keys that have changed since the last call. */
+  /** Returns the wanted keys that have changed since the last call. First waits until large frames are merged. */
   *take(): Steps<ReadonlySet<string>> {
     while (this.#replica.overlay !== undefined) yield LATER;
     for (let left = this.#changes.left; left > 0; left--) {
@@ -39,14 +40,14 @@ export class ChangedKeys {
     this.#replica.onDrop.delete(this.#noteDropped);
   }
 
-  /** The cells of a deletion can leave the feed before it is read. */
+  /** Counts dropped cells as changed, because a tombstone can be dropped from the feed before `take` has read it. */
   readonly #noteDropped = (cells: ReadonlySet<number>): void => {
     for (const cell of cells) this.#note(cell);
   };
 
   #note(cell: number): void {
     const { cells } = this.#replica;
-    // The cell was released meanwhile.
+    // The reader works on a copy of a part of the feed, so it can return a cell that was dropped since.
     if (!cells.exists(cell)) return;
     const key = cells.name(this.#replica.keyOf(cell));
     if (this.#isWanted(key)) this.#keys.add(key);

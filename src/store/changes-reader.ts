@@ -11,7 +11,7 @@ import type { Changes } from './changes.js';
 
 export class ChangesReader {
   readonly #changes: Changes;
-  /** All cells up to this position were returned, or are in `#cells`. */
+  /** Each cell up to this position of the feed has been returned already, or is waiting in `#cells`. */
   #position: number;
   /** A copy of the cells in the segment of the feed that is being read. */
   #cells: Int32Array = new Int32Array(0);

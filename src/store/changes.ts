@@ -29,7 +29,7 @@ const OFFSET_BITS = 16;
 /** The capacity of a full segment, and the capacity with which a segment begins. */
 const SEGMENT_ENTRIES = 1 << OFFSET_BITS;
 const FIRST_ENTRIES = 16;
-/** Allocating an array takes as long as a hundred changes, so the open segment grows in few steps. */
+/** The factor by which the open segment grows. It is large, because an allocation costs as much as 100 changes. */
 const GROWTH = 16;
 /**
  * A merge writes to the record of each cell, which is usually a cache miss. So segments wait until MERGED_AT_ONCE can
@@ -45,13 +45,13 @@ interface Segment {
   readonly index: number;
   /** Cell numbers; 0 for an entry whose cell has moved. */
   entries: Int32Array;
-  /** Number of entries. */
+  /** Number of entries written so far, including those that have become 0. */
   used: number;
   /** Number of entries whose cell has not moved. */
   live: number;
 }
 
-/** The number of each cell's entry in the feed; 0 for a cell that is not in it. The cells' records store it. */
+/** Stores the entry number of each cell; 0 for a cell that is not in the feed. Implemented by `Cells`. */
 export interface FeedEntries {
   feedEntry(cell: number): number;
   setFeedEntry(cell: number, entry: number): void;
@@ -61,6 +61,7 @@ export class Changes {
   #feedEntries: FeedEntries;
   /** The segments by `index`. Index 0 is unused, so that no entry has the number 0. */
   #table: (Segment | undefined)[] = [undefined];
+  /** Indexes of `#table` that merges have freed. */
   #freeIndexes: number[] = [];
   /** Oldest first; the last one is open. */
   #segments: Segment[] = [];
@@ -69,9 +70,12 @@ export class Changes {
   /** Wakes the driver (node/driver.ts). Called when the open segment receives its first entry, and by `requestStep`. */
   onFirstChange: (() => void) | undefined;
 
-  /** Called with each cell that changes for the first time since the last `seal`, or is removed. */
+  /**
+   * Called when a cell changes for the first time since the last `seal`, and when a cell is removed.
+   * collections/documents.ts sets it, to invalidate its cache.
+   */
   onMove: ((cell: number) => void) | undefined;
-  /** Like `onMove`, without the removals. */
+  /** Like `onMove`, but not called for removals. key-watches.ts sets it while any key is watched. */
   onChange: ((cell: number) => void) | undefined;
 
   constructor(feedEntries: FeedEntries) {
@@ -103,7 +107,7 @@ export class Changes {
     this.onChange?.(cell);
   }
 
-  /** Whether the cell has changed since the last `seal`. Then `onMove` does not report its next change. */
+  /** Whether the cell is in the open segment. If so, `onMove` reports no further change of it until the next `seal`. */
   hasJustChanged(cell: number): boolean {
     return this.#feedEntries.feedEntry(cell) >>> OFFSET_BITS === this.#open.index;
   }
@@ -121,8 +125,8 @@ export class Changes {
   seal(): number {
     if (this.#open.used === 0) return this.#open.position - 1;
     const { position } = this.#open;
-    // Compaction comes first, so that it leaves out the segment that is being sealed. Otherwise a reader that is up to
-    // date would scan older changes again.
+    // Compact while this segment still counts as open, so that it is not merged with older ones. Otherwise a reader
+    // that is up to date would scan the older changes again.
     this.#compact();
     this.#open = this.#openSegment();
     return position;
@@ -153,7 +157,7 @@ export class Changes {
    * which to continue. Undefined if there are no changes. Seals the open segment if that is the next one.
    */
   nextAfter(position: number): { readonly position: number; readonly cells: Int32Array } | undefined {
-    // Later changes must not be added to a segment that the reader has finished.
+    // Seal first: the reader will continue after this segment, and would miss changes that were added to it later.
     if (this.#findAfter(position) === this.#open) this.seal();
     const segment = this.#findAfter(position);
     if (segment === undefined) return undefined;
@@ -214,16 +218,16 @@ export class Changes {
   }
 
   #compact(): void {
-    // The last segment is the open one.
+    // Merge the `count` segments before the last one, which is open.
     for (let count = this.#countToMerge(); count > 1; count = this.#countToMerge())
       this.#merge(this.#segments.length - 1 - count, count);
     this.#compactOld();
   }
 
   /**
-   * How many of the newest sealed segments are to be merged; 0 if they should wait for more. The count goes back from
-   * the newest one, and stops before a segment that is more than twice as large as the largest one so far, or that
-   * would overfill the merged segment.
+   * Returns how many of the newest sealed segments to merge now; less than 2 means no merge. Walks from the newest to
+   * the oldest, and collects a run of segments of similar size. The run ends before a segment that is more than twice
+   * as large as any in the run, and must usually have MERGED_AT_ONCE segments.
    */
   #countToMerge(): number {
     let count = 0;
@@ -232,6 +236,7 @@ export class Changes {
     for (let i = this.#segments.length - 2; i >= 0; i--) {
       const older = this.#segments[i] as Segment;
       if (count > 0 && older.live > 2 * largest) break;
+      // The run cannot grow without overfilling the merged segment, so waiting is pointless.
       if (live + older.live > SEGMENT_ENTRIES) return count;
       count++;
       live += older.live;
@@ -243,6 +248,7 @@ export class Changes {
 
   /** Merges one pair of neighbouring old segments in which at least half of the entries have become empty. */
   #compactOld(): void {
+    // Skip the open segment and the newest sealed one.
     for (let i = this.#segments.length - 3; i > 0; i--) {
       const newer = this.#segments[i] as Segment;
       const older = this.#segments[i - 1] as Segment;
@@ -282,7 +288,7 @@ function collectCells({ entries, used }: Segment, cells: Int32Array, start: numb
   return end;
 }
 
-/** The number of an entry. It fills the 32 bits of a cell's record. */
+/** Packs a segment's index and an offset into an entry number: an unsigned 32-bit word for the cell's record. */
 function entryNumber(index: number, offset: number): number {
   return ((index << OFFSET_BITS) | offset) >>> 0;
 }

@@ -24,7 +24,7 @@ export interface ChildName {
 const CACHE = new Map<string, ChildName>();
 const MAX_CACHED = 1000;
 const MAX_CACHED_CHARACTERS = 64;
-/** The words of a name are the same below every parent. */
+/** A placeholder for `encode`. Its value is irrelevant, because a `ChildName` omits the parent's word. */
 const ANY_PARENT = 1;
 const buffer = new NameBuffer();
 

@@ -5,7 +5,7 @@
 import type { Actor } from '../base/actor.js';
 import type { VersionVector } from '../crdt/version-vector.js';
 
-/** A time up to which this replica has everything that the other members wrote, by two kinds of clocks. */
+/** A time up to which this replica has received all writes of the other members, measured in two ways. */
 export interface Horizon {
   /** By the clocks of the members, in milliseconds since 1970. */
   readonly wall: number;
@@ -15,13 +15,13 @@ export interface Horizon {
 
 export interface ClusterView {
   /**
-   * Whether the write of this node with this dot (sequence number) is backed up: another node has the write, or there
-   * is no other node. If the write must reach the disk first, requests that.
+   * Returns whether this node's write `dot` (its sequence number) is backed up: another node has the write, or there is
+   * no other node. If the write must reach the disk first, the call also requests a flush.
    */
   ensureBackedUp(dot: number): boolean;
   /**
-   * Whether every node that can write has the write of this node with this dot, and everything that those nodes had
-   * when they received the write has arrived here.
+   * Whether this node's write `dot` is causally stable: every node that can write has received it, and all writes that
+   * those nodes had at that moment have arrived here.
    */
   isKnownToAll(dot: number): boolean;
   /** The part of this replica's version vector that all connected members have acknowledged, except late joiners. */
@@ -33,18 +33,24 @@ export interface ClusterView {
   /** The other members that have not finished joining. */
   joining(): readonly string[];
   /**
-   * The actors that may receive the rights of this node when it leaves: those of the members that are most likely to
-   * stay. A member that has never written is left out.
-   * @param only `lasting`: a permanent node leaves out the temporary members that can end at any time, or have ended
+   * The actors that may inherit this node's rights (its quotas of bounded counters) when it leaves. They belong to the
+   * members that are most likely to stay. A member that has never written is left out.
+   * @param only with `lasting`, a permanent node also leaves out temporary members that have ended or can end at any
+   *   time
    */
   receiversOfRights(only?: 'lasting'): readonly number[];
   /** Whether another member may be about to leave, and this node could receive its rights. */
   mayInheritRights(): boolean;
-  /** The name of a member, or of this node, that does not know the registered data type; undefined if all know it. */
+  /** The name of a node, possibly this one, that lacks the application-defined type `tag`; undefined if all have it. */
   memberWithoutType(tag: number): string | undefined;
-  /** Whether this node has joined its cluster. Before that, a write would prevent the reuse of an earlier actor. */
+  /**
+   * Whether this node has joined its cluster. Background work should not write earlier, because a process that has
+   * written can no longer continue with the actor of its previous run.
+   */
   isServing(): boolean;
-  /** Whether this node has served, and now stops, is drained or leaves. That can take hours, and can be withdrawn. */
+  /**
+   * Whether this node was serving, and is now stopping, draining or leaving. This can take hours, and can be cancelled.
+   */
   isEnding(): boolean;
   /**
    * The actors under which the other running members write, or will write. Temporary members are included only if
@@ -53,14 +59,14 @@ export interface ClusterView {
    */
   servers(also?: 'ending'): readonly Actor[];
   /**
-   * Whether this node must remove the given node's expired keys and ended presences: because it is that node, or
-   * because that node does not run and this one is the member that takes over its work (its heir).
+   * Whether this node must remove the expired keys and ended presences of `node`. True if `node` is this node, or if
+   * `node` is not running and this node is its heir, the member that takes over its work.
    */
   isSelfOrHeirOf(node: string): boolean;
   /**
-   * Whether the clock of another node shows about the same time.
+   * Whether the clock of at least one other node roughly agrees with `wall`.
    * @param wall milliseconds since 1970
-   * @param since ignores what other nodes reported before this time, in milliseconds of a monotonic clock
+   * @param since reports of other nodes before this time are ignored; in milliseconds of a monotonic clock
    */
   confirmsTime(wall: number, since?: number): boolean;
   /**
@@ -86,7 +92,7 @@ export interface ClusterView {
 
 /** Whether this node is certainly the only one of its cluster. */
 export function isOnlyNode(cluster: ClusterView): boolean {
-  // No node can have this dot, so it counts as backed up only if there is no other node.
+  // No write ever has such a high dot, so no other node has it. It counts as backed up only if there is no other node.
   return cluster.ensureBackedUp(Number.MAX_SAFE_INTEGER);
 }
 

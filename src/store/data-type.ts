@@ -16,15 +16,16 @@ import type { KeyFormat } from './export/key-format.js';
 export interface DataType<Handle = unknown, Options extends object = object> {
   readonly crdt: Crdt;
   /**
-   * Creates the share of a client session. Only for types that have such shares, such as gauges and presences. Its
-   * methods are the operations of the session; none of them deletes the whole key.
+   * Creates a `Share`: the part of a key that belongs to one client session. Only types such as gauges and presences
+   * have shares. The session calls its operations on the share instead of the handle, so it cannot delete the whole
+   * key.
    */
   share?(this: void, handle: Handle): Share;
   /**
    * Creates the handle of a key that has been validated. Performs no lookup. Errors: BAD_ARGUMENT (invalid options).
    */
   open(access: Access, key: string, options: Options): Handle;
-  /** Removes everything observed of the key. */
+  /** Deletes the key. Concurrent writes that this replica has not seen yet survive. */
   remove(handle: Handle): void;
   /** How keys of the type are exported and imported. Absent: exports omit them. */
   readonly format?: KeyFormat<Handle>;
@@ -47,7 +48,7 @@ export interface Share {
 
 const BY_NAME = new Map<string, DataType>();
 
-/** Adds a type whose tag and name are free. */
+/** Registers a type. Its tag and its name must not be in use. */
 export function addDataType(type: DataType): void {
   addType(type.crdt);
   BY_NAME.set(type.crdt.name, type);

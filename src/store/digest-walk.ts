@@ -3,9 +3,9 @@
  * differences (sync/scrub). `DigestWalk` computes the digest of each bucket of cells, and `CellList` lists the cells of
  * buckets that differ.
  *
- * A cell without changes after the cut still has the state that it had then. A cell with newer changes excludes its
- * bucket from the comparison. A seeded hash of the name selects the bucket, so each cut excludes different neighbours
- * of busy cells.
+ * A cell without changes after the cut still has the state of the cut. A cell with newer changes excludes its whole
+ * bucket from the comparison. A seeded hash of the name selects the bucket, so with each new seed, a busy cell shares
+ * its bucket with different cells, and does not hide the same ones forever.
  *
  * Example: the cut is { us: 10 }. A cell that `us` changed last with its 8th write is compared. A cell that `us` has
  * changed again with its 11th write no longer has the state of the cut, so its bucket is left out.
@@ -23,22 +23,27 @@ import { hashBytes } from './indexes/key-index.js';
 import type { Replica } from './replica.js';
 
 /**
- * Whether the cell was changed after `cut`. A cell with dots beyond the replica's own version vector is damaged: it
- * must be compared, and not excused as new.
+ * Whether the cell was changed after `cut`. Returns false for a cell with dots beyond the replica's own version vector:
+ * no write can produce such dots, so the cell is damaged and must stay in the comparison.
  */
 export function hasNewerChanges({ cells, slots, vv }: Replica, cell: number, cut: VersionVector): boolean {
   const head = cells.head(cell);
   return head !== NO_SLOT && hasDotsBeyond(slots, head, cut) && !hasDotsBeyond(slots, head, vv);
 }
 
-/** Visits all cells in slices. A slice can end within a cell whose digest takes long, such as a large doc. */
+/**
+ * Visits all cells in *slices*: each call of `step` runs one slice, and writes continue between the calls. A slice can
+ * end in the middle of a cell with an expensive digest, such as a large Yjs doc.
+ */
 abstract class CellWalk {
+  /** Set by `step` once all cells were visited. */
   done = false;
   protected readonly replica: Replica;
-  /** The next cell to visit, and the first one that the slices so far do not include. */
+  /** The next cell to visit. */
   #next = 1;
+  /** The current slice stops before this cell. Each `step` raises the limit. */
   #end = 1;
-  /** The digest of the last visited cell, if it is not complete, and its receiver. */
+  /** The digest in progress for the last visited cell, and the callback for its result. Set by `withDigest`. */
   #unfinished: { readonly steps: Steps<Digest>; readonly use: (digest: Digest) => void } | undefined;
 
   constructor(replica: Replica) {
@@ -52,7 +57,7 @@ abstract class CellWalk {
     return this.#unfinished !== undefined || this.#next < this.#end;
   }
 
-  /** Processes up to this many cells, and those that earlier slices have left. */
+  /** Runs one slice: visits the cells left over from an interrupted slice, and up to `count` more. */
   step(count: number): void {
     const { cells } = this.replica;
     this.#end = Math.min(cells.end, this.#end + count);
@@ -61,7 +66,8 @@ abstract class CellWalk {
         const cell = this.#next++;
         if (cells.exists(cell)) this.visit(cell);
       }
-      // The first step follows the visit at once, because the cell may change between slices.
+      // If `visit` has begun a long digest, run its first step in this slice. That step captures the cell's state,
+      // which may change before the next slice.
       const unfinished = this.#unfinished;
       if (unfinished === undefined) continue;
       const step = unfinished.steps.next();
@@ -128,7 +134,7 @@ export class DigestWalk extends CellWalk {
     this.excluded[bucket >>> 3] = (this.excluded[bucket >>> 3] as number) | (1 << (bucket & 7));
   }
 
-  /** Excludes the buckets whose bits are set. */
+  /** Excludes further buckets. @param buckets a bitmap in the format of `excluded` */
   excludeAll(buckets: Uint8Array): void {
     for (let i = 0; i < this.excluded.length; i++) this.excluded[i] = (this.excluded[i] as number) | (buckets[i] ?? 0);
   }

@@ -44,7 +44,7 @@ export function cellDigest(replica: Replica, cell: number): Digest {
   return digestOf(replica, cell, type.cache ?? type);
 }
 
-/** Digest of one cell's name and state as this replica shows it, including the value of a cache. For versions. */
+/** Digest of one cell's name and state as readers see it here, including a cached value. Used by key-version.ts. */
 export function shownDigest(replica: Replica, cell: number): MeasuredDigest {
   const type = replica.type(cell);
   return digestOf(replica, cell, type.version ?? type);
@@ -60,10 +60,13 @@ function digestOf(replica: Replica, cell: number, encoding: Pick<Crdt, 'canonica
   return hashWithState(pathAndState, state, SEEDS);
 }
 
-/** The steps of long digests in one slice: a few milliseconds. */
+/** How many steps of `cellDigestInSteps` a caller runs before it pauses. They take a few milliseconds together. */
 export const STEPS_PER_SLICE: number = 16;
 
-/** Like `cellDigest`, with pauses, as of the first step. Undefined if the cell needs no pauses. */
+/**
+ * Like `cellDigest`, as a generator that can pause within a large state. The digest describes the state at the
+ * generator's first step. Returns undefined if the cell needs no pauses; the caller then uses `cellDigest`.
+ */
 export function cellDigestInSteps(replica: Replica, cell: number): Steps<Digest> | undefined {
   const { canonicalInSteps } = replica.type(cell);
   const head = replica.cells.head(cell);
@@ -85,7 +88,7 @@ export function cellDigestInSteps(replica: Replica, cell: number): Steps<Digest>
 
 /**
  * Hashes the leading blocks of an encoded state and removes them, so that a long state need not be in memory at once.
- * The last block stays. Returns the seeds for the rest.
+ * The last block stays in `encoded`. Each block's hash seeds the next, so the result is the seeds for the rest.
  */
 function hashBlocks(encoded: Writer, seeds: Digest): Digest {
   const { buffer, length } = encoded;
@@ -128,7 +131,9 @@ export function digest(replica: Replica): string {
 
 const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
-/** Eight digits. A table is several times faster than `toString(16)`, and each entity tag needs two of them. */
+/**
+ * Formats 32 bits as eight hex digits. Each ETag needs two calls, and a table is several times faster than `toString`.
+ */
 export function hex(n: number): string {
   return HEX_BYTES[n >>> 24]! + HEX_BYTES[(n >>> 16) & 255]! + HEX_BYTES[(n >>> 8) & 255]! + HEX_BYTES[n & 255]!;
 }

@@ -77,8 +77,9 @@ export class Engine extends Store {
   readonly docCopies: DocCopies;
   /** The rights of bounded counters. The node divides them when it starts, and passes them on when it stops. */
   readonly rights: Rights;
-  /** Access by the bytes of keys. */
+  /** Fast paths for Redis commands, which pass keys as bytes. */
   readonly byteKeys: ByteKeys;
+  /** Detects writes to keys, for the Redis command WATCH. */
   readonly keyWatches: KeyWatches;
   readonly #access: Access;
   readonly #presences: PresenceCleanup;
@@ -144,13 +145,20 @@ export class Engine extends Store {
     return names.map((name) => name.slice(RESERVED.length));
   }
 
-  /** Waits until large frames are merged, and indexes the new reserved keys, of which objects can have millions. */
+  /**
+   * Waits until large frames are merged, and adds new reserved keys to their sorted index. This runs in steps, because
+   * object storage can create millions of reserved keys.
+   */
   *indexReservedNames(): Steps<void> {
+    // Request an empty page, only for its side effect of updating the index.
     do yield* this.reservedNamesInSteps('', '', 0);
     while (this.replica.overlay !== undefined);
   }
 
-  /** The names of the few reserved keys with a prefix. Without `indexReservedNames` before, it can be slow, and omit some. */
+  /**
+   * The names of all reserved keys with a prefix, for prefixes with few keys. Run `indexReservedNames` first: otherwise
+   * this call can be slow, and misses the keys of large frames that are not merged yet.
+   */
   reservedNames(prefix: string): string[] {
     const names = finish(this.replica.reservedKeyOrder.page(RESERVED + prefix, '', Number.POSITIVE_INFINITY));
     return names.map((name) => name.slice(RESERVED.length));
@@ -173,19 +181,19 @@ export class Engine extends Store {
   // Refusing reads and writes.
 
   /**
-   * Refuses a write if memory is full. Writes to reserved keys skip this check, so it must be called before a client
-   * causes one. It must also be called before a write that is prepared in steps. Errors: OUT_OF_MEMORY.
+   * Throws OUT_OF_MEMORY if memory is full. Ordinary writes check this themselves. Call it before writing a reserved
+   * key on behalf of a client, because reserved keys skip the check, and before preparing a write in steps.
    */
   checkMemory(): void {
     this.#access.guard.checkMemory();
   }
 
-  /** See `WriteGuard.withCheckedMemory`. */
+  /** Checks the memory once, and then runs all writes of `work` without further checks. Errors: OUT_OF_MEMORY. */
   withCheckedMemory<T>(work: () => T): T {
     return this.#access.guard.withCheckedMemory(work);
   }
 
-  /** See `WriteGuard.withLastMemory`. */
+  /** Runs writes under the higher memory limit that applies to writes replicated from other nodes. */
   withLastMemory<T>(work: () => T): T {
     return this.#access.guard.withLastMemory(work);
   }
@@ -196,11 +204,12 @@ export class Engine extends Store {
   }
 
   /**
-   * Refuses every write with this error from now on. Reads and merges continue. The first fence that is not temporary
-   * stays for good.
+   * Refuses every write with this error from now on. Reads and merges continue. Unless it is temporary, the fence can
+   * never be removed or replaced.
    */
   fence(error: MerganserError, { isTemporary = false }: { isTemporary?: boolean } = {}): void {
-    // A key that stayed half replaced would keep all other writes from the disk and from peers.
+    // First finish the keys that an import is replacing. No frame is encoded while a key is half replaced, so the other
+    // writes would never reach the disk or the peers.
     this.replica.finishReplacements();
     this.#access.guard.setFence(error, !isTemporary);
   }
@@ -215,7 +224,7 @@ export class Engine extends Store {
     return this.#access.isFenced;
   }
 
-  /** Errors: the one with which writes are refused. */
+  /** Throws the error that was passed to `fence`, if the store is fenced. */
   checkWritable(): void {
     this.#access.guard.checkWritable();
   }
@@ -235,17 +244,20 @@ export class Engine extends Store {
     return this.#access.guard.uncommittedChanges;
   }
 
-  /** Counts the values that writes have looked up in the unique indexes of collections. */
+  /** Running total of look-ups in the unique indexes of collections. Used to limit the work of a transaction. */
   get uniqueLookups(): number {
     return catalogOf(this.#access).uniqueLookups;
   }
 
-  /** Applies a policy that a client repeats, while the collection has no other one (collections/policy.ts). */
+  /**
+   * Applies a collection's policy (its indexes and expiry) that a client resends after a reconnect. The resent policy
+   * may be outdated, so it is ignored if the collection has a declared one (collections/policy.ts).
+   */
   restorePolicy(name: string, policy: CollectionPolicy): void {
     restorePolicy(this.#access, checkCollectionName(name), checkPolicy(policy));
   }
 
-  // Increments of client sessions that count once.
+  // Exactly-once increments. A client session keeps its running sum in an *entry* of its own beside the counter.
 
   /**
    * Adds to a counter on behalf of a client session with `exactlyOnce` (handles/session-sums.ts). Errors: those of
@@ -267,7 +279,8 @@ export class Engine extends Store {
     if (sums.includes(session, write)) return;
     const state = (): void => sums.state(session, write, checkCount(sum), isReset);
     if (!isReset) return this.#changeSums(counter, session, state);
-    // A write to the counter itself would survive the session's deletion, which may still be on its way here.
+    // Write only the entry. The session's deletion may still be in flight to this node, and a write to the counter
+    // itself would survive it.
     this.#access.guard.atomically(state);
     // The earlier increments of the session no longer count, so the watchers at this node must read the value again.
     const { cells, changes } = this.replica;
@@ -275,6 +288,7 @@ export class Engine extends Store {
     if (cell !== NO_CELL && cells.hasFlag(cell, WATCHED)) changes.touch(cell);
   }
 
+  /** Runs `change` on the session entries of a counter, and treats it as a write to the counter itself. */
   #changeSums(counter: Counter, session: string, change: (sums: SessionSums) => void): void {
     const sums = new SessionSums(this.#access, counter.key);
     const write = (): void => {
@@ -293,8 +307,8 @@ export class Engine extends Store {
    * session. Only one node may call this, and only when it has all writes of the session and no node can add more.
    * Waits until large frames are merged.
    *
-   * Returns false if it must be repeated later, because a counter has expired. Another node may be removing that
-   * counter. Its removal would miss the increment, and the counter would return without an expiry.
+   * Returns false if it has skipped an expired counter; the caller must then retry later. Another node may be removing
+   * that counter. An increment would survive the removal, and bring the counter back without an expiry.
    */
   *takeOverSums(session: string): Steps<boolean> {
     const { cells, sessionSums } = this.replica;
@@ -310,7 +324,7 @@ export class Engine extends Store {
     return isComplete;
   }
 
-  /** `takeOverSums` for one counter. */
+  /** `takeOverSums` for one counter. Returns false if the counter was skipped because it has expired. */
   #takeOverSum(key: string, session: string): boolean {
     const access = this.#access;
     const sums = new SessionSums(access, key);
@@ -330,7 +344,8 @@ export class Engine extends Store {
   }
 
   /**
-   * Removes the entries of ended sessions that a concurrent reset has written again (`SessionSums.dropRemains`).
+   * Removes the empty entries of ended sessions. Such an entry is left behind if one node resets the counter while
+   * another node removes the entry.
    * @param name of the reserved map with the entries, without the reserved character
    */
   dropRemainsOfSums(name: string, isEnded: (session: string) => boolean): void {
@@ -380,34 +395,49 @@ export class Engine extends Store {
   }
 
   /**
-   * Deletes a key in steps. Elements that are added meanwhile may stay. If so, an expiry set meanwhile stays too.
-   * @param move if given, the writes that its copy lacks reach the copy or stay (moved-key.ts). What stays keeps the
-   *   expiry. A key without elements stays as a whole if its later writes cannot be added to the copy
+   * Deletes a key in steps. Elements that are added during the deletion may survive it. If any do, an expiry that was
+   * set during the deletion survives too.
+   * @param move given if the key was copied to a new name (moved-key.ts). Writes made since the copy must not be lost,
+   *   so they are applied to the copy. Where that is impossible, the element stays under the old name, and the key
+   *   keeps its expiry. A key without elements then stays as a whole
    */
   *deleteInSteps(key: string, move?: Move): Steps<void> {
     const access = this.#access;
     const type = this.type(key);
     const handle: unknown = type === undefined ? undefined : this.open(type, key);
-    if (handle instanceof ContainerHandle) yield* this.#deletions.run(key, this.#deleteContainer(key, handle, move));
-    else if (move === undefined || !this.#hasChangedSince(move) || (yield* addToCopy(access, move))) this.delete(key);
+    if (handle instanceof ContainerHandle) {
+      yield* this.#deletions.run(key, this.#deleteContainer(key, handle, move));
+      return;
+    }
+    if (move !== undefined && this.#hasChangedSince(move)) {
+      const isCopyUpToDate = yield* addToCopy(access, move);
+      if (!isCopyUpToDate) return;
+    }
+    this.delete(key);
   }
 
   *#deleteContainer(key: string, handle: ContainerHandle, move: Move | undefined): Steps<void> {
     const access = this.#access;
     const version = expiryVersion(access, key);
+    // In a move, keep an element if it has changed since the copy and `updateCopy` cannot apply that change to the
+    // copy.
     yield* handle.clearExceptInSteps(
       move && ((cell) => isNewerThanCopy(access, cell, move) && !updateCopy(access, cell, move)),
     );
+    // The expiry stays only if elements have survived, and either this is a move or the expiry was set meanwhile.
     const mayKeepExpiry = move !== undefined || expiryVersion(access, key) !== version;
     if (!mayKeepExpiry || this.type(key) === undefined) removeExpiry(access, key);
   }
 
-  /** Runs the remaining steps of all `deleteInSteps` of these keys (paused-deletions.ts). Errors: theirs. */
+  /** Finishes each paused `deleteInSteps` of these keys, before a command copies them. Throws if a deletion fails. */
   completeDeletions(keys: readonly string[]): Steps<void> {
     return this.#deletions.complete(keys);
   }
 
-  /** Whether the source of a move is a single value, such as a counter, and has writes that its copy lacks. */
+  /**
+   * Whether the source of a move has changed since it was copied, and only a new copy can transfer the change. This
+   * concerns single values such as counters. For containers, logs and windows, `deleteInSteps` transfers the changes.
+   */
   mustBeCopiedAgain(move: Move): boolean {
     const type = this.type(move.from);
     if (type === undefined || type !== move.snapshot.typeOf(move.from) || canAddToCopy(type)) return false;
@@ -426,7 +456,10 @@ export class Engine extends Store {
     return handle instanceof ContainerHandle ? handle.size() : 0;
   }
 
-  /** Adds all elements of another estimate to a key of the type `unique`, for PFMERGE (handles/unique.ts). */
+  /**
+   * Merges the registers of another cardinality estimate into a key of the type `unique`, for the Redis command
+   * PFMERGE.
+   */
   addEstimate(key: string, registers: Uint8Array): void {
     addEstimate(this.#access, key, registers);
   }
@@ -434,16 +467,17 @@ export class Engine extends Store {
   // Expiry and caches.
 
   /**
-   * Removes an expired key in steps; undefined if no expired key has this name. Only for callers that then replace or
-   * delete the key for certain, because the removal overrides an extension in another region.
+   * Returns steps that remove an expired key; undefined if no expired key has this name. The removal wins even if
+   * another region has extended the expiry, so call this only if the key is certain to be replaced or deleted next.
    */
   removeExpiredInSteps(key: string): Steps<void> | undefined {
     return this.replica.expiryIndex.mayHideKeys ? this.#expiry.removeInSteps(key) : undefined;
   }
 
   /**
-   * Removes expired keys in steps, before a write that is expected to create them anew. Undefined if they are so small
-   * that the write can remove them itself: they then stay if it is refused or undone.
+   * Returns steps that remove expired keys, to run before a write that is expected to recreate them. Returns undefined
+   * if the keys are small enough for the write to remove them itself. In that case they stay if the write is refused or
+   * rolled back.
    */
   removeBeforeCreation(keys: readonly string[]): Steps<void> | undefined {
     return this.replica.expiryIndex.mayHideKeys ? this.#expiry.removeInStepsIfLarge(keys) : undefined;
@@ -472,7 +506,8 @@ export class Engine extends Store {
    */
   *#expiringSteps(steps: Steps<void>, expire: () => void): Steps<void> {
     let hasWritten = false;
-    // A step has written if it has raised this node's dot. Others write between steps, so `before` is read again.
+    // A step has written if it has raised this node's dot. Other clients write during a `yield`, so `before` is read
+    // again after each one.
     let before = this.dot;
     for (const step of steps) {
       if (!hasWritten && this.dot !== before) {
@@ -485,7 +520,7 @@ export class Engine extends Store {
     expire();
   }
 
-  /** `expire`, `expireAt` or `persist`, depending on the options. Errors: theirs. */
+  /** Calls `expire`, `expireAt` or `persist`, depending on the options, and passes on their errors. */
   changeExpiry(key: string, { ttl, expireAt }: ExpiryOptions): void {
     if (expireAt !== undefined) this.expireAt(key, expireAt);
     else if (ttl === Number.POSITIVE_INFINITY) this.persist(key);
@@ -566,12 +601,15 @@ export class Engine extends Store {
     this.#expiry.removeDueKeys(now);
   }
 
-  /** Whether the last portion has left expired keys that can probably be removed now. */
+  /** Whether the last `removeExpiredKeys` has left expired keys that another call can probably remove now. */
   get hasExpiryBacklog(): boolean {
     return this.#expiry.hasBacklog;
   }
 
-  /** Runs one attempt of a caller that repeats `work`, so that its calls of `take` may wait for other nodes. */
+  /**
+   * Runs one attempt of `work`, which the caller retries. `waiter` identifies the caller across attempts, so that
+   * `Collection.take` can wait for a document that another node must hand over first (collections/waiters.ts).
+   */
   asWaiter<T>(waiter: Waiter, work: () => T): T {
     const { waiters } = catalogOf(this.#access).homes;
     const outer = waiters.current;
@@ -594,7 +632,10 @@ export class Engine extends Store {
     catalogOf(this.#access).run();
   }
 
-  /** Before a stop: lets other nodes hand out the documents that this one has requested for `take`, and not taken. */
+  /**
+   * Called before a stop. Gives back the documents that other nodes have handed over for `Collection.take`, but that no
+   * caller has taken here, so that other nodes can hand them out again.
+   */
   returnRequestedDocuments(): void {
     if (this.isFenced) return;
     this.replica.finishMerging();
@@ -625,7 +666,9 @@ export class Engine extends Store {
     return this.#access.hasNotifiedWatchers;
   }
 
-  /** Called once when there are new changes to send or deliver. */
+  /**
+   * Sets the callback that wakes the driver when there are new changes to send or deliver, once per batch of changes.
+   */
   set onDirty(callback: (() => void) | undefined) {
     this.replica.changes.onFirstChange = callback;
   }
@@ -644,6 +687,7 @@ export class Engine extends Store {
     const { clock } = this.replica.expiryIndex;
     const problems = [...(problem === undefined ? [] : [problem]), ...catalogOf(this.#access).problems()];
     const seconds = Math.round(clock.offset / 1000);
+    // The wall clock has jumped by `offset`, and another node still reports the time from before the jump.
     if (clock.isContradicted && seconds !== 0) {
       const difference = `${Math.abs(seconds)} s ${seconds < 0 ? 'behind' : 'ahead of'}`;
       problems.push(

@@ -19,25 +19,26 @@ const SEGMENT_BITS = 14;
 const SEGMENT_CELLS = 1 << SEGMENT_BITS;
 const MASK = SEGMENT_CELLS - 1;
 /**
- * The state of a cell is its number of uses (the two bits of USES) plus SHORT, LONG or KEPT, or else NOT_QUEUED.
+ * The state of a cell is one byte: NOT_QUEUED, or the flag of its queue (SHORT, LONG or KEPT) plus its use count. USES
+ * is both the mask of the count and its maximum.
  */
 const NOT_QUEUED = 0;
 const USES = 3;
 const SHORT = 4;
 const LONG = 8;
 const KEPT = 16;
-/** One of this many examined entries comes from the queue of kept entries. */
+/** `take` retries a kept entry once per this many examined entries. */
 const KEPT_INTERVAL = 16;
 /** Entries leave from the short queue once it has this fraction of the entries that are not kept. */
 const SHORT_SHARE = 0.1;
 /** From this fraction on, even entries for which `shouldStay` holds leave the short queue. */
 const MAX_SHORT_SHARE = 0.5;
-/** Number of entries that one call of `take` examines before it gives up a used one. */
+/** Bounds the work of `take`: after examining this many entries, it returns the next one even if it was used. */
 const MAX_EXAMINED = 256;
 /** Initial size of the table that remembers evicted entries. */
 const FIRST_DEPARTED = 1 << 10;
 
-/** A doubly linked list of entries. `first` and `last` are NO_CELL if the list is empty. */
+/** A doubly linked list of entries, oldest first. `first` and `last` are NO_CELL if the list is empty. */
 interface Queue {
   /** The flag of its entries. */
   readonly flag: number;
@@ -46,7 +47,7 @@ interface Queue {
   size: number;
 }
 
-/** For each cell, its state and its neighbours in the queue. */
+/** The states and queue links of SEGMENT_CELLS consecutive cells. Allocated when the first of them is queued. */
 interface Segment {
   readonly states: Uint8Array;
   readonly previous: Int32Array;
@@ -63,7 +64,8 @@ export class EvictionOrder {
   readonly #hashOf: (entry: number) => number;
   readonly #shouldStay: (entry: number) => boolean;
   /**
-   * Hashes of the entries that left the short queue, indexed by their lowest bits. A collision replaces the older hash.
+   * The ghost queue of S3-FIFO: the name hashes of entries that were evicted from the short queue, indexed by their
+   * lowest bits. A collision replaces the older hash.
    */
   #departed = new Uint32Array(FIRST_DEPARTED);
 
@@ -94,6 +96,7 @@ export class EvictionOrder {
     );
   }
 
+  /** Queues a new entry: in the long queue if its name was evicted recently, otherwise in the short one. */
   add(entry: number): void {
     const hash = this.#hashOf(entry) >>> 0;
     const at = hash & (this.#departed.length - 1);
@@ -146,17 +149,22 @@ export class EvictionOrder {
 
   /** The queue from which the next entry must come. */
   #nextQueue(): Queue {
-    if (this.#kept.size > 0 && (this.hasOnlyKept || ++this.#sinceKept >= KEPT_INTERVAL)) {
-      this.#sinceKept = 0;
-      return this.#kept;
+    if (this.#kept.size > 0) {
+      this.#sinceKept++;
+      if (this.hasOnlyKept || this.#sinceKept >= KEPT_INTERVAL) {
+        this.#sinceKept = 0;
+        return this.#kept;
+      }
     }
     const { first, size } = this.#short;
     const both = size + this.#long.size;
     if (size < SHORT_SHARE * both) return this.#long;
-    return size >= MAX_SHORT_SHARE * both || !this.#shouldStay(first) ? this.#short : this.#long;
+    const sparesFirst = size < MAX_SHORT_SHARE * both && this.#shouldStay(first);
+    return sparesFirst ? this.#long : this.#short;
   }
 
   #rememberDeparted(entry: number): void {
+    // The table grows with the cache. Growing forgets the old hashes, which are only hints.
     if (this.#departed.length < this.size) this.#departed = new Uint32Array(2 * this.#departed.length);
     const hash = this.#hashOf(entry) >>> 0;
     this.#departed[hash & (this.#departed.length - 1)] = hash;
@@ -173,7 +181,7 @@ export class EvictionOrder {
     queue.size++;
   }
 
-  /** Returns the state that the entry had. */
+  /** Removes an entry from its queue. Returns the state that the entry had. */
   #unlink(queue: Queue, entry: number): number {
     const segment = this.#segmentOf(entry);
     const previous = segment.previous[entry & MASK] as number;

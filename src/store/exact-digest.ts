@@ -2,11 +2,12 @@
  * Computes the digest of the whole replica at one moment, in slices, while writes continue. (`digest` does the same in
  * one step, which takes ten seconds for ten million cells.)
  *
- * The digest of each cell is remembered during the computation. After one pass over all cells, cells that changed in
- * the meantime are read again and replace their previous contribution, until the rest fits into one slice. That last
- * slice runs in one step, so the sum describes the replica at that moment. If writes are faster than reads, the rounds
- * do not get shorter; after MAX_ROUNDS times the number of cells, the rest is processed in one step. A slice can
- * end within a large doc. If one doc ends a slice more than MAX_ROUNDS times, the rest is processed in one step as well.
+ * A *slice* is one call of `step`; writes happen only between slices. The result, the *sum*, is the XOR of the digests
+ * of all cells. A first pass reads every cell and remembers its digest. Cells that changed meanwhile are read again,
+ * and their new digests replace the old ones in the sum. This repeats until the remaining changes fit into one slice,
+ * so the sum describes the replica at the end of that slice.
+ *
+ * If writes outpace the reads, that point is never reached. The rest is then read without a pause (see MAX_ROUNDS).
  *
  * Example: while ten million cells are read, 50,000 of them change. These are read again, and 300 of them change
  * meanwhile. The last slice reads those 300, and no write can happen until it ends.
@@ -20,6 +21,10 @@ import { cellDigest, cellDigestInSteps, type Digest, hex, STEPS_PER_SLICE } from
 import { ChangesReader } from './changes-reader.js';
 import type { Replica } from './replica.js';
 
+/**
+ * The computation stops pausing once it has reread this many times the number of cells, or once more than this many
+ * reads of the same large cell have each used up a slice.
+ */
 const MAX_ROUNDS = 8;
 const SEGMENT_BITS = 14;
 const MASK = (1 << SEGMENT_BITS) - 1;
@@ -50,11 +55,11 @@ export class DigestRun {
   #reread = 0;
   /** The cells that have changed since the beginning and are not read again yet. */
   readonly #changed: ChangesReader;
-  /** The cell within which the last slice has ended. */
+  /** A large cell whose digest is in progress. The next slice continues it. */
   #unfinished: { readonly cell: number; readonly steps: Steps<Digest> } | undefined;
-  /** The steps of long digests that the present slice may still take. */
+  /** How many more steps the current slice may spend on the digests of large cells. */
   #stepsLeft = 0;
-  /** Cell → how many of its reads have ended a slice. */
+  /** Large cell → the number of its reads that used up the steps of their slice. */
   readonly #longReads = new Map<number, number>();
   /** Whether a cell changes faster than it can be read. */
   #isOutpaced = false;
@@ -76,9 +81,11 @@ export class DigestRun {
     const mustEnd = this.#isOutpaced || this.#reread > MAX_ROUNDS * this.#end;
     this.#stepsLeft = mustEnd ? Number.POSITIVE_INFINITY : STEPS_PER_SLICE;
     if (!this.#continueRead()) return;
+    // The first pass.
     let budget = cells;
     for (; budget > 0 && this.#next < this.#end; budget--) if (!this.#read(this.#next++)) return;
     if (this.#next < this.#end) return;
+    // Reread the changed cells. The last slice must read all of them.
     const isLast = this.#changed.left <= cells || mustEnd;
     if (isLast) budget = Number.POSITIVE_INFINITY;
     for (; budget > 0; budget--) {
@@ -92,12 +99,12 @@ export class DigestRun {
     this.stop();
   }
 
-  /** Cancels the computation. */
+  /** Unregisters from the replica. Call it to abandon the computation; `step` calls it on completion. */
   stop(): void {
     this.#replica.onDrop.delete(this.#removeDropped);
   }
 
-  /** Returns whether the slice can go on. */
+  /** Updates the sum with the current digest of a cell. Returns false if a large cell has used up the slice. */
   #read(cell: number): boolean {
     if (!this.#replica.cells.exists(cell)) return true;
     const steps = cellDigestInSteps(this.#replica, cell);
@@ -114,7 +121,10 @@ export class DigestRun {
     return false;
   }
 
-  /** Returns whether the slice can go on. Takes at least one step, because the first one must find the cell. */
+  /**
+   * Continues the digest in `#unfinished`, if any. Returns false if the slice is used up. Always runs at least one
+   * step, because the first step captures the cell's state, and so must run before the cell can change.
+   */
   #continueRead(): boolean {
     if (this.#unfinished === undefined) return true;
     const { cell, steps } = this.#unfinished;

@@ -1,28 +1,32 @@
 /**
- * The records of dropped cells (cells.ts). They are reused, the last one first. A segment in which all cells were
- * dropped is released, so that other data can use its memory after a large deletion.
+ * The free list for the records of dropped cells (cells.ts), reused last in, first out. Records are allocated in arrays
+ * called segments. A segment in which all cells were dropped is released, so that other data can use its memory after a
+ * large deletion.
  *
- * The free records form a doubly linked list. HEAD has the next cell, negated so that it cannot be taken for a slot, and
- * PREVIOUS the one before it.
+ * The list is doubly linked through the free records themselves. The word HEAD holds the next cell, negated so that it
+ * cannot be mistaken for a slot number. The word PREVIOUS holds the previous cell.
  *
  * Callers still read the records of dropped cells, for example to ask whether a cell exists. All released segments
  * therefore share one segment of zeros, in which every record looks free.
  *
- * Cost: releasing or restoring a segment visits its 16,384 records. At least as many calls lie between the two.
+ * Cost: releasing or restoring a segment visits its 16,384 records. This is amortised, because at least as many calls
+ * of `take` lie between a release and the next restore.
  */
 import { type CellRecords, HEAD, RECORD_WORDS, recordAt, RECORDS_BITS } from '../crdt/slot-layout.js';
 
 const SEGMENT_CELLS = 1 << RECORDS_BITS;
 /** The end of the list. No cell has this number. */
 const NONE = 0;
-/** A word of the name, which a free record does not have. It is not maintained for the first cell of the list. */
+/**
+ * The back link reuses the last word of the name, which a free record does not need. Stale in the list's first cell.
+ */
 const PREVIOUS = RECORD_WORDS - 1;
 
 interface ReleasedSegment {
   readonly index: number;
   /**
-   * Its memory, until the garbage collector frees it. V8 does not count shared memory, so the next collection may be far
-   * away. If each restored segment took new memory, a store that grows and shrinks would pile up garbage.
+   * The segment's memory, which `#restore` reuses unless it was garbage-collected. Shared memory triggers no collection
+   * in V8, so a store that grows and shrinks would pile up garbage if each restore allocated new memory.
    */
   readonly memory: WeakRef<ArrayBufferLike>;
 }
@@ -36,6 +40,7 @@ export class FreeCells {
   /** Number of listed cells in each segment. */
   readonly #counts: number[] = [];
   readonly #released: ReleasedSegment[] = [];
+  /** The all-zero memory that stands in for every released segment. */
   #zeros: ArrayBufferLike | undefined;
 
   /** @param newSegment allocates the memory for a segment of full size */
@@ -49,14 +54,15 @@ export class FreeCells {
     return this.#released.length * SEGMENT_CELLS;
   }
 
-  /** Lists a dropped cell, whose META must be 0. */
+  /** Adds a dropped cell to the list. The caller must have marked its record as free, by setting the word META to 0. */
   add(cell: number): void {
     this.#prepend(cell);
     const index = cell >>> RECORDS_BITS;
     while (this.#counts.length <= index) this.#counts.push(0);
     const count = (this.#counts[index] as number) + 1;
     this.#counts[index] = count;
-    // Enough free cells must remain, or the next new cell would restore the segment.
+    // Release an entirely free segment only if another segment's worth of free cells remains. Otherwise the next few
+    // new cells would restore it at once.
     if (count === SEGMENT_CELLS && this.count >= 2 * SEGMENT_CELLS) this.#release(index);
   }
 
@@ -79,6 +85,7 @@ export class FreeCells {
     this.count++;
   }
 
+  /** Unlinks all cells of a segment from the list, and gives up the segment's memory. */
   #release(index: number): void {
     const first = index * SEGMENT_CELLS;
     for (let cell = first; cell < first + SEGMENT_CELLS; cell++) {

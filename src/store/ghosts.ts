@@ -49,8 +49,9 @@ export class Ghosts {
   readonly beforeDrop: Set<(cell: number) => void> = new Set();
   readonly #replica: ReplicaParts;
   /**
-   * The ghosts form a queue: `#front` from the index `#next` on, then `#back`. New ghosts come last, because members
-   * have not acknowledged them yet. Under constant deletions, they would otherwise keep all older ones from their turn.
+   * The ghosts form a FIFO queue: `#front` from the index `#next` on, then `#back`. The oldest are examined first,
+   * because members have not acknowledged the newest yet. Under constant deletions, new ghosts would otherwise starve
+   * the old ones.
    */
   #front: number[] = [];
   #next = 0;
@@ -64,7 +65,7 @@ export class Ghosts {
     return this.#front.length - this.#next + this.#back.length;
   }
 
-  /** Lists the cell if it has become a ghost. The GHOST flag marks the listed cells, so it must not be set yet. */
+  /** Queues the cell if it has become a ghost. The cell must not be queued already, which the flag GHOST indicates. */
   addIfGhost(cell: number): void {
     if (!this.#isUnwatchedGhost(cell)) return;
     this.#replica.cells.setFlag(cell, GHOST, true);
@@ -75,8 +76,8 @@ export class Ghosts {
    * Drops each ghost if `seen`, the dots that all members have acknowledged, covers its removals. Returns the number of
    * dropped ghosts.
    *
-   * The ghost of a *sum* (a counter or score: `Crdt.cumulative`) must be covered by `stable` instead: all members have
-   * these removals, and the writes that they made before they had them have arrived here. Example: `us` has added 5,
+   * The ghost of a *sum* (a counter or score: `Crdt.cumulative`) must be covered by `stable` instead. A removal is
+   * stable once all members have it, and all writes concurrent with it have arrived here. Example: `us` has added 5,
    * and this node resets the counter. Before `us` receives the reset, it adds 1 and sends its sum 6. Only the ghost
    * tells this node to subtract 5, so it must stay until that sum has arrived.
    * @param limit number of ghosts to examine; the next call continues with others
@@ -86,8 +87,10 @@ export class Ghosts {
     const dropped = new Set<number>();
     for (let left = Math.min(limit, this.count); left > 0; left--) {
       const cell = this.#dequeue();
+      // Merge any pending changes of a large frame first, because they may revive the cell.
       overlay?.resolve(cell);
       const acknowledged = this.#replica.type(cell).cumulative === true ? stable : seen;
+      // A cell that was written again or is now watched leaves the queue. A ghost that is still needed is requeued.
       if (!this.#isUnwatchedGhost(cell)) cells.setFlag(cell, GHOST, false);
       else if (!this.#isReferenced(cell) && this.#isCovered(cell, acknowledged)) dropped.add(cell);
       else this.#back.push(cell);
@@ -96,7 +99,7 @@ export class Ghosts {
     return dropped.size;
   }
 
-  /** The queue must not be empty. */
+  /** Removes and returns the first ghost of the queue, which must not be empty. */
   #dequeue(): number {
     if (this.#front.length === 0) [this.#front, this.#back] = [this.#back, []];
     const cell = this.#front[this.#next++] as number;
@@ -126,7 +129,7 @@ export class Ghosts {
     return !hasDotsBeyond(slots, cells.head(cell), acknowledged);
   }
 
-  /** @param dropped the ghosts to drop; receives the containers that lose their last child */
+  /** Drops the ghosts in `dropped`. Containers that lose their last child are added to the set, and dropped as well. */
   #drop(dropped: Set<number>): void {
     const { cells, onDrop } = this.#replica;
     // The loop also visits the containers that `#unlinkFromParent` adds to the set.
@@ -145,15 +148,19 @@ export class Ghosts {
     const head = cells.head(cell);
     const type = this.#replica.type(cell);
     joinDotsInto(slots, head, ghostFloor);
-    // Another replica may still have the dropped slots of a sum. If the sum is used again here, its new slots must
-    // replace those, although they begin at 0. This flag of the whole replica makes crdt/counter.ts ensure that.
+    // Another replica may still have the dropped slots of a sum. If the counter is used again here, its new slots
+    // restart at 0, but must still replace the old ones there. This replica-wide flag tells crdt/counter.ts to write
+    // new sums in a form that does so.
     if (head !== NO_SLOT && type.cumulative === true) slots.hasDroppedSums = true;
     type.free(slots, head);
     changes.remove(cell);
     beforeImages.dropCell(cell);
   }
 
-  /** Removes a child from its container. If that becomes empty, adds it to `dropped`, or leaves it to a later round. */
+  /**
+   * Removes a child from its container. A container that becomes empty is added to `dropped`, unless it is watched,
+   * already queued as a ghost, or still referenced.
+   */
   #unlinkFromParent(child: number, dropped: Set<number>): void {
     const { cells, containers } = this.#replica;
     const parent = cells.parent(child);
@@ -161,7 +168,7 @@ export class Ghosts {
     if (!wasLastChild || !this.#isUnwatchedGhost(parent)) return;
     const isListed = cells.hasFlag(parent, GHOST);
     if (isListed) return;
-    // `reindex` lists the container as a ghost.
+    // A referenced container cannot be dropped yet, so let `reindex` queue it for a later `collect`.
     if (this.#isReferenced(parent)) this.#replica.reindex(parent);
     else dropped.add(parent);
   }
@@ -170,8 +177,8 @@ export class Ghosts {
   #freeCells(dropped: ReadonlySet<number>): void {
     const { cells } = this.#replica;
     for (const cell of dropped) if (!cells.isChild(cell)) this.#keyOrderOf(cell).forget(cell);
-    // The highest number first, so that the numbers are reused in ascending order. The fields of a new document then
-    // follow its cell again (indexes/adjacent-children.ts).
+    // Drop the highest number first: the free list is a stack, so the numbers are then reused in ascending order. The
+    // fields of a new document thus directly follow its cell, and need no index entries (indexes/adjacent-children.ts).
     for (const cell of Int32Array.from(dropped).sort().reverse()) cells.drop(cell);
   }
 

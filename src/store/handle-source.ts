@@ -1,6 +1,6 @@
 /**
- * Opens the handles of keys, by type: for the store, and for snapshots of it. Importing this file registers
- * the built-in types, which the table at the end lists.
+ * The base class of the store and its snapshots, with one method per data type. Each method returns a *handle*: an
+ * object with the operations of that type on one key. Importing this file also registers the built-in types (TYPES).
  */
 import { checkBoolean, checkSafeInteger, checkKeyOptions } from '../base/argument.js';
 import { NO_OPTIONS, type NoOptions, refuseOptions } from '../base/known-options.js';
@@ -74,7 +74,7 @@ export type { Day, Series, Window, WindowOptions } from './handles/window.js';
 /** The handle of each type. */
 export type Handles = { readonly [Name in BuiltIn]: ReturnType<HandleSource[Name]> };
 
-/** The data that handles read: a store, or one moment of it. */
+/** The data that handles read: the live store, or a snapshot of it. */
 interface Source {
   /** Checks the key, and returns the data to read it from. Errors: BAD_KEY, KEY_TOO_LONG. */
   accessTo(key: string): Access;
@@ -250,6 +250,8 @@ addType(expiry);
 for (const name of TYPE_NAMES)
   addDataType({
     ...(TYPES[name] as DataType),
+    // Each type has a method of the same name in `HandleSource`.
     open: (access, key, options) => new HandleSource(access)[name](key, options as never),
+    // Only types in which each client session writes its own contribution, such as gauges, get `share`.
     ...('writesShares' in SCHEMA[name] && { share: (handle) => (handle as ShareableHandle).newShare() }),
   });

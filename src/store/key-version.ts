@@ -18,10 +18,10 @@ import type { Replica } from './replica.js';
 
 /** The version of a key that does not exist. */
 const MISSING = '0';
-/** An element takes as long as this many bytes. */
+/** For `work`: hashing one element takes about as long as hashing this many bytes. */
 const BYTES_PER_ELEMENT = 512;
 
-/** Errors: BAD_ARGUMENT if the key is too large. @param key already checked */
+/** The version of one key, which the caller has validated. Errors: BAD_ARGUMENT if the key is too large. */
 export function versionOf(replica: Replica, key: string): string {
   return new VersionReader(replica).read(key);
 }
@@ -29,6 +29,7 @@ export function versionOf(replica: Replica, key: string): string {
 /** Reads the versions of several keys in one step. The limits hold for all of them together. */
 export class VersionReader {
   readonly #replica: Replica;
+  /** The results so far, so that a repeated key counts only once towards the limits. */
   readonly #versions = new Map<string, string>();
   /** The remaining limits. A key itself counts as one element. */
   #elementsLeft = MAX_VERSIONED_ELEMENTS;
@@ -38,12 +39,14 @@ export class VersionReader {
     this.#replica = replica;
   }
 
-  /** The work so far, in bytes that take as long. */
+  /** The cost of all reads so far, in bytes hashed. Each element counts as BYTES_PER_ELEMENT more. */
   get work(): number {
     return MAX_VERSIONED_BYTES - this.#bytesLeft + BYTES_PER_ELEMENT * (MAX_VERSIONED_ELEMENTS - this.#elementsLeft);
   }
 
-  /** Errors: BAD_ARGUMENT if the keys are too large. @param key already checked */
+  /**
+   * The version of a key, which the caller has validated. Errors: BAD_ARGUMENT if the keys so far exceed the limits.
+   */
   read(key: string): string {
     const earlierResult = this.#versions.get(key);
     if (earlierResult !== undefined) return earlierResult;
@@ -69,6 +72,7 @@ export class VersionReader {
       for (const element of containers.candidates(cell)) if (cells.hasFlag(element, LIVE)) add(element);
     };
     for (const cell of cells.cellsOfKey(key)) {
+      // Merge pending changes of large frames into the key and its elements.
       replica.resolveTree(cell);
       const hasExpired = cells.hasFlag(cell, EXPIRES) && replica.expiryIndex.expireIfDue(cell);
       if (!hasExpired && cells.tag(cell) !== expiry.tag) add(cell);

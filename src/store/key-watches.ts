@@ -5,36 +5,48 @@
  * Example: a key is absent when its watch begins. A client sets the key and deletes it again. The key looks as before,
  * but `hasChanged` is true.
  *
- * The changes feed reports the first change of each cell after a `seal`, so each new watch seals the feed.
+ * The changes feed (changes.ts) reports only the first change of each cell after a call of `seal`. So this class seals
+ * the feed whenever it must learn of the next change, for example when a watch begins.
  *
  * Cost: nothing without watches; otherwise the hash of a key's name for each cell that the feed reports.
  */
 import type { Access } from './access.js';
 import { EXPIRED } from './cells.js';
 
-/** V8 stores integers with this many bits without an allocation. */
-const SMALL_INTEGER_BITS = 2 ** 30 - 1;
+/** Truncates a hash to 30 bits, which V8 stores as a small integer, without an allocation. */
+const SMALL_INTEGER_MASK = 2 ** 30 - 1;
 
 export interface KeyWatch {
-  /** Whether the key was written, has expired or was evicted. Large frames must be merged before. */
+  /**
+   * Whether the key was written, has expired or was evicted. The caller must first wait until large frames are merged.
+   */
   hasChanged(): boolean;
   end(): void;
 }
 
 interface Watcher {
   readonly key: string;
-  /** Whether the key had expired, but was not removed yet. Its removal is no change, so only a creation counts. */
+  /**
+   * Whether the key had expired, but was not yet removed, when the watch began. Readers cannot notice its removal, so
+   * only a new creation of the key counts as a change.
+   */
   readonly wasExpired: boolean;
+  /** Whether the key was written. A rollback of the write resets this flag. */
   isWritten: boolean;
-  /** Whether a large frame has changed the key. That can happen within a transaction, whose rollback keeps it. */
+  /**
+   * Whether a large frame has changed the key. Separate from `isWritten`, because such a frame can be merged lazily
+   * during a transaction, and a rollback does not undo the merge.
+   */
   isMerged: boolean;
 }
 
 export class KeyWatches {
-  /** Counts the operations within `ignore`. */
+  /** Number of writes made within `ignore`. node/redis/key-events.ts uses it to emit no events for them. */
   ignoredWrites = 0;
   readonly #access: Access;
-  /** By the hash of the key, so that a write of another key creates no string. */
+  /**
+   * The watchers by the hash of their key. A write to an unwatched key can thus be skipped without decoding its name.
+   */
   readonly #watchers = new Map<number, Set<Watcher>>();
   #isIgnoring = false;
 
@@ -42,14 +54,14 @@ export class KeyWatches {
     this.#access = access;
   }
 
-  /** Begins a watch. Large frames must be merged before, or their writes count as later ones. */
+  /** Begins a watch. Wait until large frames are merged first, or their earlier writes will count as changes. */
   add(key: string): KeyWatch {
     const access = this.#access;
     const { cells, changes } = access.replica;
     const existed = access.typeOf(key) !== undefined;
     const wasExpired = !existed && cells.cellsOfKey(key).some((cell) => cells.hasFlag(cell, EXPIRED));
     const watcher = { key, wasExpired, isWritten: false, isMerged: false };
-    const hash = cells.hashOfKey(key) & SMALL_INTEGER_BITS;
+    const hash = cells.hashOfKey(key) & SMALL_INTEGER_MASK;
     const watchers = this.#watchers.get(hash) ?? new Set();
     this.#watchers.set(hash, watchers.add(watcher));
     this.#updateListeners();
@@ -76,6 +88,7 @@ export class KeyWatches {
     }
   }
 
+  /** Installs the callbacks only while there are watchers, so that writes cost nothing extra otherwise. */
   #updateListeners(): void {
     const { replica } = this.#access;
     const isWatching = this.#watchers.size > 0;
@@ -88,15 +101,17 @@ export class KeyWatches {
 
   #note(keyCell: number, event: 'change' | 'creation'): void {
     const { cells, changes, beforeImages } = this.#access.replica;
-    const watchers = this.#watchers.get(cells.hashOf(keyCell) & SMALL_INTEGER_BITS);
+    const watchers = this.#watchers.get(cells.hashOf(keyCell) & SMALL_INTEGER_MASK);
     if (watchers === undefined) return;
-    // The feed must report the next change of the cell as well.
+    // Skip an ignored write, but seal the feed, which would otherwise not report the next change of this cell.
     if (this.#isIgnoring) return void changes.seal();
     const key = cells.name(keyCell);
     for (const watcher of watchers) {
-      const counts = watcher.key === key && (event === 'creation' || !watcher.wasExpired);
-      if (counts && beforeImages.mergedOverlay !== undefined) watcher.isMerged = true;
-      else if (counts && !watcher.isWritten) this.#markWritten(watcher);
+      const isRelevant = watcher.key === key && (event === 'creation' || !watcher.wasExpired);
+      if (!isRelevant) continue;
+      const isFromLargeFrame = beforeImages.mergedOverlay !== undefined;
+      if (isFromLargeFrame) watcher.isMerged = true;
+      else if (!watcher.isWritten) this.#markWritten(watcher);
     }
   }
 

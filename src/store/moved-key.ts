@@ -1,13 +1,14 @@
 /**
- * Completes the move of a key, which was copied in steps while writers continued under both names. Deleting the whole
- * source would lose their writes. Sparing each changed cell would count its copied part twice.
+ * Completes the move (rename) of a key. The *source* was copied to the *target* in steps, while clients kept writing to
+ * both. Simply deleting the source would lose its *later writes*, which the copy lacks. Keeping each changed cell would
+ * leave its copied value under both names. So the functions here apply the later writes to the target.
  *
  * Example: the field `calls` is 100 when it is copied. Writers then add 1 under the old name, and 5 under the new one.
  * The target must get 106, and the source must lose the field.
  *
- * Invariant: no function here overwrites a later write to the target. It adds to that write, or leaves the write to the
- * source where it is. The exception is a write that arrives before the last part of the copy, and leaves a field or
- * member with its copied value: `updateCopy` cannot tell it from the copy.
+ * Invariant: a client's write to the target is never overwritten. The change of the source is either added to it, or
+ * stays in the source. There is one exception, which `updateCopy` cannot tell from the copy itself: a write that
+ * arrives before the copy is complete, and leaves a field or member with exactly its copied value.
  */
 import { MAX_TRANSACTION_WRITES } from '../base/limits.js';
 import { finish, ITEMS_PER_STEP, listAll, type Steps } from '../base/steps.js';
@@ -37,9 +38,11 @@ export interface Move {
   readonly to: string;
   /** The snapshot from which the source was copied. */
   readonly snapshot: Access;
-  /** Covers the writes that were copied. */
+  /** The version vector of the snapshot. A write to the source beyond this vector is missing from the copy. */
   readonly copied: VersionVector;
-  /** Covers the writes that made the copy, and all others up to its last part. */
+  /**
+   * The version vector when the copy was complete. A write to the target beyond this vector is not part of the copy.
+   */
   readonly written: VersionVector;
 }
 
@@ -51,8 +54,9 @@ export function isNewerThanCopy({ replica: { cells, slots } }: Access, cell: num
 // Fields and members.
 
 /**
- * Passes the later writes of a field or member on to the copy. Returns false, and changes nothing, if the cell must
- * stay: it is another kind of element, it was not copied, or it was replaced while its copy was written as well.
+ * Applies the later writes of a map field or sorted-set member to the target. Returns true if `cell` can now be deleted
+ * from the source. Returns false, and changes nothing, if the cell is another kind of element, was never copied, or has
+ * changed under both names in ways that cannot be added up.
  */
 export function updateCopy(access: Access, cell: number, move: Move): boolean {
   const { cells, slots } = access.replica;
@@ -74,6 +78,7 @@ export function updateCopy(access: Access, cell: number, move: Move): boolean {
     access.guard.withLastMemory(() => target.assign(source.value));
     return true;
   }
+  // Both sides have changed. They can be combined only if the source was merely incremented: add its increase.
   const areNumbers = source.isNumber && (target.isNumber || target.value === undefined);
   if (!areNumbers || wasReplaced(access, cell, snapshot, copied.cell)) return false;
   access.guard.withLastMemory(() => target.increment(difference(source.value, copied.value)));
@@ -91,7 +96,7 @@ interface Element {
   increment(n: number): void;
 }
 
-/** @param tag the expected type of the element's cell */
+/** Wraps a field or member in the common interface. @param tag the expected type of the element's cell */
 function elementOf(access: Access, type: TypeName, key: string, name: string, tag: number): Element {
   const parent = access.readableCell(dataTypeOf(type).crdt.tag, key);
   const [shown = NO_CELL] = access.liveFields(parent, name);
@@ -117,8 +122,10 @@ function elementOf(access: Access, type: TypeName, key: string, name: string, ta
 function wasReplaced({ replica: now }: Access, cell: number, { replica: before }: Access, copiedCell: number): boolean {
   const differs = (read: (slots: Slots, head: number) => number | undefined): boolean =>
     read(now.slots, now.cells.head(cell)) !== read(before.slots, before.cells.head(copiedCell));
+  // Setting a register gives it a new timestamp; incrementing it does not.
   if (now.type(cell).name === 'register') return differs((slots, head) => headerOf(slots, shownSlot(slots, head)).time);
-  // Counters and scores record in the BASE slot of each actor up to which dot its sum was removed.
+  // In a counter or score, each actor can have a second slot, BASE, with the dot up to which its sum was reset. So the
+  // value was replaced if that dot has changed for any actor, or if the actor's own slot is gone.
   return actorsInOrder(before.slots, before.cells.head(copiedCell)).some((actor) =>
     differs((slots, head) => {
       if (slots.find(head, actor) === NO_SLOT) return undefined;
@@ -128,7 +135,7 @@ function wasReplaced({ replica: now }: Access, cell: number, { replica: before }
   );
 }
 
-/** An integer that is stored as a text can have 64 bits. */
+/** Returns `a - b`. Integers stored as text can have 64 bits, so they are subtracted as bigints. */
 function difference(a: unknown, b: unknown): number {
   return typeof a === 'string' ? Number(BigInt(a) - BigInt(b as string)) : (a as number) - (b as number);
 }
@@ -153,14 +160,20 @@ export function canAddToCopy(type: TypeName): boolean {
 export function* addToCopy(access: Access, move: Move): Steps<boolean> {
   const { from, to, snapshot } = move;
   const type = snapshot.typeOf(from);
-  if (type === undefined || !canAddToCopy(type) || !(yield* ADDITIONS[type]?.(access, move) ?? [])) return false;
+  if (type === undefined || !canAddToCopy(type)) return false;
+  const isAdded = yield* ADDITIONS[type]?.(access, move) ?? [];
+  if (!isAdded) return false;
+  // Transfer the expiry only if it has changed at the source, and not at the target.
   const [copiedTime, time] = [expiryTime(snapshot, type, from), expiryTime(access, type, from)];
   if (time !== copiedTime && expiryTime(access, type, to) === copiedTime)
     setExpiry(access, to, dataTypeOf(type).crdt.tag, time);
   return true;
 }
 
-/** Cost: proportional to the number of later entries. */
+/**
+ * Appends the later entries of a log to the target, in rounds: each round copies the entries that arrived during the
+ * previous one. Returns false if either key ceases to be a log. Cost: proportional to the number of later entries.
+ */
 function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boolean> {
   const [source, target] = [new Log(access, from, {}), new Log(access, to, {})];
   const areLogs = (): boolean => access.typeOf(from) === 'log' && access.typeOf(to) === 'log';
@@ -168,7 +181,8 @@ function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boo
   for (let previousCount = Number.POSITIVE_INFINITY; areLogs();) {
     const page = finish(source.sinceInSteps(cursor, Infinity));
     const entries = listAll(page.entries);
-    // The last round must not pause. It also begins if writers append faster than the rounds do.
+    // The last round runs without a pause, so that no new entry can arrive. A round is the last if it is short, or if
+    // the rounds have stopped shrinking because clients append too fast.
     const isLast = entries.length <= MAX_TRANSACTION_WRITES || entries.length >= previousCount;
     for (const [i, { at, value }] of entries.entries()) {
       access.guard.withLastMemory(() => target.append(fromJson(toLazyJson(value)), { at }));
@@ -182,6 +196,7 @@ function* addLaterEntries(access: Access, { from, to, copied }: Move): Steps<boo
   return false;
 }
 
+/** Adds to each time bucket of the target window the amount by which the source's bucket has changed since the copy. */
 function* addLaterSums(access: Access, { from, to, snapshot }: Move): Steps<boolean> {
   const copied = yield* bucketsOf(snapshot, from);
   if (access.typeOf(from) !== 'window' || access.typeOf(to) !== 'window') return false;
@@ -193,6 +208,7 @@ function* addLaterSums(access: Access, { from, to, snapshot }: Move): Steps<bool
   return true;
 }
 
+/** The buckets of a window: start time → sum. */
 function bucketsOf(access: Access, key: string): Steps<Map<number, number>> {
   const { cells, slots } = access.replica;
   const head = cells.head(access.readableCell(windows.window.tag, key));

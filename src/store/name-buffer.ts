@@ -12,7 +12,7 @@ import { charCodeAt as importedCharCodeAt, utf8, isWellFormed } from '../base/te
 import { MAX_ELEMENT_BYTES, MAX_KEY_BYTES } from '../base/limits.js';
 import { beginHash, finishHash, hashWord } from './indexes/key-index.js';
 
-/** V8 inlines a function only from a constant of the same file. An imported one doubles the time of a look-up. */
+/** A local alias, because V8 does not inline the call through an import. That would double the time of a look-up. */
 const charCodeAt = importedCharCodeAt;
 
 /** Size of the parent number at the start of a child cell's key. */
@@ -24,14 +24,14 @@ const NO_NAME: number = BUFFER_BYTES + 1;
 
 export class NameBuffer {
   readonly bytes: Uint8Array = new Uint8Array(BUFFER_BYTES);
-  /** The same memory. */
+  /** The memory of `bytes`, viewed as 32-bit words. */
   readonly words: Int32Array = new Int32Array(this.bytes.buffer);
   /** The hash of the name that was encoded last. */
   hash = 0;
 
   /**
-   * Encodes a name into the buffer, after the number of its parent if there is one. Returns its length in bytes, or
-   * NO_NAME.
+   * Encodes a name into the buffer, and sets `hash`. Returns the length in bytes, or NO_NAME.
+   * @param parent the parent cell, which is encoded before the name; 0 for a key, which has no parent
    */
   encode(name: string, parent: number): number {
     const characterCount = name.length;
@@ -77,7 +77,7 @@ export class NameBuffer {
     return length;
   }
 
-  /** Encodes a name whose words are known from an earlier call with another parent. Returns `length`. */
+  /** Encodes the name of a child that is already packed into words (child-name.ts). Returns `length`. */
   encodeWords(nameWords: readonly number[], length: number, parent: number): number {
     const words = this.words;
     words[0] = parent;
@@ -117,7 +117,7 @@ export class NameBuffer {
   }
 }
 
-/** The hash that `encodePart` computes. */
+/** Returns the hash that `encodePart` would compute, without writing to a buffer. */
 export function hashPart(message: Uint8Array, start: number, end: number, parent: number): number {
   let hash = beginHash(end - start + (parent === 0 ? 0 : PARENT_BYTES), parent);
   if (parent !== 0) hash = hashWord(hash, parent);

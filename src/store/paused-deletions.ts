@@ -1,6 +1,7 @@
 /**
- * The deletions in steps that have begun and not ended. A command that copies a key completes them first. Otherwise it
- * would copy half of its source, or a deletion of its target would later remove elements of the copy.
+ * Tracks the deletions of large keys that are in progress, paused between two steps. A command that copies a key must
+ * complete them first. Otherwise it could copy a half-deleted source, or a resumed deletion of the target could remove
+ * elements of the copy.
  *
  * The command runs the remaining steps itself instead of waiting for the deleting client. That client may be waiting
  * for the command, and a script cannot wait at all.
@@ -12,7 +13,7 @@ import type { Steps } from '../base/steps.js';
 interface Deletion {
   readonly key: string;
   readonly steps: Steps<void>;
-  /** The number of callers that run the steps. The deletion is given up when the last one gives up. */
+  /** The number of callers that are driving `steps`. If all of them abandon it, the deletion is cancelled. */
   callers: number;
   /** The error of a step, which each caller must receive. */
   failure?: { readonly error: unknown };
@@ -21,7 +22,7 @@ interface Deletion {
 export class PausedDeletions {
   readonly #deletions = new Set<Deletion>();
 
-  /** Runs the steps that delete a key. They must not yield LATER. */
+  /** Runs the steps that delete a key. They must never wait for other work (`yield LATER`), only pause. */
   run(key: string, steps: Steps<void>): Steps<void> {
     return this.#continue({ key, steps, callers: 0 });
   }
@@ -31,6 +32,7 @@ export class PausedDeletions {
     for (const deletion of this.#deletions) if (keys.includes(deletion.key)) yield* this.#continue(deletion);
   }
 
+  /** Drives a deletion to its end. Several callers can do so at once: each advances the same generator. */
   *#continue(deletion: Deletion): Steps<void> {
     this.#deletions.add(deletion);
     deletion.callers++;

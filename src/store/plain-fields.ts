@@ -5,8 +5,8 @@
  * register-fields.ts, with the same result; a test compares both.
  *
  * This file accesses memory directly, because that takes half as many instructions as the methods of cells and slots.
- * The record of a plain field (crdt/slot-layout.ts) has its only slot. The value of the slot refers to a block of the
- * arena (crdt/byte-arena.ts):
+ * A plain field has one slot, which lies in the cell's own record (the *home slot*, crdt/slot-layout.ts). The value of
+ * that slot is a reference to a block in the arena of encoded values (crdt/byte-arena.ts):
  *
  *   reference   length of the write in bytes · 2^32 + address of the block
  *   block       header | timestamp (a varint of 5 to 8 bytes) | encoded value
@@ -45,15 +45,18 @@ const TIME_BYTES = 8;
 const CONTINUATION_BITS = 0x80808080 | 0;
 /** The longest encoded value. */
 const MAX_BYTES = 1000;
-/** The room for one write in WORDS. */
+/** The number of words that each field has in WORDS. */
 const WRITE_WORDS = (TIME_BYTES + MAX_BYTES) / 4;
+/** In NEW_LENGTHS: the field already has the value, and is not written. */
 const UNCHANGED = 0;
 const ALL_BITS = -1;
 
-// The memory of a call, by the index of the field. All stores share it, because V8 accesses a constant array fastest.
+// Scratch arrays that pass data between the phases of one call, indexed by field. All stores share them, because V8
+// accesses a module-level constant fastest.
 
+/** The cell of each field. */
 const CELLS = new Int32Array(MAX_FIELDS);
-/** The address and the length of each present write. */
+/** The address and the length in bytes of each field's stored write. Set by `#locate`. */
 const ADDRESSES = new Int32Array(MAX_FIELDS);
 const OLD_LENGTHS = new Int32Array(MAX_FIELDS);
 /** The length of each new write, or UNCHANGED. */
@@ -66,7 +69,7 @@ const VIEW = new DataView(WORDS.buffer);
 const TIME = new Writer();
 const TIME_WORDS = new Int32Array(TIME.buffer.buffer, 0, TIME_BYTES / 4);
 
-/** Encodes the texts that `writeShortPrimitive` does not. */
+/** Scratch buffer for the strings that `writeShortPrimitive` cannot encode. */
 const TEXT = new Writer();
 
 export class PlainFields {
@@ -83,8 +86,9 @@ export class PlainFields {
   }
 
   /**
-   * Creates a map with at least one field. Returns false without changing anything if a name or value does not allow it.
-   * @param key a valid key that no cell has, of any type
+   * Creates a map with at least one field. Returns false, and changes nothing, if the fast path does not apply: for
+   * example for an invalid name, a long value, or during a transaction or snapshot (`admitsAtOnce`).
+   * @param key a valid key that is not in use by a cell of any type
    */
   create(key: string, names: readonly string[], values: readonly unknown[]): boolean {
     const count = names.length;
@@ -104,24 +108,27 @@ export class PlainFields {
   }
 
   /**
-   * Sets all fields of a map. Returns false without changing anything if the map has other fields, if a field or value
-   * does not allow it, or if the store has no room for the expiry that the caller may set next.
+   * Sets all fields of a map. Returns false, and changes nothing, if the fast path does not apply: for example if the
+   * map has other fields, a field is not plain, a value is too long, or no cell is left for the expiry that the caller
+   * may set next.
    * @param mapCell the cell of the map
    */
   overwrite(mapCell: number, names: readonly string[], values: readonly unknown[]): boolean {
     const count = names.length;
     const { cells, overlay } = this.#replica;
     if (count > MAX_FIELDS || overlay !== undefined || cells.room < 1 || !this.#guard.admitsAtOnce(count)) return false;
+    // Compaction moves blocks, so it must run before `#locate` notes their addresses.
     this.#replica.slots.compact();
     if (!this.#locate(mapCell, names)) return false;
-    // The first test saves a cache miss for most documents.
+    // `hasOnlyNextChildren` reads only the map's own record. For most documents it avoids the cache miss of `live`.
     const hasOtherFields =
       !cells.hasOnlyNextChildren(mapCell, count) && this.#replica.containers.live(mapCell) !== count;
     if (hasOtherFields) return false;
     this.#prefetch(count);
     TIME.restart();
     TIME.uint(this.#replica.clock.next());
-    // The comparison needs a timestamp that ends in word 1, as all do since the first minutes of 2020.
+    // `#markUnchanged` assumes that the timestamp ends in word 1. That holds unless the clock shows a time before the
+    // first minutes of 2020 were over.
     if (TIME.length <= 4) return false;
     if (!this.#encode(values, TIME.length)) return false;
     if (!this.#markUnchanged(count, TIME.length)) return false;
@@ -129,14 +136,14 @@ export class PlainFields {
     return true;
   }
 
-  /** Encodes the name of the field at this index, unless the last call had the same name there. */
+  /** Returns the encoded name of field `i`. Reuses it from the last call if field `i` had the same name. */
   #nameAt(i: number, text: string): ChildName {
     const names = this.#names;
     if (i === names.length || (names[i] as ChildName).text !== text) names[i] = childName(text);
     return names[i] as ChildName;
   }
 
-  /** Finds the cells and blocks of the fields. Returns false if one is not plain. */
+  /** Fills CELLS, ADDRESSES and OLD_LENGTHS. Returns false if a field is missing or not plain. */
   #locate(mapCell: number, texts: readonly string[]): boolean {
     const { cells, self } = this.#replica;
     let cell = mapCell;
@@ -159,14 +166,14 @@ export class PlainFields {
       // A number below 2^32 has no length, so it is no reference to a block.
       if (!isPlain || reference < TWO_32) return false;
       CELLS[i] = cell;
-      // An Int32Array keeps the lower 32 bits of a number, and drops its fraction.
+      // Split the reference into address and length. An Int32Array truncates a number to its low 32 integer bits.
       ADDRESSES[i] = reference;
       OLD_LENGTHS[i] = reference * (1 / TWO_32);
     }
     return true;
   }
 
-  /** Reads a word of each block. The loop is so short that the processor waits for all of them at once. */
+  /** Loads the blocks into the CPU cache by reading a word of each. In such a tight loop, the cache misses overlap. */
   #prefetch(count: number): void {
     const { arena } = this.#replica.slots;
     let all = 0;
@@ -177,7 +184,7 @@ export class PlainFields {
     this.prefetched = all;
   }
 
-  /** Encodes the values, each after the timestamp. Returns false if one is too long, or not valid. */
+  /** Fills WORDS and NEW_LENGTHS with the new writes: TIME, then the value. False if a value is too long or invalid. */
   #encode(values: readonly unknown[], timeBytes: number): boolean {
     const first = TIME_WORDS[0] as number;
     const second = TIME_WORDS[1] as number;
@@ -265,7 +272,8 @@ export class PlainFields {
   /** Gives the write in the home slot of a cell a new dot, and records the change. */
   #commit(cell: number): void {
     const { cells, changes, self, vv } = this.#replica;
-    // Only counts the write: after `admitsAtOnce`, it cannot throw.
+    // This call only counts the write. It cannot throw, because `admitsAtOnce` has confirmed the allowance for all
+    // fields.
     this.#guard.checkMemory();
     const dot = (vv.dots[self] as number) + 1;
     vv.dots[self] = dot;
@@ -297,7 +305,9 @@ function copyValue(bytes: Uint8Array, length: number, at: number): number {
 /**
  * Whether a stored write and a new one in WORDS, both of `length` bytes, have the same value. Begins at the end, where
  * similar values usually differ.
- * @param at the first word of the stored write @param start the first word of the new one
+ * @param at the index of the stored write in `stored`
+ * @param start the index of the new write in WORDS
+ * @param timeBits the bits of word 1 that belong to the timestamp, which is not compared
  */
 function hasSameValue(stored: Int32Array, at: number, start: number, length: number, timeBits: number): boolean {
   // The last word can have unused bytes.

@@ -1,17 +1,16 @@
 /**
  * Removes the presence entries that ended incarnations (runs of a node) left behind. The entries are invisible already
  * (crdt/presence.ts), but still take memory. One node is responsible for each ended incarnation
- * (`ClusterView.isSelfOrHeirOf`). This only saves work, because duplicate removals are harmless.
+ * (`ClusterView.isSelfOrHeirOf`). Choosing one node only saves work: duplicate removals would be harmless.
  *
  * In this file, a *member* is a member of a presence key, such as a user, and not a node of the cluster.
  *
  * Example: a node crashes while 500 members are online there. They become invisible when it counts as down. Once its
  * incarnation has ended, one other node removes their entries everywhere.
  *
- * Invariant: for each actor it is recorded up to which dot its ended entries were removed. When another incarnation
- * ends, or late writes of an ended one arrive, all members are examined again.
- * Cost: a look at the actors a few times per second. After an incarnation has ended, a look at every member and one dot
- * per removal, in steps of some milliseconds.
+ * A *round* examines every member of every presence key, over several calls of `run`. A new round begins when another
+ * incarnation ends, or when late writes of an ended one arrive.
+ * Cost: a pass over the actors a few times per second. A round writes once per removal, in steps of some milliseconds.
  */
 import * as type from '../crdt/presence.js';
 import { NO_SLOT } from '../crdt/slots.js';
@@ -19,6 +18,7 @@ import { CHILD } from './cells.js';
 import type { CellWriter } from './cell-writer.js';
 import type { Replica } from './replica.js';
 
+/** The interval between checks whether a round is needed. */
 const CHECK_MS = 200;
 /** Maximum numbers of members to examine and to remove in one step. */
 const EXAMINED_AT_ONCE = 20_000;
@@ -29,9 +29,12 @@ export class PresenceCleanup {
   readonly #writer: CellWriter;
   /** Actor → dot up to which ended entries have been removed. */
   readonly #cleanedUpTo = new Map<number, number>();
-  /** The actors of the current round → their values in `#cleanedUpTo` after the round. Empty between rounds. */
+  /** Actor → dot up to which the current round removes its entries. Empty between rounds. */
   readonly #due = new Map<number, number>();
-  /** The rest of the current round: presence keys, and members of one of them. */
+  /**
+   * The cells that the round must still visit: the remaining presence keys, and the remaining members of the current
+   * key.
+   */
   #keys: number[] = [];
   #members: number[] = [];
   #checkedAt = Number.NEGATIVE_INFINITY;
@@ -41,7 +44,7 @@ export class PresenceCleanup {
     this.#writer = writer;
   }
 
-  /** @param now milliseconds of a monotonic clock */
+  /** Starts a round if one is due, and runs a part of it. @param now milliseconds of a monotonic clock */
   run(now: number): void {
     // `presenceSeenAt` has an entry for each presence key.
     const { presenceSeenAt, overlay } = this.#replica;
@@ -54,6 +57,7 @@ export class PresenceCleanup {
     if (this.#due.size > 0) this.#continueRound();
   }
 
+  /** Fills `#due` with the actors that have newly ended writes, and for which this node is responsible. */
   #startRound(): void {
     const { actors, presenceSeenAt, cluster } = this.#replica;
     for (let actor = 0; actor < actors.size; actor++) {
@@ -67,8 +71,8 @@ export class PresenceCleanup {
   /** The last dot here that belongs to an ended incarnation of the actor. */
   #lastEndedDot(actor: number): number {
     const { actors, vv } = this.#replica;
-    // Successive incarnations can write as one actor. If the newest still runs, only the dots before its first have
-    // ended.
+    // Successive incarnations can write as one actor. If the newest one is still running, only the dots of its
+    // predecessors have ended, and `actors.since` is the last of these dots.
     const newest = actors.newestIssuer(actor).incarnation;
     const hasEnded = newest <= actors.nodes.endedUpTo(actors.get(actor).node);
     return hasEnded ? vv.get(actor) : actors.since(actor);
@@ -97,10 +101,10 @@ export class PresenceCleanup {
     this.#due.clear();
   }
 
-  /** Returns whether an entry was removed. */
+  /** Removes the ended entries of a member, if any belongs to an actor of this round. Returns whether it did. */
   #removeEnded(cell: number): boolean {
     const { cells, slots, self } = this.#replica;
-    // The cell may have been dropped since the round began.
+    // The cell may have been dropped since the round began, and its number reused for other data.
     if (!cells.exists(cell) || cells.tag(cell) !== type.presence.tag || !cells.hasFlag(cell, CHILD)) return false;
     let isDue = false;
     for (let slot = cells.head(cell); slot !== NO_SLOT && !isDue; slot = slots.next(slot))

@@ -55,7 +55,7 @@ export class RegisterFields {
   /**
    * Prepares the fields for `write`, which must follow at once. Returns false if they must be set in another way,
    * because some are not registers, or there may be too little room. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT,
-   * KEY_TOO_LONG, OUT_OF_MEMORY; the one with which writes are refused.
+   * KEY_TOO_LONG, OUT_OF_MEMORY; the fence's error if the store refuses writes.
    * @param mapCell the cell of the map, or NO_CELL if it must be created
    * @param given the value of each field, at the index of its name
    */
@@ -64,7 +64,8 @@ export class RegisterFields {
     const { cells, slots } = replica;
     if (replica.overlay !== undefined || cells.room < names.length + OTHER_CELLS) return false;
 
-    // The values are read first, because a getter in one of them could use the store and change the shared buffers.
+    // Convert all values first. A value can have a getter that writes to the store, which would overwrite `#fields` and
+    // `#encoded` while they are in use.
     const values = names.map((name, i) => toStorable(given[i], name));
     this.#guard.checkWritable();
     if (!this.#findCells(mapCell, names)) return false;
@@ -99,13 +100,14 @@ export class RegisterFields {
         mapCell === NO_CELL ? NO_CELL : cells.findChild(previousCell + 1, REGISTER, childName(name), mapCell);
       if (cell === NO_CELL) checkField(name);
       else previousCell = cell;
+      // `findChild` sets `rival` if it meets a cell of another type with this name.
       const hasOtherType = mapCell !== NO_CELL && (cells.rival !== NO_CELL || cells.hasFlag(cell, CONTESTED));
       if (hasOtherType) return false;
       const field = (this.#fields[i] ??= { name, cell, start: 0, end: 0 });
       field.name = name;
       field.cell = cell;
     }
-    // In a loop of its own, the processor waits for all present values at once.
+    // Prefetch the stored values, which `prepare` compares next. In a separate tight loop, the cache misses overlap.
     for (let i = 0; i < names.length; i++) {
       const block = slots.soleBlock(cells.head((this.#fields[i] as PreparedField).cell));
       if (block !== NO_BLOCK) slots.arena.prefetch(block);

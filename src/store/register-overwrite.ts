@@ -9,8 +9,8 @@ import type { Replica } from './replica.js';
 import type { WriteGuard } from './write-guard.js';
 
 /**
- * Overwrites a register that is live and has no expiry. The write, its time and then its value, is the part of `bytes`
- * from `start` to `end`. Errors: the one with which writes are refused.
+ * Overwrites a register that is live and has no expiry. `bytes` holds the encoded write from `start` to `end`: a
+ * timestamp, then the value. Throws if the store refuses writes.
  */
 export function overwriteLiveRegister(
   { cells, changes, self, slots, vv }: Replica,
@@ -20,8 +20,10 @@ export function overwriteLiveRegister(
   start: number,
   end: number,
 ): void {
+  // Save the old state for an open transaction or snapshot.
   if (guard.isActive) guard.beforeChange(cell);
   const dot = (vv.dots[self] as number) + 1;
+  // If the write needs a new slot, let it use the slot within the cell's own record.
   slots.home = homeOf(cell);
   cells.setHead(cell, assignEncoded(slots, cells.head(cell), self, dot, bytes, start, end));
   vv.dots[self] = dot;

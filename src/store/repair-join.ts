@@ -1,7 +1,12 @@
 /**
- * Joins two states of a cell that should be equal, by the rules 2 to 4 of repair.ts. The merge of each type does most
- * of the work. But where two slots have the same dot, a merge assumes that they have the same content, or that an empty
- * one was removed. So the slots that lose by the rules are taken out of their chains before the merge.
+ * Joins two states of a cell that should be equal, but differ because one is damaged. The rules are those of repair.ts:
+ *
+ *   rule 2   a state that has lost operations is replaced by the other state
+ *   rule 3   otherwise the later dot of each actor wins; at equal dots, a live entry wins over a removed one
+ *   rule 4   at equal dots with different contents, guess: the author's version wins, or else the larger one
+ *
+ * The merge of each type does most of the work. But where two slots have the same dot, a merge assumes that they have
+ * the same content, or that an empty one was removed. So the losing slots are taken out of their states first.
  *
  * Example: both replicas have a slot with the dot us:4, but only the other one has its value. A merge would treat the
  * value as removed. Rule 3 takes the local slot out, and the merge then copies the other one.
@@ -47,17 +52,20 @@ export class StateJoin {
     this.#options = options;
   }
 
-  /** Rule 2: takes over the other state. */
+  /** Rule 2: discards the local state, and copies the other one. */
   replace(head: number, otherHead: number): number {
     if (head !== NO_SLOT) this.#type.free(this.#slots, head);
     return this.#merge(NO_SLOT, this.#otherSlots, otherHead);
   }
 
-  /** Rules 3 and 4. */
+  /** Rules 3 and 4: combines both states. The method depends on where the type keeps its content. */
   join(head: number, otherHead: number): number {
     const { content } = this.#type;
+    // A CELL slot belongs to no actor. It refers to one object with the data of the whole cell, such as a log's
+    // entries.
     const haveObjects = this.#slots.find(head, CELL) !== NO_SLOT && this.#otherSlots.find(otherHead, CELL) !== NO_SLOT;
     if (content === 'object per cell' && haveObjects) return this.#joinObjects(head, otherHead);
+    // With 'pair per BASE', an actor can have a second slot (BASE), and its two slots must win or lose together.
     const [mine, theirs] =
       content === 'pair per BASE'
         ? this.#removeLosingActors(head, otherHead)
@@ -65,14 +73,16 @@ export class StateJoin {
     return this.#merge(mine, this.#otherSlots, theirs);
   }
 
-  /** Merges as if neither side had seen anything. */
+  /**
+   * Merges with empty causal contexts, so that an entry which one side lacks is copied instead of treated as removed.
+   */
   #merge(head: number, otherSlots: Slots, otherHead: number): number {
     return this.#type.merge(this.#slots, head, NOTHING, otherSlots, otherHead, NOTHING);
   }
 
   /**
-   * For types with an object per cell, a merge prefers the first state where both have an entry. Both replicas
-   * therefore start with the same state: the one with the larger canonical bytes.
+   * Joins states that keep their data in one object. Where both have the same entry, a merge keeps the version of its
+   * first state. To converge, both replicas must put the same state first: the one with the larger canonical bytes.
    */
   #joinObjects(head: number, otherHead: number): number {
     const type = this.#type;
@@ -85,8 +95,8 @@ export class StateJoin {
   }
 
   /**
-   * At equal dots, a merge keeps the local entry, and a removed entry deletes a live one. Removes the losing slots
-   * beforehand. Returns both chains.
+   * For each pair of slots with the same actor and dot, removes the loser if the merge would otherwise let it win. (A
+   * merge prefers the local entry, and prefers a removal to a live entry.) Returns the new heads of both states.
    */
   #removeLosingSlots(head: number, otherHead: number): [mine: number, theirs: number] {
     const [slots, otherSlots] = [this.#slots, this.#otherSlots];
@@ -109,7 +119,10 @@ export class StateJoin {
     return [mine, theirs];
   }
 
-  /** Like `#removeLosingSlots`, for types with two slots per actor. At equal dots, the longer contribution stays. */
+  /**
+   * Like `#removeLosingSlots`, for types with two slots per actor. At equal dots, the side with the longer canonical
+   * encoding of the actor's slots wins. Rule 4 breaks a tie.
+   */
   #removeLosingActors(head: number, otherHead: number): [mine: number, theirs: number] {
     const [slots, otherSlots] = [this.#slots, this.#otherSlots];
     let [mine, theirs] = [head, otherHead];
@@ -132,7 +145,8 @@ export class StateJoin {
     // Rule 3: a live entry wins over a removed one.
     if (type.causal && (mine === REMOVED || theirs === REMOVED)) return theirs === REMOVED;
     const storage = storageOf(type);
-    // Rule 4: the values are plain numbers, or refer to content in a storage.
+    // Rule 4. Plain numbers are ordered by magnitude, then by sign. References are ordered by the bytes of their
+    // content.
     const order =
       storage === undefined
         ? Math.abs(mine) - Math.abs(theirs) || mine - theirs
@@ -143,7 +157,10 @@ export class StateJoin {
     return order === 0 || this.#preference(actorOfKind(this.#slots.actor(slot)), () => order) >= 0;
   }
 
-  /** Rule 4: the author's version of an actor's content wins, otherwise the larger one. Negative if the other wins. */
+  /**
+   * Rule 4: chooses between two versions of content that `actor` wrote. The replica that writes as `actor` wins. If
+   * neither does, `compare` decides. Returns a negative number if the other replica wins.
+   */
   #preference(actor: number, compare: () => number): number {
     const { mayGuess, peer } = this.#options;
     if (!mayGuess || actor === this.#self) return KEEP_LOCAL;
@@ -189,14 +206,14 @@ function storageOf({ content }: Crdt): EntryStorage | undefined {
   return content === 'bytes per slot' ? BYTES : undefined;
 }
 
-/** Must be called before a slot is removed from its chain. */
+/** Frees the object, bytes or pair to which a slot refers. Must be called before the slot is removed from its chain. */
 export function releaseContent(type: Crdt, slots: Slots, slot: number): void {
   const storage = storageOf(type);
   if (storage !== undefined && slots.value(slot) !== REMOVED) storage.release(slots, slots.value(slot));
   else if (type.content === 'pair per BASE' && isBaseKind(slots.actor(slot))) slots.pairs.drop(slots.value(slot));
 }
 
-/** The bytes of `Crdt.canonical`. */
+/** Encodes a state in its canonical form, in which equal states have equal bytes at all replicas. */
 export function canonical(type: Crdt, slots: Slots, head: number): Uint8Array {
   const w = new Writer();
   type.canonical(slots, head, w);

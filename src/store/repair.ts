@@ -1,19 +1,20 @@
 /**
  * Repairs a cell whose state differs between two replicas with equal version vectors. An ordinary merge would make the
- * damage worse: it would treat states that one side has lost as removed. Instead, each state is merged into the other
- * as if neither side had seen anything, and under the existing dots. New dots would outlive legitimate concurrent
- * removals.
+ * damage worse: it would treat entries that one side has lost as removed. Instead, each state is merged into the other
+ * with empty causal contexts, so that nothing counts as removed for being absent. Restored entries keep their dots,
+ * because under new dots they would survive legitimate concurrent removals.
  *
  * Rules, in this order:
  *   1. A slot with a dot beyond the version vector is invalid and deleted.
- *   2. If one side knows strictly more operations on the cell, the other side lost some and takes over its state. But
- *      if these are only removals that the other side may have dropped with a ghost (ghosts.ts), either side can be
- *      the damaged one. The rule then applies only if guessing is allowed. It never applies to a gauge, where no
- *      operation explains a difference in the slot of another actor.
+ *   2. If one side knows strictly more operations on the cell, its state replaces the other one. Two exceptions:
+ *      - The extra operations are all removals, and the side without them may just have dropped their tombstone
+ *        (ghosts.ts). Either side can then be the damaged one, so the rule needs `RepairOptions.mayGuess`.
+ *      - In a gauge, an operation changes only its own actor's slot, so a lost operation cannot explain a difference
+ *        in the other slots. Gauges always use rule 3.
  *   3. Otherwise the states are joined: per actor the later dot wins, and at equal dots the live entry, because a
  *      removal always has a dot of its own.
- *   4. Equal dots with different contents cannot be decided from two replicas. If guessing is allowed, the author's
- *      version wins, otherwise the larger one.
+ *   4. Equal dots with different contents cannot be decided from two replicas. With `mayGuess`, the replica that made
+ *      the write wins; if neither made it, the larger content wins. Without `mayGuess`, each side keeps its version.
  *
  * A state is a chain of slots, one per actor, each with the dot of that actor's last write (crdt/slots.ts).
  * repair-join.ts applies the rules 2 to 4 to the slots.
@@ -21,8 +22,8 @@
  * Example of rule 2: one replica knows two operations on a cell, by `us` and `eu`. The other knows only that by `us`,
  * although its version vector contains both. It has lost the other operation, and takes over the state.
  *
- * Both sides compute the same result from the same two states. A cell that has changed since the comparison is left to
- * the next one.
+ * Both sides compute the same result from the same two states. A cell that has changed since the replicas were compared
+ * is left to the next comparison.
  */
 import { joinDotsInto } from '../crdt/chain.js';
 import type { Crdt } from '../crdt/crdt.js';
@@ -41,6 +42,7 @@ export function dropImpossible(replica: Replica, cell: number): void {
   for (let slot = head; slot !== NO_SLOT;) {
     const after = slots.next(slot);
     const actor = actorOfKind(slots.actor(slot));
+    // Skip a slot that holds data of the whole cell, because it has no actor.
     if (isActorKind(actor) && slots.dot(slot) > vv.get(actor)) {
       releaseContent(replica.type(cell), slots, slot);
       head = slots.remove(head, slot);
@@ -54,7 +56,9 @@ export function dropImpossible(replica: Replica, cell: number): void {
   replica.reindex(cell);
 }
 
-/** Joins another replica's state of the cell into the local one. `otherHead` is consumed. */
+/**
+ * Joins another replica's state of the cell into the local one. The other state is modified, and must not be reused.
+ */
 export function repair(
   replica: Replica,
   cell: number,
@@ -72,7 +76,8 @@ export function repair(
   const knowsMore = mayReplace && mine.covers(theirs) && !theirs.covers(mine);
   if (!knowsMore) {
     const knowsLess = mayReplace && theirs.covers(mine) && !mine.covers(theirs);
-    const isUndecided = knowsLess && head !== NO_SLOT && mayHaveDroppedRest(replica, cell, otherSlots, otherHead);
+    const isUndecided =
+      knowsLess && head !== NO_SLOT && mayLackOnlyDroppedRemovals(replica, cell, otherSlots, otherHead);
     if (isUndecided && !options.mayGuess) return;
     const join = new StateJoin(replica, type, otherSlots, options);
     cells.setHead(cell, knowsLess ? join.replace(head, otherHead) : join.join(head, otherHead));
@@ -83,8 +88,11 @@ export function repair(
   replica.reindex(cell);
 }
 
-/** Whether all operations that only the other state has are removals that this replica may have dropped with a ghost. */
-function mayHaveDroppedRest(replica: Replica, cell: number, otherSlots: Slots, otherHead: number): boolean {
+/**
+ * The first exception to rule 2: whether each operation that the local state lacks may be a removal whose tombstone was
+ * dropped here. `ghostFloor` must cover the operation, and neither state may have content of its actor.
+ */
+function mayLackOnlyDroppedRemovals(replica: Replica, cell: number, otherSlots: Slots, otherHead: number): boolean {
   const { cells, slots, ghostFloor } = replica;
   const [type, head] = [replica.type(cell), cells.head(cell)];
   const mine = modsOf(slots, head);
@@ -95,7 +103,10 @@ function mayHaveDroppedRest(replica: Replica, cell: number, otherSlots: Slots, o
   });
 }
 
-/** Whether a state has more of an actor than traces of removals: it is no ghost without the writes of all others. */
+/**
+ * Whether a state has content that `actor` wrote, and not just traces of removals. To find out, copies the state,
+ * removes the writes of all other actors (`forget`), and tests whether more than a tombstone remains.
+ */
 function hasContentOf(type: Crdt, slots: Slots, head: number, actor: number): boolean {
   const others = modsOf(slots, head);
   if (others.get(actor) === 0) return false;

@@ -105,6 +105,7 @@ export class Replica {
   readonly expiryIndex: ExpiryIndex;
   /** The keys whose values may be evicted; undefined if there are none. */
   caches: Caches | undefined;
+  /** For Yjs docs: the memory limit, the queue of docs to load, and the backoff after a load has run out of memory. */
   readonly docMemory: DocMemory = new DocMemory();
   readonly docBuilds: DocBuilds = new DocBuilds();
   docBackoff: DocBackoff = new DocBackoff(
@@ -122,16 +123,19 @@ export class Replica {
    * Names that are live as more than one type, fields as `key[field]`; excludes large frames that are not yet merged.
    */
   readonly conflicts: Set<string> = new Set();
-  /** Counters with several scales. */
+  /** Counters to which nodes have concurrently given different scales (numbers of decimal places). */
   readonly scaleConflicts: ScaleConflicts = new ScaleConflicts();
-  /** Tags of the registered types that have had keys here since the start (sync/membership/known-types.ts). */
+  /** Tags of the application-defined types that have had keys here since the start (sync/membership/known-types.ts). */
   readonly registeredTypes: number[] = [];
   /**
    * The increments of client sessions with `exactlyOnce` are stored beside their counter, in a reserved map
    * (handles/session-sums.ts). Cell of such a map → sum of its entries.
    */
   readonly sessionSums: Map<number, SessionTotal> = new Map();
-  /** Presence keys → value of `actors.visibilityVersion` at which their visible members were last updated. */
+  /**
+   * Cell of each presence key → `actors.visibilityVersion` when its visible members were last updated. That version
+   * changes when a node goes down or returns, so a different value means that the members must be updated again.
+   */
   readonly presenceSeenAt: Map<number, number> = new Map();
 
   // Removed cells, and cells from other replicas.
@@ -151,7 +155,10 @@ export class Replica {
   readonly countersToRebalance: Set<number> = new Set();
   /** Called with cells that are about to be released: their state is gone, their names still exist. */
   readonly onDrop: Set<(dropped: ReadonlySet<number>) => void> = new Set();
-  /** Called if the open transaction is rolled back, to undo changes outside of cells. Emptied when it ends. */
+  /**
+   * Callbacks that undo changes outside of cells if the open transaction is rolled back. Emptied after each
+   * transaction.
+   */
   readonly onRollback: (() => void)[] = [];
   /** Called with each cell under a reserved name that was created or has changed. */
   readonly onReservedChange: Set<(cell: number) => void> = new Set();
@@ -159,7 +166,7 @@ export class Replica {
   readonly keysInImport: Set<string> = new Set();
   /** For each gauge, the sum of the shares of this node's client sessions, unless it is 0. */
   readonly sessionShares: Map<string, number> = new Map();
-  /** Called with the cell of each key of users that becomes visible. */
+  /** Called with the cell of each user key that becomes visible. Set by key-watches.ts. */
   onKeyCreated: ((cell: number) => void) | undefined;
   /**
    * The remaining steps for each key whose content an import is replacing. No frame is encoded meanwhile, so that other
@@ -182,7 +189,9 @@ export class Replica {
    * The dot of this node's last write that was sent in any frame. No other node can have a later write of this node.
    */
   sentDot = 0;
-  /** Whether the disk has the writes of this process, under the name of its present actor. */
+  /**
+   * Whether this process saves its writes to disk. Its actor is then known outside the process, and must not change.
+   */
   isActorOnDisk = false;
   /** Called from time to time while a frame is decoded. Errors: OUT_OF_MEMORY. */
   checkMemory: () => void = () => undefined;
@@ -190,21 +199,23 @@ export class Replica {
   isMemoryFull: () => boolean = () => false;
   /** Whether the JavaScript heap is about to run out, which would end the process. May collect garbage. */
   isHeapExhausted: () => boolean = () => false;
-  /** Whether something that has grown by so many bytes is about to exhaust the memory of the whole process. */
+  /**
+   * Whether a structure, such as the indexes, that has grown by `grownBytes` is about to exhaust the process's memory.
+   */
   exhaustsProcess: (grownBytes: number) => boolean = () => false;
   /** Called while a command holds much memory (node/memory/memory-limit.ts). Errors: OUT_OF_MEMORY. */
   checkRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
   /** Like `checkRoomForCommand`, but refuses the command only when the process has exceeded its limit. */
   checkLastRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
-  /** Must be called before so many bytes of the heap are allocated in one step. Errors: OUT_OF_MEMORY. */
+  /** Frees memory if necessary. Call it before allocating `bytes` of heap in one step. Errors: OUT_OF_MEMORY. */
   makeRoomFor: (bytes: number) => void = () => undefined;
   /** Like `makeRoomFor`, but releases nothing. */
   checkRoomFor: (bytes: number) => void = () => undefined;
-  /** The heap for documents that were read (collections/document-cache.ts). A node with little memory lowers it. */
+  /** The size limit of the cache of decoded documents (collections/document-cache.ts). A small node lowers it. */
   documentCacheBytes: number = 32 << 20;
   /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */
   isInTransfer: (cell: number) => boolean = () => false;
-  /** The same test for each backup that is being written (sync/journal/journal-writer.ts). */
+  /** One callback per running backup: whether that backup still needs the cell (sync/journal/journal-writer.ts). */
   readonly backups: Set<(cell: number) => boolean> = new Set();
 
   /** Values of registers that were moved to disk; undefined without a disk. */
@@ -245,8 +256,8 @@ export class Replica {
   }
 
   /**
-   * Adopts a higher incarnation, because another process has already used a higher one. Allowed only while no other
-   * replica has writes of this process.
+   * Raises the incarnation of this process, after it has learned that another process of this node used a higher
+   * number. Allowed only while no other replica has writes of this process.
    */
   adoptIncarnation(incarnation: number): void {
     assert(
@@ -262,8 +273,9 @@ export class Replica {
   }
 
   /**
-   * Continues with an actor of an earlier incarnation, after it was established that all its writes are here and no
-   * more can arrive. This process then has the state that the earlier process would have without its lost last writes.
+   * Continues to write as the actor of an earlier incarnation. The caller must have established that all surviving
+   * writes of that actor are here, and that no more can arrive. To other replicas, this looks as if the earlier process
+   * had kept running, and had never made the writes that it lost.
    */
   reuseActor(actor: number): void {
     assert(
@@ -276,7 +288,8 @@ export class Replica {
       { incarnation: this.incarnation, since: this.vv.get(actor) },
     ]);
     this.self = actor;
-    // The earlier process may have dropped counter sums of the actor that other replicas still have (crdt/counter.ts).
+    // The earlier process may have dropped tombstones of counters, while other replicas still have the old sums. The
+    // flag makes new sums of the actor replace the old ones there (crdt/counter.ts).
     if (this.ghostFloor.get(actor) > 0) this.slots.hasDroppedSums = true;
   }
 
@@ -292,7 +305,7 @@ export class Replica {
     return parent === NO_PARENT ? undefined : this.type(parent);
   }
 
-  /** The key to which a cell belongs: itself, or the one above its element or field. */
+  /** The cell of the top-level key to which a cell belongs. For a key, that is the cell itself. */
   keyOf(cell: number): number {
     let key = cell;
     while (this.cells.isChild(key)) key = this.cells.parent(key);
@@ -325,11 +338,15 @@ export class Replica {
     if (isInternal && tag === map.tag && isSumsName(this.cells.name(cell)))
       this.sessionSums.set(cell, new SessionTotal());
     if (!isKey) this.containers.add(parent, cell);
+    // A large frame that is not merged yet may contain a state for the new cell.
     this.overlay?.resolve(cell);
     return cell;
   }
 
-  /** Marks all cells of a name: as keys of several types, or as a key and the cell with its expiry. */
+  /**
+   * Updates cells that share a name. A key's expiry can be stored in a separate cell of the same name, which is linked
+   * to the key. If several other cells remain, they are of different types, and are marked as CONTESTED.
+   */
   #markSameName(cells: readonly number[]): void {
     const expiryCell = cells.find((cell) => this.cells.tag(cell) === expiry.tag);
     const others = cells.filter((cell) => cell !== expiryCell);
@@ -341,8 +358,8 @@ export class Replica {
 
   /**
    * Updates everything that is derived from the cell's state after a change: its LIVE flag, its place in sorted
-   * indexes, key counts, the expiry index and the list of ghosts. Returns the cell of the key that the change has
-   * created, or NO_CELL.
+   * indexes, key counts, the expiry index and the list of ghosts. If the change has made a user's key visible, returns
+   * the cell of that key; otherwise NO_CELL.
    */
   reindex(cell: number): number {
     const type = this.type(cell);
@@ -373,7 +390,10 @@ export class Replica {
     if (!this.registeredTypes.includes(tag)) this.registeredTypes.push(tag);
   }
 
-  /** Updates the expiry index, if the cell has the expiry of a user's key. */
+  /**
+   * Updates the expiry index if the cell stores the expiry of a user's key, in its own state or as a separate expiry
+   * cell.
+   */
   #updateExpiry(cell: number, type: Crdt, head: number): void {
     if (type.expiry === undefined || this.cells.hasFlag(cell, CHILD | INTERNAL)) return;
     const time = head === NO_SLOT ? NEVER : type.expiry.time(this.slots, head);
@@ -381,13 +401,16 @@ export class Replica {
     if (time !== NEVER || hadExpiry || type === expiry) this.expiryIndex.update(cell, time);
   }
 
-  /** Updates the sum of the session entries of a counter, if the field is such an entry. */
+  /** If the field is a session's entry in one of the maps of `sessionSums`, updates the total of that map. */
   #updateSessionSum(field: number, head: number, isLive: boolean): void {
     const total = this.sessionSums.get(this.cells.parent(field));
     total?.update(field, isLive ? contributionOf(readEntry(this.slots, head)) : 0);
   }
 
-  /** Records that readers see the cell, or no longer do. Returns the same as `reindex`. */
+  /**
+   * Records that a cell has appeared or disappeared. Returns the user's key that became visible as a result, or
+   * NO_CELL.
+   */
   #setLive(cell: number, flags: number, isLive: boolean): number {
     this.cells.setFlag(cell, LIVE, isLive);
     let createdKey = NO_CELL;
@@ -401,6 +424,9 @@ export class Replica {
     return createdKey;
   }
 
+  /**
+   * `#setLive` for a child. Also reindexes the parent, which appears with its first child and disappears with its last.
+   */
   #setChildLive(cell: number, isLive: boolean): number {
     const parent = this.cells.parent(cell);
     this.containers.setLive(parent, cell, isLive);
@@ -411,8 +437,8 @@ export class Replica {
   }
 
   #setKeyLive(cell: number, isLive: boolean): void {
-    // Open snapshots need a before-image here too: a key that expires, or belongs to a node that is down, disappears
-    // without a change of its state.
+    // Save the cell for open snapshots here too, because a key can disappear without a write: when it expires, or when
+    // the node to which it belongs goes down.
     this.beforeImages.save(cell);
     this.keyCounts.add(this.cells.tag(cell), this.cells.keyWord(cell, 0), isLive ? 1 : -1);
     this.caches?.note(cell, isLive);
@@ -439,7 +465,8 @@ export class Replica {
    */
   apply(frames: readonly DecodedFrame[], isLarge?: boolean): void {
     this.merger.apply(frames, isLarge);
-    // A large frame may have another scale for a counter, which handles notice only if they read the scale again.
+    // Counter handles cache their scale until `scaleConflicts.changes` rises. The unmerged part of a large frame may
+    // contain a new scale, so invalidate these caches. At 0, this replica has never seen a scale.
     if (this.overlay !== undefined && this.scaleConflicts.changes > 0) this.scaleConflicts.changes++;
   }
 

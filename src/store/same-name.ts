@@ -18,8 +18,9 @@ export interface NamedCells {
 }
 
 /**
- * Finds the cells with the name that was encoded last (`Cells.encode`), and brings them up to date: merges the frames
- * that wait for them, and hides them if they have expired. Afterwards, another name may be encoded.
+ * Finds the cells with the name that was encoded last (`Cells.encode`), and brings them up to date: merges pending
+ * large frames into them, and hides them if they have expired. This can overwrite the name buffer of `Cells`, so the
+ * caller must encode the name again before another look-up.
  */
 export function examineName(replica: Replica, length: number, parent: number): NamedCells {
   const { cells, expiryIndex } = replica;
@@ -38,7 +39,10 @@ export function cellOfType({ cells }: Replica, { all }: NamedCells, tag: number)
   return all.find((cell) => cells.tag(cell) === tag) ?? NO_CELL;
 }
 
-/** Whether readers see nothing under the name, but `cell` has expired, or the cell of an expiry is left. */
+/**
+ * Whether only the remains of an expired key use the name: no cell is live, and either `cell` is marked as expired, or
+ * a separate expiry cell still exists.
+ */
 export function hasExpired(replica: Replica, named: NamedCells, cell: number): boolean {
   if (named.live.length > 0) return false;
   return replica.cells.hasFlag(cell, EXPIRED) || cellOfType(replica, named, expiry.tag) !== NO_CELL;

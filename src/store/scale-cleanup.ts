@@ -1,14 +1,15 @@
 /**
- * Removes the scale of a counter (scale-conflicts.ts) after its ghost was dropped. A reset cannot remove the scale,
- * because concurrent increments survive it and still need their unit. The ghost stays until no such increment can
- * arrive (ghosts.ts). Each node that has dropped the ghost removes the scale, and duplicate removals are harmless.
+ * Removes the *scale* of a deleted counter: its number of decimal places, stored in a reserved register
+ * (scale-conflicts.ts). A reset cannot remove the scale, because concurrent increments survive the reset and still need
+ * their unit. The counter's ghost (tombstone) stays until no such increment can arrive, so each node removes the scale
+ * after it has dropped the ghost. Duplicate removals are harmless.
  *
- * Example: `us` resets a counter, later drops its ghost and removes its scale. Meanwhile `eu` increments it again. The
- * first increment of each actor writes the scale again, so the scale survives the removal. That includes the new actor
- * of a node that has restarted from a disk without the reset.
+ * Example of a race: `us` resets a counter, later drops its ghost and removes its scale. Meanwhile `eu` increments the
+ * counter again. The first increment of each actor rewrites the scale (`renew`), so the scale survives the concurrent
+ * removal. The same holds for a node that restarts from a disk without the reset, and increments as a new actor.
  *
- * Cost: a look-up for each first increment and each dropped counter, once this node has seen any scale; one dot for each
- * renewal and removal.
+ * Cost: a look-up for each first increment and each dropped counter, once this node has seen any scale; one dot for
+ * each renewal and removal.
  */
 import { counter } from '../crdt/counter.js';
 import * as registers from '../crdt/register.js';
@@ -25,7 +26,7 @@ const KEYS_AT_ONCE = 2048;
 export class ScaleCleanup {
   readonly #replica: Replica;
   readonly #access: Access;
-  /** The dropped counters that had a scale. */
+  /** The names of dropped counters whose scales `run` must still remove. */
   readonly #keys: string[] = [];
 
   constructor(access: Access) {
@@ -34,7 +35,7 @@ export class ScaleCleanup {
     access.replica.onDrop.add((dropped) => this.#noteDropped(dropped));
   }
 
-  /** Writes the scale of a counter again, if it has one, because another node may be removing it. */
+  /** Called after this node's first increment of a counter. Rewrites its scale, which another node may be removing. */
   renew(cell: number): void {
     const { cells, scaleConflicts } = this.#replica;
     if (!this.#mayHaveScales || cells.isChild(cell)) return;
@@ -42,10 +43,12 @@ export class ScaleCleanup {
     if (this.#scaleCell(key) === NO_CELL) return;
     const register = new Register<number>(this.#access, scaleName(key));
     const scale = register.get();
-    // Only a reset may end a conflict.
+    // Leave conflicting scales alone: a write would replace all of them and hide the conflict, which only a reset may
+    // end.
     if (scale !== undefined && !scaleConflicts.disputed.has(key)) register.set(scale);
   }
 
+  /** False if no scale has ever been seen here, and no unmerged large frame could contain one. */
   get #mayHaveScales(): boolean {
     return this.#replica.scaleConflicts.changes > 0 || this.#replica.overlay !== undefined;
   }
@@ -61,6 +64,7 @@ export class ScaleCleanup {
     if (this.#keys.length > 0) changes.requestStep();
   }
 
+  /** Removes the scales of up to KEYS_AT_ONCE dropped counters. Called as background work of the engine. */
   run(): void {
     const { changes, cluster, overlay } = this.#replica;
     if (this.#keys.length === 0 || overlay !== undefined || this.#access.isFenced || !cluster.isServing()) return;

@@ -28,7 +28,7 @@ export class ScaleConflicts {
   /** Raised when any scale may have changed. Handles that remember a scale must then read it again. */
   changes = 0;
 
-  /** Processes a change of a cell with a reserved name. */
+  /** Updates `disputed` if the cell is a scale register. The replica calls this after any reserved key has changed. */
   note(cells: Cells, slots: Slots, cell: number): void {
     if (cells.keyWord(cell, 0) !== PREFIX_WORD || cells.tag(cell) !== register.register.tag) return;
     this.changes++;

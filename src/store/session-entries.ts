@@ -5,18 +5,18 @@
  * Sessions that have lost their connections keep their entries for an hour, so a counter can have thousands. The
  * replica updates the sum with each entry that changes, so that a read of the counter does not visit them all.
  *
- * Invariant: the sum depends only on the present entries, not on the order of their changes. The sum is a bigint, as a
- * number would keep the rounding errors of large sums.
- * Cost: some 40 bytes for each entry that counts.
+ * Invariant: the sum depends only on the present entries, not on the order of their changes. It is a bigint, because a
+ * float would accumulate rounding errors once the sum is large.
+ * Cost: some 40 bytes for each entry with a non-zero contribution.
  */
 import * as registers from '../crdt/register.js';
 import type { Slots } from '../crdt/slots.js';
 
 export interface SessionEntry {
-  /** The number of the session's last write to the counter, and the sum of its increments up to that write. */
+  /** The sequence number of the session's last write to the counter, and the sum of its increments up to that write. */
   readonly write: number;
   readonly sum: number;
-  /** The number of the last write that a reset has seen, and the sum up to that write. */
+  /** The values of `write` and `sum` that the last reset of the counter saw. This part of the sum no longer counts. */
   readonly resetWrite: number;
   readonly resetSum: number;
 }
@@ -36,7 +36,7 @@ export function readEntry(slots: Slots, head: number): SessionEntry {
   return merged;
 }
 
-/** The form in which an entry is stored: a text, because the register encodes it only when it is sent. */
+/** Formats an entry as the text that is stored in its register. `readEntry` parses it. */
 export function entryText({ write, sum, resetWrite, resetSum }: SessionEntry): string {
   return `${write} ${sum} ${resetWrite} ${resetSum}`;
 }
@@ -46,7 +46,7 @@ export function contributionOf({ sum, resetSum }: SessionEntry): number {
   return sum - resetSum;
 }
 
-/** The sum of the entries of one counter, in units. */
+/** The sum of the entries of one counter, in the counter's smallest unit (hundredths, for two decimal places). */
 export class SessionTotal {
   value = 0n;
   /** The contribution of each entry, by its cell; without zeros. */
@@ -62,7 +62,7 @@ export class SessionTotal {
   }
 }
 
-/** The beginning of the reserved names of the maps with entries. */
+/** The entries of a counter are the fields of a reserved map, which is named with this prefix and the counter's key. */
 export const SUMS_PREFIX = 'sums/';
 const PREFIX = `\u0000${SUMS_PREFIX}`;
 
@@ -71,12 +71,12 @@ export function sumsName(counter: string): string {
   return PREFIX + counter;
 }
 
-/** The counter to which such a map belongs. */
+/** The inverse of `sumsName`: the key of the counter to which a map of entries belongs. */
 export function counterOfSums(name: string): string {
   return name.slice(PREFIX.length);
 }
 
-/** Whether a reserved name is that of a map with entries. */
+/** Whether a key is the name of a map of entries. */
 export function isSumsName(name: string): boolean {
   return name.startsWith(PREFIX);
 }

@@ -33,11 +33,11 @@ export interface TransactionOptions {
   readonly if?: Versions | undefined;
 }
 
-/** The result of a transaction's function. For a promise it is a text, which the compiler shows in its error. */
+/** Rejects async transaction functions at compile time: a promise maps to a message that the compiler's error shows. */
 export type Synchronous<T> =
   T extends PromiseLike<unknown> ? 'a transaction cannot be async: await first, then write' : T;
 
-/** Use `createNode`, whose `store` this is. */
+/** The data of a node. Do not construct it: call `createNode`, and use the node's `store`. */
 export class Store extends HandleSource {
   readonly #access: Access;
 
@@ -100,9 +100,10 @@ export class Store extends HandleSource {
     refuseOptions(options);
     const type = this.type(key);
     if (type === undefined) {
-      // Other regions may have a value that was evicted here.
+      // Delete a cache key although it is absent: it may only have been evicted here, and still exist in other regions.
       if (this.#access.replica.caches?.holds(key) === true) this.register(key).delete();
-      // A refused operation on a bounded counter stores its bounds, although the key does not exist.
+      // A refused operation on a bounded counter stores its bounds without making the key visible. Delete these bounds
+      // too.
       if (this.#access.replica.cells.findKey(bounded.tag, key) !== NO_CELL) this.bounded(key).delete();
       return false;
     }
@@ -125,7 +126,7 @@ export class Store extends HandleSource {
   /** Lets a key expire at a time in milliseconds since 1970. Returns whether the key exists. Errors: as `expire`. */
   expireAt(key: string, time: number, options?: NoOptions): boolean {
     refuseOptions(options);
-    // `nowForWrite` must be called before each write of an expiry, even if the present time is not needed.
+    // Called only for its side effect: it records that an expiry is being written after a jump of the wall clock.
     this.#access.replica.expiryIndex.nowForWrite();
     return this.#expireAt(key, checkExpiryTime(time));
   }
@@ -171,7 +172,7 @@ export class Store extends HandleSource {
     const { after, limit } = checkPage(prefix, options);
     this.#access.guard.checkReadable();
     const { replica } = this.#access;
-    // The cells of a large frame may not be merged yet.
+    // Finish merging large frames, because their keys are not in the index before.
     replica.finishMerging();
     return finish(replica.keyOrder.page(prefix, after, limit));
   }
@@ -193,7 +194,7 @@ export class Store extends HandleSource {
   get size(): number {
     this.#access.guard.checkReadable();
     const { replica } = this.#access;
-    // The cells of a large frame may not be merged yet.
+    // Finish merging large frames, because their keys are not counted before.
     replica.finishMerging();
     return replica.keyCounts.total;
   }
@@ -208,8 +209,8 @@ export class Store extends HandleSource {
   }
 
   /**
-   * A session token for everything that is visible here. `node.waitFor(token)` at another node waits until it shows the
-   * same.
+   * A session token that stands for all writes visible here. At another node, `node.waitFor(token)` waits until these
+   * writes have arrived there.
    */
   token(options?: NoOptions): string {
     refuseOptions(options);

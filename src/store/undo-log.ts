@@ -31,17 +31,20 @@ export class UndoLog {
     if (this.#saved.has(cell)) return;
     const { cells, slots } = this.#replica;
     const head = cells.head(cell);
-    // The copy must not use the slot in a cell's own record (`home`), because it may outlive the state of that cell.
+    // `clone` allocates from `slots.home` first, the slot within a cell's own record. Turn that off, because the copy
+    // may outlive the state of that cell.
     slots.home = NO_SLOT;
     this.#saved.set(cell, head === NO_SLOT ? NO_SLOT : this.#replica.type(cell).clone(slots, head));
   }
 
+  /** Keeps the changes: discards the saved copies and the rollback callbacks. */
   commit(): void {
     const { slots, onRollback } = this.#replica;
     if (onRollback.length > 0) onRollback.length = 0;
     for (const [cell, copy] of this.#saved) if (copy !== NO_SLOT) this.#replica.type(cell).free(slots, copy);
   }
 
+  /** Restores the saved states and this node's dot, and then runs the callbacks in `Replica.onRollback`. */
   rollback(): void {
     const { cells, changes, slots, vv, self } = this.#replica;
     for (const [cell, copy] of this.#saved) {
@@ -53,7 +56,7 @@ export class UndoLog {
       cells.setHead(cell, copy === NO_SLOT ? NO_SLOT : type.clone(slots, copy));
       if (copy !== NO_SLOT) type.free(slots, copy);
       this.#replica.reindex(cell);
-      // A reader of the feed may have seen the change that is undone.
+      // Report the rollback as a change, because a reader of the feed may have seen the uncommitted state.
       changes.touch(cell);
     }
     vv.set(self, this.#dot);

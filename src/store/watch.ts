@@ -11,9 +11,9 @@ import type { Replica } from './replica.js';
 
 interface Watcher {
   readonly changed: () => void;
-  /** The position in the feed at which it started. */
+  /** The position of the changes feed when the watcher was added. Only later changes are reported to it. */
   readonly since: number;
-  /** The value of `Watch.#round` when it started. */
+  /** The value of `Watch.#round` when the watcher was added. */
   readonly round: number;
 }
 
@@ -45,10 +45,11 @@ export class Watch {
     watchers.add(watcher);
     return () => {
       watchers.delete(watcher);
+      // The second test is for a repeated call of this function, when the cell may have a new set of watchers.
       if (watchers.size > 0 || this.#watchers.get(cell) !== watchers) return;
       this.#watchers.delete(cell);
       cells.setFlag(cell, WATCHED, false);
-      // An empty cell that only its watchers have kept can now be dropped.
+      // A watched cell is never dropped. If this one is empty, `reindex` now queues it for dropping.
       this.#replica.reindex(cell);
     };
   }
@@ -66,7 +67,7 @@ export class Watch {
     if (this.#watchers.size === 0) return;
     const changedKeys = this.#changedKeys(from);
     if (actors.visibilityVersion !== this.#visibilityVersion) {
-      // Such a change has no position in the feed. Infinity is after the start of every watcher.
+      // A node went down or returned. That has no position in the feed, so use Infinity, which reaches every watcher.
       this.#visibilityVersion = actors.visibilityVersion;
       for (const key of this.#watchers.keys())
         if (this.#replica.type(key).dependsOnLiveness === true) changedKeys.set(key, Number.POSITIVE_INFINITY);
@@ -89,9 +90,9 @@ export class Watch {
   }
 
   /**
-   * Whether any watched key has changed. A container with elements, also removed ones, always counts as changed,
-   * because only a scan finds their changes. Every node watches some of its own settings, which must not cost a scan of
-   * all changes.
+   * A quick test without a scan: false if no watched key has changed. It matters because every node watches a few of
+   * its own settings. A key with child cells, even removed ones, always counts as changed: the feed lists the changed
+   * child and not the key, so only a scan can tell.
    */
   #mayHaveChanged(from: number): boolean {
     const replica = this.#replica;
@@ -106,7 +107,8 @@ export class Watch {
     this.#round++;
     for (const [key, position] of changedKeys) {
       for (const { changed, since, round } of this.#watchers.get(key) ?? []) {
-        if (position <= since || round === this.#round) continue;
+        const startedAfterChange = position <= since || round === this.#round;
+        if (startedAfterChange) continue;
         try {
           changed();
         } catch (error) {

@@ -15,16 +15,16 @@ export class WriteGuard {
   readonly #replica: Replica;
   /** The saved states of the open transaction. */
   #undoLog: UndoLog | undefined;
-  /** The first error of a part of the open transaction that had already written. */
-  #failedPart: { readonly error: unknown } | undefined;
-  /** The error with which every write is refused, for good or for a while. */
+  /** The first error that a nested `atomically` threw after it had written. It forces the transaction to roll back. */
+  #nestedFailure: { readonly error: unknown } | undefined;
+  /** The *fence*: while this error is set, every write throws it. */
   #fence: MerganserError | undefined;
-  #isFencedForGood = false;
+  #isFencePermanent = false;
   /** The error with which every read is refused. */
   #readFence: MerganserError | undefined;
-  /** Returns how many writes are admitted; set by `admitWrites`. */
+  /** The memory check, set through `admitWrites`. Throws, or returns a new allowance for `#admittedWrites`. */
   #admitWrites = (): number => Number.POSITIVE_INFINITY;
-  /** Number of writes that may still need memory before `#admitWrites` must be called again. */
+  /** The allowance: how many more writes `checkMemory` lets pass before it runs the memory check again. */
   #admittedWrites = Number.POSITIVE_INFINITY;
 
   constructor(replica: Replica) {
@@ -43,17 +43,17 @@ export class WriteGuard {
   }
 
   /**
-   * Undoes all writes of `work` if it throws. Within an open transaction, that transaction undoes them: it fails with the
-   * same error, even if it has caught it.
+   * Runs `work` as a transaction: if it throws, all its writes are undone. A nested call joins the open transaction. If
+   * the nested `work` throws after it has written, the whole transaction fails, even if it catches the error.
    */
   atomically<T>(work: () => T): T {
-    if (this.#undoLog !== undefined) return this.#runAsPart(work);
+    if (this.#undoLog !== undefined) return this.#runNested(work);
     const undoLog = new UndoLog(this.#replica);
     this.#undoLog = undoLog;
     this.#updateIsActive();
     try {
       const result = work();
-      if (this.#failedPart !== undefined) throw this.#failedPart.error;
+      if (this.#nestedFailure !== undefined) throw this.#nestedFailure.error;
       undoLog.commit();
       return result;
     } catch (error) {
@@ -61,19 +61,20 @@ export class WriteGuard {
       throw error;
     } finally {
       this.#undoLog = undefined;
-      this.#failedPart = undefined;
+      this.#nestedFailure = undefined;
       this.#updateIsActive();
     }
   }
 
-  /** A part has no undo log of its own, because each part would then copy large states again. */
-  #runAsPart<T>(work: () => T): T {
+  /** Runs a nested `atomically`. It gets no undo log of its own, which would copy large states once per nested call. */
+  #runNested<T>(work: () => T): T {
     const { vv, self } = this.#replica;
     const dot = vv.get(self);
     try {
       return work();
     } catch (error) {
-      if (vv.get(self) !== dot) this.#failedPart ??= { error };
+      const hasWritten = vv.get(self) !== dot;
+      if (hasWritten) this.#nestedFailure ??= { error };
       throw error;
     }
   }
@@ -93,10 +94,10 @@ export class WriteGuard {
 
   // Refusing reads and writes.
 
-  /** Refuses every write with this error; undefined accepts writes again. Does nothing after a fence for good. */
-  setFence(error: MerganserError | undefined, isForGood: boolean): void {
-    if (this.#isFencedForGood) return;
-    this.#isFencedForGood = isForGood;
+  /** Refuses every write with this error; undefined accepts writes again. A permanent fence cannot be changed. */
+  setFence(error: MerganserError | undefined, isPermanent: boolean): void {
+    if (this.#isFencePermanent) return;
+    this.#isFencePermanent = isPermanent;
     this.#fence = error;
     this.#updateIsActive();
   }
@@ -109,16 +110,16 @@ export class WriteGuard {
   /** Refuses every read with this error, because the replica no longer receives changes. */
   refuseReads(error: MerganserError): void {
     this.#readFence = error;
-    // Handles that remember their cells must look them up again, and so reach `checkReadable`.
+    // Invalidate the cells that handles have cached. Their next read then needs a look-up, which calls `checkReadable`.
     this.#replica.cells.lookupVersion++;
   }
 
-  /** Errors: the one with which reads are refused. */
+  /** Throws the error of `refuseReads`, if one is set. */
   checkReadable(): void {
     if (this.#readFence !== undefined) throw this.#readFence.withNewStack();
   }
 
-  /** Errors: the one with which writes are refused. */
+  /** Throws the error of `setFence`, if one is set. */
   checkWritable(): void {
     if (this.#fence !== undefined) throw this.#fence.withNewStack();
   }
@@ -138,14 +139,17 @@ export class WriteGuard {
   }
 
   /**
-   * Must be called before a write that needs memory: any except removals and increments of counters that this node has
-   * incremented before. Errors: OUT_OF_MEMORY.
+   * Must be called before each write that needs memory. Only two kinds of writes need none: removals, and increments of
+   * a counter that this node has incremented before. Errors: OUT_OF_MEMORY.
    */
   checkMemory(): void {
     if (--this.#admittedWrites < 0) this.#admittedWrites = this.#admitWrites();
   }
 
-  /** Runs writes that are refused only if there is no room even for the writes of other nodes. */
+  /**
+   * Runs writes under a higher memory limit: if the usual check refuses them, they are still accepted as long as
+   * `Replica.checkMemory` would accept the frames of other nodes.
+   */
   withLastMemory<T>(work: () => T): T {
     const admit = this.#admitWrites;
     const admitAnyway = (): number => {
@@ -155,9 +159,10 @@ export class WriteGuard {
         try {
           this.#replica.checkMemory();
         } catch {
-          // The error of the replica is about frames. This one tells a client the memory in use, and the remedy.
+          // Throw the first error, which tells the client the memory in use and the remedy. The second is about frames.
           throw refusal;
         }
+        // Admit only this write, so that the next one is checked again.
         return 0;
       }
     };
@@ -165,16 +170,19 @@ export class WriteGuard {
     try {
       return work();
     } finally {
+      // Restore the usual check, unless `work` has installed another one.
       if (this.#admitWrites === admitAnyway) this.#admitWrites = admit;
     }
   }
 
-  /** Whether so many writes need no `beforeChange`, and `checkMemory` does nothing for them but count them. */
+  /** For fast paths: whether this many writes can skip `beforeChange`, and are certain to pass `checkMemory`. */
   admitsAtOnce(writes: number): boolean {
     return !this.isActive && this.#admittedWrites >= writes;
   }
 
-  /** Runs writes whose memory was checked before, so that they cannot fail halfway. */
+  /**
+   * Runs `work` without memory checks, so that it cannot be refused halfway. The caller checks the memory beforehand.
+   */
   withReservedMemory<T>(work: () => T): T {
     const admitted = this.#admittedWrites;
     this.#admittedWrites = Number.POSITIVE_INFINITY;
@@ -185,7 +193,10 @@ export class WriteGuard {
     }
   }
 
-  /** Admits all writes of `work` or none. They count as one, so they may take a few megabytes. Errors: OUT_OF_MEMORY. */
+  /**
+   * Checks the memory once, and so admits all writes of `work` or none. They count as a single write, so together they
+   * should take at most a few megabytes. Errors: OUT_OF_MEMORY.
+   */
   withCheckedMemory<T>(work: () => T): T {
     this.checkMemory();
     return this.withReservedMemory(work);
@@ -193,7 +204,7 @@ export class WriteGuard {
 
   // Changes of cells.
 
-  /** Saves the state of a cell that is about to change. Errors: the one with which writes are refused. */
+  /** Saves the state of a cell that is about to change, for rollback and snapshots. Throws if the store is fenced. */
   beforeChange(cell: number): void {
     this.checkWritable();
     this.#undoLog?.save(cell);
@@ -201,8 +212,8 @@ export class WriteGuard {
   }
 
   /**
-   * Prepares a change for which only snapshots need the old state. Returns false if `beforeChange` must be called
-   * instead.
+   * `beforeChange` for the fast path of increments: saves the cell's state for open snapshots. Returns false, and does
+   * nothing, during a transaction or a fence; the caller must then take the general path.
    */
   saveForSnapshots(cell: number): boolean {
     if (this.#fence !== undefined || this.#undoLog !== undefined) return false;

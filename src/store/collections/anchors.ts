@@ -16,13 +16,15 @@ import { compareValues } from './value-order.js';
 
 /** Adding this many queries to a set takes as long as reading a small document. */
 export const QUERIES_PER_READ = 16;
-/** The elements of a longer array are not looked up among the ranges one by one. */
+/** For an array up to this length, each element is looked up separately among the range conditions. */
 const MAX_SHORT_ARRAY = 64;
 
 /** The queries whose anchor is a condition on one field. */
 interface Anchored<Q> {
   readonly field: Field;
+  /** Queries with an equality as their anchor, under each value that the condition accepts. */
   readonly byValue: Map<Value | undefined, Set<Q>>;
+  /** Queries with a range as their anchor. */
   readonly byRange: RangeSet<Q>;
 }
 
@@ -66,9 +68,11 @@ export class Anchors<Q> {
   }
 
   /**
-   * Adds the queries whose anchor a visible document fulfils to `queries`, and perhaps others. Counts the work in
-   * `extraReads`. It may omit queries that are added during a pause. The caller must not continue it once the document
-   * is no longer visible.
+   * Adds the candidate queries for a visible document to `queries`: all whose anchor the document fulfils, and possibly
+   * some more. Charges its work to `Documents.extraReads`, by which callers decide when to pause.
+   *
+   * Yields after each field. Queries that are added during a pause may be missed. If the document disappears during a
+   * pause, the caller must not resume the generator.
    */
   *collect(document: number, queries: Set<Q>): Steps<void> {
     const documents = this.#documents;
@@ -77,7 +81,7 @@ export class Anchors<Q> {
       queries.add(query);
       if (++added % QUERIES_PER_READ === 0) documents.extraReads++;
     };
-    // New fields come last. They are left out, so that they cannot keep this loop from ending.
+    // A Map iterator also visits fields that are added during a pause. Limit the count, so that the loop always ends.
     let fieldsLeft = this.#byField.size;
     for (const anchored of this.#byField.values()) {
       if (fieldsLeft-- === 0) break;
@@ -88,9 +92,13 @@ export class Anchors<Q> {
     this.#unconditional.forEach(add);
   }
 
-  /** Has no pause, because a paused step in each collection could fill the memory with decoded arrays. */
+  /**
+   * Calls `visit` with the candidate queries that are anchored on one field. It never pauses: a paused call would hold
+   * on to the decoded array, and one such array per collection could fill the memory.
+   */
   #visit(document: number, { field, byValue, byRange }: Anchored<Q>, visit: (query: Q) => void): void {
     const value = this.#documents.valueOf(document, field);
+    // A list field, such as `skills[]`, matches by any of its elements.
     const values = !field.isList ? [value] : Array.isArray(value) ? (value as readonly Value[]) : [];
     if (values.length <= MAX_SHORT_ARRAY) {
       for (const each of values) {
@@ -99,19 +107,23 @@ export class Anchors<Q> {
       }
       return;
     }
-    // Visits a query once instead of once per element. Any range between the extremes may contain an element.
-    const equal = new Set<Set<Q> | undefined>();
+    // A long array: avoid visiting the same query for each element. Deduplicate the equality matches, and visit all
+    // ranges that overlap the span from the lowest to the highest element, even if they contain no element.
+    const equalityMatches = new Set<Set<Q> | undefined>();
     let [lowest] = values;
     let highest = lowest;
     for (const each of values) {
-      equal.add(byValue.get(each));
+      equalityMatches.add(byValue.get(each));
       if (compareValues(each, lowest) < 0) lowest = each;
       else if (compareValues(each, highest) > 0) highest = each;
     }
-    for (const queries of equal) queries?.forEach(visit);
+    for (const queries of equalityMatches) queries?.forEach(visit);
     byRange.visitBetween(lowest, highest, visit);
   }
 
+  /**
+   * Chooses the anchor: the equality (a filter with `values`) that the fewest queries use, or else the first filter.
+   */
   #choose(filters: readonly Filter[]): Filter | undefined {
     let [best] = filters;
     let fewest = Number.POSITIVE_INFINITY;

@@ -17,12 +17,15 @@
  * A scan completes the collections and indexes that existed when it began. Later ones wait for the next scan: if they
  * restarted this one, it might never end.
  *
- * An indexed array has one entry per element. Those of a long array are added over several steps, and the index must
- * not be read meanwhile. Only one long array is decoded at a time.
+ * An indexed array has one index entry per element. The entries of a long array are added over several steps, and the
+ * index must not be read meanwhile. Only one long array is decoded at a time.
  *
- * Even an empty index takes 40 kB. So while memory is full, a small collection does without new indexes, which its
- * queries do not need (`#mayGetIndexes`). And an index grows only after the writes were accepted, so it is dropped if it
- * would otherwise end the process (index-memory.ts).
+ * The work of a step is budgeted in cells. Expensive cells, with large values or many indexes, also raise the running
+ * counter `Documents.extraReads`. Loops charge each such *extra read* to their budget as one more cell.
+ *
+ * Two rules apply while memory is full. A small collection gets no new indexes, because even an empty index takes 40
+ * kB, and its queries work without them (`#mayGetIndexes`). And an index that is about to exhaust the memory is
+ * dropped: it grows after the writes were accepted, so refusing writes cannot stop it (index-memory.ts).
  *
  * These methods do the work:
  *
@@ -62,42 +65,47 @@ const COLLECTION_PREFIX_WORD = 0x6c6f6300;
 /** Cells that are scanned in a step; a millisecond or two if all of them belong to documents. */
 const CELLS_PER_STEP = 1024;
 /**
- * A scan in the background begins with shorter steps, because the code for a new index is ten times slower until V8 has
- * compiled it. That includes the changes. The steps grow by a share of the cells that were scanned.
+ * A background scan begins with a small budget per step, because the code for a new index is ten times slower until V8
+ * has optimised it. Each scanned cell adds STEP_GROWTH to the budget, up to CELLS_PER_STEP. During the scan, the same
+ * budget applies to examining changes.
  */
 const FIRST_CELLS_PER_STEP = 64;
 const STEP_GROWTH = 1 / 32;
 /** A query completes the indexes itself if at most this many cells are left to scan. */
 const CELLS_PER_QUERY = 32 * CELLS_PER_STEP;
-/** It leaves the rest to the background once large values and many indexes have added this much work (`extraReads`). */
+/** Queries leave the rest of a scan to the background once they have spent this many extra reads on it. */
 const EXTRA_READS_PER_QUERY = 8 * CELLS_PER_STEP;
 /** The work for a cell includes updating this many indexes. Each further one counts as an extra read. */
 const INDEXES_PER_CELL = 2;
-/** A query in steps gives up pausing after so many steps that have not reduced the backlog of changes. */
-const MAX_STEPS_IN_VAIN = 4096;
-/** The index entries of so many changed cells are loaded together. For fewer than the minimum it does not pay. */
+/** `catchUp` gives up after this many steps that did not shrink the backlog. The query then does the rest at once. */
+const MAX_STALLED_STEPS = 4096;
+/** Index entries are prefetched for batches of this many changed cells. Below the minimum, prefetching does not pay. */
 const CELLS_PER_PREFETCH = 128;
 const MIN_PREFETCHED_CELLS = 16;
-/** A collection with more documents is large. A query may read as many without an index. */
+/** A collection up to this size is *small*: a query is allowed to read all its documents without an index. */
 const MAX_SMALL_COLLECTION = MAX_SKIPPED;
 const FIRST_CELL = 1;
 const NO_SCAN = Number.POSITIVE_INFINITY;
 
 export class Catalog {
   readonly documents: Documents;
+  /** Decides which node may hand out each document through `take`. */
   readonly homes: Homes;
   /** Counts the values that writes have looked up in unique indexes (unique.ts). */
   uniqueLookups = 0;
   readonly #access: Access;
   readonly #collections = new ListedCollections();
+  /** Caches the collection of each key's cell, and whether the key is listed there. */
   readonly #memberships = new Memberships(this.#collections);
+  /** A logical clock for `lastQuery`, by which the least recently queried collection is replaced. */
   #queryCount = 0;
   /** The number of the collection that `#collectionByName` has found last. */
   #lastFound = 0;
   /** Changed cells that are not examined yet. */
   #changedCells: ChangesReader;
   /**
-   * Documents of which a field's cell was dropped. That cell has left the changes feed, so the change is noted here.
+   * Documents that the next `#examineChanges` must examine although the feed may not list them, for example because the
+   * cell of a removed field was dropped from the feed.
    */
   #toExamineAgain = new Set<number>();
   /** The next cell to scan for new collections and indexes; NO_SCAN if none is new. */
@@ -108,16 +116,17 @@ export class Catalog {
   readonly #toScan = new Set<ListedCollection>();
   /** The extra reads that `#finishScanIfShort` may still spend. They are renewed when no scan is left. */
   #extraReadsForScan = EXTRA_READS_PER_QUERY;
-  /** Whether changes are left, and the last ones took much longer than their number suggests. */
+  /** Whether the last `#examineChanges` ran out of budget, and spent more than half of it on extra reads. */
   #hasCostlyChanges = false;
-  /** Chooses the collection whose followers are compared first. */
+  /** Counts the calls of `#notifyFollowers`, to rotate the collection that goes first. */
   #notifyCount = 0;
   /** Number of changed cells that the last `notify` has left unexamined. */
   #backlogAtNotify = 0;
+  /** Names of the collections whose policy has changed, until `#readPolicies` or `policyOf` applies the change. */
   readonly #changedPolicies = new Set<string>();
   /** Indexes that must still add or remove the elements of long arrays, with their collections. */
   readonly #unfinished = new Map<ValueIndex, ListedCollection>();
-  /** One for the heap, and one for the whole process. */
+  /** Decide when indexes must be dropped: one guard watches the JavaScript heap, the other the whole process. */
   readonly #memoryGuards: readonly IndexMemoryGuard[];
   /** Functions that begin the live queries which were requested within a transaction. */
   readonly #postponedWatches = new Set<() => void>();
@@ -144,7 +153,11 @@ export class Catalog {
 
   // Queries and writes.
 
-  /** A collection for a query, up to date. Errors: MISSING_INDEX if it is large and was not used before. */
+  /**
+   * Returns a collection with all its documents listed and up to date.
+   * @param mayScan applies if much of the collection's first scan remains: true finishes the scan now, false throws
+   *   MISSING_INDEX
+   */
   #forQuery(name: string, mayScan: boolean): ListedCollection {
     const collection = this.#use(name);
     this.#bringUpToDate();
@@ -179,7 +192,7 @@ export class Catalog {
     }
   }
 
-  /** Like `listIfSmall`, at once. */
+  /** Like `listIfSmall`, without pauses. */
   listNowIfSmall(name: string): void {
     if (this.#use(name).isComplete && !this.isBuilding) return;
     this.#access.replica.finishMerging();
@@ -188,7 +201,8 @@ export class Catalog {
 
   /** Lists the documents of a collection and completes its indexes, however long that takes. */
   build(name: string): void {
-    if (this.#forQuery(name, true).hasUnbuiltIndex) this.#finishScan();
+    const mayScan = true;
+    if (this.#forQuery(name, mayScan).hasUnbuiltIndex) this.#finishScan();
   }
 
   /**
@@ -196,11 +210,13 @@ export class Catalog {
    * Errors: OUT_OF_MEMORY.
    */
   completeIndex(name: string, names: readonly string[]): ValueIndex | undefined {
-    const collection = this.#forQuery(name, true);
+    const mayScan = true;
+    const collection = this.#forQuery(name, mayScan);
+    // `allIndexes` includes the indexes that are being built; `indexes` has only the complete ones.
     const index = collection.allIndexes.find((each) => each.hasFields(names));
     if (index !== undefined && !collection.indexes.includes(index)) this.#finishScan();
-    const isShort = collection.lacksIndexes || collection.hasDroppedIndex;
-    if (isShort && !collection.indexes.some((each) => each === index))
+    const lackedMemory = collection.lacksIndexes || collection.hasDroppedIndex;
+    if (lackedMemory && !collection.indexes.some((each) => each === index))
       throw new MerganserError('OUT_OF_MEMORY', `this node has no memory for the indexes of ${name}`);
     return index;
   }
@@ -221,6 +237,7 @@ export class Catalog {
     }
   }
 
+  /** Whether the collection is listed, and none of the wanted indexes is still being built. */
   #hasBuilt(name: string, wanted: StoredPolicy['indexes']): boolean {
     const collection = this.#collections.named(name);
     if (collection?.isComplete !== true || this.#access.replica.overlay !== undefined) return false;
@@ -230,19 +247,20 @@ export class Catalog {
 
   /** Waits until a collection is listed, and does the work in steps that `search` would do at once. */
   *catchUp(name: string): Steps<void> {
+    // The number of changed cells that the previous step left unexamined.
     let backlog = Number.POSITIVE_INFINITY;
     // The work for a changed cell in the last step, which is above 1 with large values or many indexes.
     let workPerCell = 1;
-    for (let inVain = 0; inVain < MAX_STEPS_IN_VAIN;) {
+    for (let stalledSteps = 0; stalledSteps < MAX_STALLED_STEPS;) {
       while (this.#access.replica.overlay !== undefined || !this.#ensureListing(name)) yield LATER;
       const [leftBefore, extraReadsBefore] = [this.#changedCells.left, this.documents.extraReads];
-      // The step must leave fewer cells than the last one has, despite the writes since.
+      // Extend the budget by the cost of the writes since the previous step, so that the backlog shrinks despite them.
       const workForWrites = Math.min(Math.max(0, leftBefore - backlog) * workPerCell, CELLS_PER_QUERY);
       const hasMoreWork = this.#continueArrays() || this.#examineChanges(CELLS_PER_STEP + workForWrites);
       if (!hasMoreWork && !this.isIndexingArrays) return;
       const { left } = this.#changedCells;
       if (left < leftBefore) workPerCell = 1 + (this.documents.extraReads - extraReadsBefore) / (leftBefore - left);
-      if (left >= backlog) inVain++;
+      if (left >= backlog) stalledSteps++;
       backlog = left;
       yield;
     }
@@ -251,7 +269,7 @@ export class Catalog {
   /** Begins to list the documents of a collection, unless that was done. Returns whether all of them are listed. */
   #ensureListing(name: string): boolean {
     const collection = this.#use(name);
-    // Otherwise `search` would begin the new indexes, and add their long arrays without a pause.
+    // Apply new policies now. Otherwise `search` would start their indexes, and index long arrays without a pause.
     this.#readPolicies();
     this.#finishScanIfShort();
     return collection.isComplete;
@@ -263,9 +281,10 @@ export class Catalog {
    */
   policyOf(name: string): StoredPolicy {
     const collection = this.#useIfRoom(name);
-    // A large frame that is not merged yet may contain a new policy.
+    // Read the stored policy if there is no cached one, or if an unmerged large frame may contain a newer one.
     if (collection === undefined || this.#access.replica.overlay !== undefined) return readPolicy(this.#access, name);
-    if (this.#changedPolicies.size > 0 && this.#changedPolicies.delete(name)) this.#usePolicy(collection);
+    const hasPolicyChanged = this.#changedPolicies.size > 0 && this.#changedPolicies.delete(name);
+    if (hasPolicyChanged) this.#applyPolicy(collection);
     else this.#retryIndexes(collection);
     if (!collection.isComplete) this.#finishScanIfShort();
     return collection.policy ?? readPolicy(this.#access, name);
@@ -277,12 +296,14 @@ export class Catalog {
     if (known === undefined) this.#collections.makeRoom();
     else this.#retryIndexes(known);
     const collection = known ?? this.#add(name);
-    // Also while the query waits, so that the next new collection does not replace this one.
+    // Mark the collection as recently used on every call, so that it is not replaced while its query is still waiting.
     collection.lastQuery = ++this.#queryCount;
     return collection;
   }
 
-  /** Like `#use`, but at the limit it replaces only an unused collection. Returns undefined if all are used. */
+  /**
+   * Like `#use`, for a write. At the limit of collections, it replaces only an unused one, or else returns undefined.
+   */
   #useIfRoom(name: string): ListedCollection | undefined {
     const known = this.#collections.named(name);
     if (known !== undefined) return known;
@@ -295,12 +316,14 @@ export class Catalog {
     if (this.#collections.isEmpty) this.#changedCells = new ChangesReader(changes, changes.seal());
     const collection = this.#collections.add(name);
     this.#requestScan(collection);
-    this.#usePolicy(collection);
+    this.#applyPolicy(collection);
     changes.requestStep();
     return collection;
   }
 
-  /** Errors: MISSING_INDEX if the collection is large and was not used before. */
+  /**
+   * Brings a collection up to date, and prepares a search. Errors: MISSING_INDEX while a long first scan is running.
+   */
   search(name: string, query: CheckedQuery): Search {
     return new Search(this.documents, this, this.#forQuery(name, query.mayScan), query);
   }
@@ -308,8 +331,8 @@ export class Catalog {
   // Live queries.
 
   /**
-   * Reports the present result of a query and its changes, both on `notify`. Returns a function that ends this. Errors:
-   * TOO_MANY_SUBSCRIPTIONS, and those of `search`.
+   * Starts a live query of the embedding program. `notify` reports first its present result, and later its changes.
+   * Returns a function that ends the query. Errors: TOO_MANY_SUBSCRIPTIONS, and those of `search`.
    */
   watch(name: string, query: CheckedQuery, report: Report): () => void {
     this.#collections.checkRoomForLiveQuery(name);
@@ -318,10 +341,14 @@ export class Catalog {
     return this.#liveQueriesOf(this.#forQuery(name, query.mayScan)).add(query, report);
   }
 
-  /** Begins a live query on `notify`, because its present result contains writes that may never be committed. */
+  /**
+   * `watch` within a transaction. Postpones the start to the next `notify`, because the result could now contain writes
+   * that are later rolled back.
+   */
   #watchLater(name: string, query: CheckedQuery, report: Report): () => void {
-    // Only for the errors, which belong to the caller.
+    // Run the query once and discard the result, so that its errors are thrown to the caller and not in `notify`.
     this.search(name, query).find();
+    // Until the query begins, `end` cancels the postponed start. Afterwards it ends the running query.
     let end = (): void => void this.#postponedWatches.delete(begin);
     const begin = (): void => {
       end();
@@ -331,11 +358,14 @@ export class Catalog {
     return () => end();
   }
 
-  /** See followers.ts. Runs no search. Errors: TOO_MANY_SUBSCRIPTIONS. */
+  /**
+   * Starts a live query of a client, a *follower* (followers.ts). Unlike `watch`, it runs no search: `changed` only
+   * signals that the caller should read the result again. Errors: TOO_MANY_SUBSCRIPTIONS.
+   */
   follow(name: string, query: CheckedQuery, changed: () => void): Follower {
     this.#collections.checkRoomForLiveQuery(name);
     const collection = this.#use(name);
-    // Earlier changes would cause a needless second read.
+    // Examine pending changes first. They would otherwise notify the new follower, and cause a needless second read.
     if (!this.isBehind) this.run(CELLS_PER_QUERY);
     collection.followers ??= new Followers(this.documents, () => !this.#examineChanges(CELLS_PER_STEP));
     return collection.followers.add(query, changed);
@@ -357,11 +387,12 @@ export class Catalog {
     for (const begin of this.#postponedWatches) begin();
     const collections = this.#collections.where(({ hasLiveQueries }) => hasLiveQueries);
     if (collections.length === 0) return;
-    // Live queries must not fall further and further behind if each step writes more than `run` usually examines.
+    // Clients may write more per step than `run` examines. Keep a large backlog from growing, so that live queries do
+    // not fall further and further behind.
     if (this.#backlogAtNotify > CELLS_PER_QUERY) this.#reduceBacklogTo(this.#backlogAtNotify);
     this.run();
     this.#backlogAtNotify = this.#changedCells.left;
-    // A report to a watcher examines all changes first, so it waits while that would take long.
+    // `live.notify` examines all pending changes at once, so postpone it while the backlog is large.
     const mayReport = !this.isBehind;
     const errors: unknown[] = [];
     for (const { live } of collections) {
@@ -371,14 +402,19 @@ export class Catalog {
         errors.push(error);
       }
     }
-    // After the watchers, whose reports examine changes of all collections, for which no further step would come.
+    // Followers come last. `live.notify` can examine changes that concern the followers of any collection, and no
+    // further step would be scheduled to report them.
     this.#notifyFollowers(collections.flatMap(({ followers }) => followers ?? []));
     if (errors.length > 0) throw errors[0];
   }
 
-  /** All collections share the work of a step, and take turns at using it first. */
+  /**
+   * Lets followers compare changed documents with their queries. All collections share one budget of extra reads, and
+   * take turns at going first, so that none starves.
+   */
   #notifyFollowers(all: readonly Followers[]): void {
     const busy = all.filter(({ hasWork }) => hasWork);
+    // Followers with nothing to compare need no budget, but may still have callbacks to run.
     for (const followers of all) if (!followers.hasWork) followers.notify(0);
     const first = this.#notifyCount++ % Math.max(1, busy.length);
     const end = this.documents.extraReads + COMPARED_PER_STEP;
@@ -387,7 +423,7 @@ export class Catalog {
     if (all.some(({ hasWork }) => hasWork)) this.#access.replica.changes.requestStep();
   }
 
-  /** Takes several rounds for large values, because `#examineChanges` counts each of them as several cells. */
+  /** Examines changes until at most `cells` are left. It loops, because extra reads can end `#examineChanges` early. */
   #reduceBacklogTo(cells: number): void {
     while (this.#changedCells.left > cells) if (!this.#examineChanges(this.#changedCells.left - cells)) return;
   }
@@ -423,8 +459,10 @@ export class Catalog {
     this.#readPolicies();
     // Each kind of work gets its part, so that none of them holds up the others.
     this.#continueArrays();
+    // Without a scan, `#nextCell` is infinite, and the budget is CELLS_PER_STEP.
     const maxCells = Math.min(CELLS_PER_STEP, FIRST_CELLS_PER_STEP + Math.floor(this.#nextCell * STEP_GROWTH));
     const hasMoreChanges = this.#examineChanges(maxChangedCells ?? maxCells);
+    // The guards must also run once memory is no longer full, to reset the size from which they measure growth.
     const hasRecovered = this.#memoryGuards.some(({ wasFull }) => wasFull) && !replica.isMemoryFull();
     if (hasMoreChanges || hasRecovered) this.#relieveMemory();
     this.#scanCells(maxCells);
@@ -450,11 +488,12 @@ export class Catalog {
     while (this.isIndexingArrays) this.#continueArrays();
   }
 
-  /** Runs one step for a long array. Returns whether there was one. */
+  /** Runs one step for the first index in `#unfinished`. Returns false if there is no such index. */
   #continueArrays(): boolean {
     if (this.isIndexingArrays) this.#relieveMemory();
     for (const [index, collection] of this.#unfinished) {
-      // An index that was dropped no longer learns of released cells, so it must not read its documents.
+      // Skip an index that was discarded meanwhile. It no longer learns of dropped cells, so its cell numbers may be
+      // stale.
       const isInUse = this.#collections.named(collection.name) === collection && collection.allIndexes.includes(index);
       if (isInUse) index.continueArrays(this.documents, (document) => this.#isStillShown(document));
       if (!isInUse || !index.isUnfinished) this.#unfinished.delete(index);
@@ -463,7 +502,10 @@ export class Catalog {
     return false;
   }
 
-  /** Whether readers see a listed document. If not, it is examined again, because it may return with the same fields. */
+  /**
+   * Whether readers still see a listed document. A hidden one is queued in `#toExamineAgain`, because it may reappear
+   * with unchanged fields, and must then be indexed.
+   */
   #isStillShown(document: number): boolean {
     if (this.documents.isShown(document)) return true;
     this.#toExamineAgain.add(document);
@@ -476,6 +518,7 @@ export class Catalog {
     while (this.#hasFewCellsToScan && this.#extraReadsForScan > 0) {
       const { extraReads } = this.documents;
       this.#scanCells(CELLS_PER_STEP);
+      // If the scan has ended, `#endScan` has just renewed the allowance, which must stay whole for the next scan.
       if (this.#nextCell !== NO_SCAN) this.#extraReadsForScan -= this.documents.extraReads - extraReads;
     }
   }
@@ -493,12 +536,14 @@ export class Catalog {
     for (const guard of this.#memoryGuards) {
       const dropped = guard.check(this.#collections, isFull);
       if (dropped.length === 0) continue;
-      this.#scanned = this.#scanned.map(([each, indexes]) => [
-        each,
-        indexes.filter((one) => each.allIndexes.includes(one)),
+      // The running scan must release the dropped indexes too.
+      this.#scanned = this.#scanned.map(([collection, indexes]) => [
+        collection,
+        indexes.filter((index) => collection.allIndexes.includes(index)),
       ]);
       for (const index of dropped) this.#unfinished.delete(index);
-      // The next guard would still measure the dropped indexes, because this call refers to them.
+      // Skip the next guard. `dropped` keeps the indexes from being garbage-collected, so it would still count their
+      // memory.
       return;
     }
   }
@@ -533,19 +578,21 @@ export class Catalog {
     for (const name of this.#changedPolicies) {
       this.#changedPolicies.delete(name);
       const known = this.#collections.named(name);
-      if (known !== undefined) this.#usePolicy(known);
+      if (known !== undefined) this.#applyPolicy(known);
       else if (!this.#collections.isFull) this.#add(name);
     }
   }
 
   /** Drops indexes that are no longer declared, and begins to build new ones if there is memory for them. */
-  #usePolicy(collection: ListedCollection): void {
+  #applyPolicy(collection: ListedCollection): void {
     const policy = readPolicy(this.#access, collection.name);
+    // For each declared index, the existing index, or undefined if it is new.
     const known = policy.indexes.map((names) => collection.allIndexes.find((index) => index.hasFields(names)));
     collection.allIndexes = known.filter((index) => index !== undefined);
     collection.indexes = collection.indexes.filter((index) => known.includes(index));
     collection.hasDroppedIndex = false;
     const hasNewIndex = known.includes(undefined);
+    // An undefined `policy` records that memory was lacking: `lacksIndexes` becomes true, and `#retryIndexes` retries.
     collection.policy = hasNewIndex && !this.#mayGetIndexes(collection) ? undefined : policy;
     if (!hasNewIndex || collection.lacksIndexes) return;
     collection.allIndexes = policy.indexes.map((names, i) => known[i] ?? new ValueIndex(names.map(parseField)));
@@ -559,21 +606,24 @@ export class Catalog {
 
   /** Begins to build the indexes for which there was no memory, if there is now. */
   #retryIndexes(collection: ListedCollection): void {
-    if (collection.lacksIndexes && this.#mayGetIndexes(collection)) this.#usePolicy(collection);
+    if (collection.lacksIndexes && this.#mayGetIndexes(collection)) this.#applyPolicy(collection);
   }
 
   // Changes, and the scan.
 
-  /** Examines documents that have changed. Returns whether more are left. */
+  /**
+   * Applies changed cells from the feed to the collections and indexes, within a budget of `maxCells`. Returns true if
+   * the budget ran out, and false if the end of the feed was reached.
+   */
   #examineChanges(maxCells: number): boolean {
     for (const document of this.#toExamineAgain) this.#examineChanged(document);
     this.#toExamineAgain.clear();
     const { cells } = this.#access.replica;
-    // The fields of a document usually follow each other, so the results for the last cell are kept.
+    // The fields of a document usually follow each other in the feed, so cache the look-ups for the previous cell.
     let lastParent = NO_PARENT;
     let listedIn: ListedCollection | undefined;
     let examined = NO_CELL;
-    // A large value counts as several cells.
+    // Extra reads count towards the budget, so a large value counts as several cells.
     const extraReadsAtStart = this.documents.extraReads;
     let extraReadsAtCheck = extraReadsAtStart;
     this.#hasCostlyChanges = false;
@@ -583,7 +633,7 @@ export class Catalog {
       if (done % CELLS_PER_PREFETCH === 0) this.#prefetch(this.#changedCells.peek(CELLS_PER_PREFETCH));
       const parent = cells.parent(cell);
       if (parent !== lastParent) {
-        // Some callers examine all changes at once, and each element of an array can take memory in an index.
+        // Check the memory within the loop: the budget may be infinite, and each array element can enlarge an index.
         if (this.documents.extraReads - extraReadsAtCheck > CELLS_PER_STEP) {
           extraReadsAtCheck = this.documents.extraReads;
           this.#relieveMemory();
@@ -628,8 +678,8 @@ export class Catalog {
   }
 
   /**
-   * Loads the index entries of the documents with these cells into the processor's cache. The processor then waits for
-   * many of them at once, instead of for each in turn. Only the collection of the first document is considered.
+   * Loads the index entries for the documents of these changed fields into the CPU cache, so that the cache misses
+   * overlap. Only the indexes of the first document's collection are prefetched.
    */
   #prefetch(changed: Int32Array): void {
     if (changed.length < MIN_PREFETCHED_CELLS) return;
@@ -658,6 +708,7 @@ export class Catalog {
     if (this.#nextCell === NO_SCAN) return;
     this.#relieveMemory();
     if (this.#nextCell === FIRST_CELL) {
+      // A scan begins: fix the set of collections and indexes that it will complete.
       this.#scanned = Array.from(this.#toScan, (each) => [each, each.allIndexes]);
       this.#toScan.clear();
     }
@@ -677,6 +728,7 @@ export class Catalog {
     if (to >= cells.end) this.#endScan();
   }
 
+  /** Makes the scanned collections and indexes available to queries, and starts the next scan if one was requested. */
   #endScan(): void {
     for (const [collection, indexes] of this.#scanned.splice(0)) {
       collection.isComplete = true;
@@ -688,7 +740,7 @@ export class Catalog {
     if (this.#nextCell === NO_SCAN) this.#extraReadsForScan = EXTRA_READS_PER_QUERY;
   }
 
-  /** Updates a key that has changed in its collection and the indexes, and informs the live queries. */
+  /** Like `#examine`, and also tells the live queries of the collection that the document has changed. */
   #examineChanged(key: number): void {
     this.#examine(key)?.noteChange(key);
   }
@@ -697,7 +749,7 @@ export class Catalog {
   #examine(key: number): ListedCollection | undefined {
     const { cells } = this.#access.replica;
     if (cells.tag(key) !== map.tag) {
-      // A key of another type hides a document of the same name, or did so before.
+      // A key of another type can hide a document of the same name. Its change may hide or reveal that document.
       if (cells.hasFlag(key, CONTESTED))
         for (const cell of cells.cellsWithNameOf(key)) if (cells.tag(cell) === map.tag) this.#examineChanged(cell);
       return undefined;
@@ -710,9 +762,10 @@ export class Catalog {
     return collection;
   }
 
+  /** The collection in use to which a key belongs by its name, `collection:id`; undefined if there is none. */
   #collectionByName(key: number): ListedCollection | undefined {
     const { cells } = this.#access.replica;
-    // New documents usually belong to the same collection as the last one, which saves decoding their keys.
+    // Try the previous result first. It is usually right, and comparing its prefix avoids decoding the key.
     const last = this.#collections.numbered(this.#lastFound);
     if (last !== undefined && cells.keyStartsWith(key, last.prefix) && cells.keyLength(key) > last.prefix.length)
       return last;

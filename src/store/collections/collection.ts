@@ -107,14 +107,17 @@ export interface TakeOptions<T> {
 /** Documents of any form. */
 export type AnyDocument = Record<string, Value>;
 
-/** Options of `set` for a copy of a document that already exists elsewhere. As in a merge, a duplicate is accepted. */
+/**
+ * Pass this object as the options of `set` to skip the check of unique indexes; it is recognised by identity. For
+ * copies of documents that already exist elsewhere, where a duplicate value must be accepted, as in a merge.
+ */
 export const AS_COPY: ExpiryOptions = Object.freeze({});
 
 const OPTIONS = { indexes: true, unique: true, ttl: true, backing: true, schema: true };
 const TAKE_OPTIONS = { set: true, atLeastOnce: true };
 /** A query pauses after reading this many fields of its result. */
 const FIELDS_PER_STEP = 512;
-/** A live count tracks at most this many documents, which a search finds without a pause. */
+/** A live count tracks its documents individually up to this number. A search finds that many without a pause. */
 const MAX_TRACKED_BY_COUNT = 500;
 /** A new id ends with a hash of the writer, in base 36. */
 const ID_SEED = 0x1d;
@@ -173,7 +176,10 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return document === NO_CELL ? undefined : (documents.read(document) as Readonly<T>);
   }
 
-  /** Like `get`, for a client: large values stay encoded, and the result for a wide document is steps that read it. */
+  /**
+   * Like `get`, for a client: large values stay encoded. For a *wide* document, which has too many fields or elements
+   * to read without a pause, returns `Steps` that produce the document.
+   */
   getInSteps(id: string): object | undefined {
     const { documents } = this.#catalog;
     const key = documentKey(this.#prefix, id);
@@ -183,8 +189,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /**
-   * A number that changes with every visible change of a document; undefined if there is none, or if it is wide.
-   * Errors: as `get`.
+   * A number that changes with every visible change of a document. Undefined if the document does not exist, or is too
+   * wide to read without a pause. Errors: as `get`.
    */
   stampOf(id: string): number | undefined {
     const { documents } = this.#catalog;
@@ -206,26 +212,32 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const { ttl, unique } = this.#catalog.policyOf(this.name);
     if (unique !== undefined && options !== AS_COPY)
       checkUnique(this.#catalog, unique, { collection: this.name, key, fields, keepsOthers: false });
-    const time = requestedExpiry(access, options) ?? this.#usualExpiry(key, ttl);
+    const time = requestedExpiry(access, options) ?? this.#defaultExpiry(key, ttl);
     if (time !== undefined) checkMemoryForExpiry(access, key, map.tag);
+    // A *plain* key is live, and shares its name with no other cell, so it has no expiry. `plainCell` returns its cell,
+    // UNUSED_NAME for a new key, or NO_CELL if the general look-up is needed.
     const plain = access.plainCell(map.tag, key, names.length);
     const isNew = plain === UNUSED_NAME;
-    const found = isNew ? NO_CELL : plain === NO_CELL ? access.readableCell(map.tag, key) : plain;
-    // The fast paths, for documents whose fields are all registers. They cannot fail halfway, and need no rollback.
+    let found = isNew ? NO_CELL : plain;
+    if (plain === NO_CELL) found = access.readableCell(map.tag, key);
+    // Three paths follow, fastest first. The first two cannot fail halfway, and so need no transaction.
+    // Path 1: short values, in a new document or in fields that only this node has written.
     const isWritten = isNew
       ? access.plainFields.create(key, names, values)
       : found !== NO_CELL && access.plainFields.overwrite(found, names, values);
     if (isWritten) {
-      // A new or plain document has no expiry that must be removed.
-      if (plain === NO_CELL || time !== undefined) this.#replaceExpiry(key, time);
+      const mayHaveOldExpiry = plain === NO_CELL;
+      if (mayHaveOldExpiry || time !== undefined) this.#replaceExpiry(key, time);
       return;
     }
+    // Path 2: all given fields are registers.
     if (access.registerFields.prepare(found, names, values)) {
       const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
       access.registerFields.write(document);
       if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
       return this.#replaceExpiry(key, time);
     }
+    // Path 3: the general case.
     access.guard.atomically(() => {
       new MapHandle(access, key).assign(withoutUndefined(fields));
       this.#removeOtherFields(key, names);
@@ -233,8 +245,11 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     });
   }
 
-  /** When a document expires that is set without options; undefined if it does not. @param ttl that of the policy */
-  #usualExpiry(key: string, ttl: number | undefined): number | undefined {
+  /**
+   * The expiry time for a `set` without options: by the policy's `ttl`, or else the node's default. Undefined for
+   * never.
+   */
+  #defaultExpiry(key: string, ttl: number | undefined): number | undefined {
     if (ttl !== undefined) return requestedExpiry(this.#access, { ttl });
     const time = this.#access.defaultTime(key);
     return time === NEVER ? undefined : time;
@@ -259,7 +274,10 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return id;
   }
 
-  /** An id that no other document has, and whose document this node may hand out. */
+  /**
+   * Returns a unique id. Ids determine which node may hand out a document through `take`, so digits are appended that
+   * assign the document to this node (key-parts.ts).
+   */
   newId(): string {
     const { clock, node, incarnation } = this.#access.replica;
     const writer = utf8(`${node}@${incarnation}`);
@@ -276,7 +294,10 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return this.#update(id, changes, options);
   }
 
-  /** @param mayStayInvalid see `validateChanges` */
+  /**
+   * @param mayStayInvalid accepts a document that already violates the schema in other fields. `take` needs this,
+   *   because such a document would otherwise block its queue
+   */
   #update(id: string, changes: Partial<T>, options: ExpiryOptions, mayStayInvalid?: true): boolean {
     const key = documentKey(this.#prefix, id);
     const { documents } = this.#catalog;
@@ -303,20 +324,22 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       // Merges and maps can give a document more fields than the limit. It must remain possible to change or take it.
       if (handle.size() > sizeBefore) checkFieldCount(handle.size());
     };
-    const time = requested ?? this.#expiryToRepeat(key, ttl);
+    const time = requested ?? this.#expiryToRewrite(key, ttl);
     if (time === undefined) this.#access.guard.atomically(write);
     else writeExpiring(this.#access, key, map.tag, time, write);
     return true;
   }
 
   /**
-   * The present expiry of a document, if `update` must write it again. A concurrent deletion removes the expiry that it
-   * has seen, so the changed fields would otherwise stay for ever. Without a `ttl` in the policy, this is unsafe: a
-   * concurrent `set` writes no expiry then, and its document would end at the repeated time.
+   * Returns the document's present expiry time if `update` must rewrite it, otherwise undefined. The rewrite guards
+   * against a concurrent deletion, which removes the old expiry but not the updated fields: they would never expire.
+   *
+   * The rewrite is safe only if the policy has a `ttl`. Without one, a concurrent `set` writes no expiry, and its
+   * document would wrongly inherit the rewritten time.
    */
-  #expiryToRepeat(key: string, ttl: number | undefined): number | undefined {
+  #expiryToRewrite(key: string, ttl: number | undefined): number | undefined {
     if (ttl === undefined) return undefined;
-    // After a jump of the clock, a time that is written again would be compared with the new clock.
+    // Do not rewrite after a jump of the wall clock: the time was set by the old clock, but would be judged by the new.
     if (this.#access.replica.expiryIndex.unadoptedTime !== undefined) return undefined;
     const time = expiryTime(this.#access, map.name, key);
     return time === NEVER ? undefined : time;
@@ -326,7 +349,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   delete(id: string, options?: NoOptions): boolean {
     refuseOptions(options);
     const key = documentKey(this.#prefix, id);
-    if (this.#catalog.documents.find(key) === 0) return false;
+    if (this.#catalog.documents.find(key) === NO_CELL) return false;
     this.#access.guard.atomically(() => {
       new MapHandle(this.#access, key).clear();
       removeExpiry(this.#access, key);
@@ -351,8 +374,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /**
-   * The document with these values in a unique index, or undefined: `findUnique({ email })`. Of duplicates, the one with
-   * the smallest id. Errors: BAD_ARGUMENT; MISSING_INDEX if the policy has no such index, and as in `find`.
+   * The document with these values in a unique index, or undefined: `findUnique({ email })`. Of duplicates, the one
+   * with the smallest id. Errors: BAD_ARGUMENT; MISSING_INDEX if the policy has no such index, and as in `find`.
    */
   findUnique(values: UniqueValues<T>, options?: NoOptions): Entry<T> | undefined {
     refuseOptions(options);
@@ -371,19 +394,29 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /**
-   * Steps after which a write finds the unique indexes complete; undefined if it does now, or cannot pause because it is
-   * part of a transaction. Without them, the write completes the indexes itself, and occupies the process meanwhile.
+   * Returns steps to run before a write, which bring the unique indexes up to date. Without them, the write does that
+   * work itself, and blocks the process meanwhile. Returns undefined if the indexes are ready, or if a transaction is
+   * open, which cannot pause.
    */
   prepareWriteInSteps(): Steps<void> | undefined {
     const mustWait = this.#catalog.hasWorkForUnique(this.name) && !this.#access.guard.isInTransaction;
     return mustWait ? this.#catalog.prepareUnique(this.name) : undefined;
   }
 
+  /**
+   * Runs a query. For a live query, also tells its follower which documents were found, so that it notices their
+   * changes.
+   */
   #findAndTrack(check: () => CheckedQuery, follower: Follower | undefined): Batches<Entry<T>> {
     return follower?.track((found) => this.#findInSteps(check, found)) ?? this.#findInSteps(check);
   }
 
-  /** @param check returns the query @param tracked receives the documents that the search finds */
+  /**
+   * Yields the result of a query in batches. A batch ends after a limited number of documents or fields; large values
+   * count as additional fields (`extraReads`).
+   * @param check validates and returns the query; called in the first step
+   * @param tracked an output: the cells of the found documents are appended to it
+   */
   *#findInSteps(check: () => CheckedQuery, tracked?: number[]): Batches<Entry<T>> {
     const checked = check();
     const { documents } = this.#catalog;
@@ -393,6 +426,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     let fields = 0;
     let { extraReads } = documents;
     for (const document of resultInSteps(documents, this.#prefix, checked, search, tracked)) {
+      // A number is the cell of a document. Anything else is a pause of the search, which is passed on to the caller.
       if (typeof document === 'number') {
         const entry = isWide(this.#access, document)
           ? yield* this.#wideEntryOf(document)
@@ -419,25 +453,32 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return this.#whenComplete(() => this.#searchFor(query).countInSteps());
   }
 
-  /** A follower needs the documents themselves to notice that one leaves, unless they are too many to track. */
+  /**
+   * Counts for a live query. To notice that a document leaves the result, the follower must know the matching
+   * documents, so they are searched and not just counted. Beyond MAX_TRACKED_BY_COUNT, it follows all changes of the
+   * collection.
+   */
   *#countAndTrack(query: CheckedQuery, follower: Follower): Steps<number> {
+    // A follower that follows all changes may have a large result. Count first, to avoid a useless search.
     const count = follower.followsAll() ? yield* this.#count(query) : 0;
     const max = MAX_TRACKED_BY_COUNT;
     if (count > max) return count;
     const search = this.#whenComplete(() => this.#searchFor({ ...query, limit: max + 1 }).findInSteps());
     const length = yield* follower.track(function* (found): Steps<number> {
-      return found.push(...(yield* search));
+      found.push(...(yield* search));
+      return found.length;
     }, max);
     return length > max ? yield* this.#count(query) : length;
   }
 
   /**
-   * Runs a search once the documents are listed. If it lacks an index that may still be built, waits and repeats it.
+   * Runs a search once the catalog is up to date. If the search fails with MISSING_INDEX while an index is being built,
+   * waits for the index and retries once.
    */
   *#whenComplete<R>(search: () => Steps<R>): Steps<R> {
     const catalog = this.#catalog;
     yield* catalog.catchUp(this.name);
-    // An index can become complete during a search that has begun without it.
+    // Note this before the search, because the missing index may be complete by the time the search fails.
     const wasBuilding = catalog.isBuildingIndexOf(this.name);
     try {
       return yield* search();
@@ -452,9 +493,11 @@ export class Collection<T extends object = AnyDocument, Input = never> {
 
   /**
    * Hands out the first document that fulfils all conditions, to exactly one caller in all regions. It is deleted, or
-   * changed as `set` says. Returns undefined if there is none. Errors: INSUFFICIENT_RIGHTS if another node must first
-   * pass a document on: this node has requested it, so try again, or use `node.acquire`, which also waits for an earlier
-   * document at another node instead of taking a later one; those of `find` and `update`.
+   * changed as `set` says. Returns undefined if there is none.
+   *
+   * Errors: those of `find` and `update`; INSUFFICIENT_RIGHTS if another node must first hand a document over. The
+   * handover has then been requested, so retry, or use `node.acquire`. That method also keeps the order: it waits for
+   * an earlier document at another node instead of taking a later one here.
    */
   take(query?: Query<T>, options: TakeOptions<T> = NO_OPTIONS): Entry<T> | undefined {
     const taking = this.#checkTake(query, options, this.#catalog.homes.waiters.current);
@@ -496,11 +539,13 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return { collection: this.name, query: checked, atLeastOnce, waiter };
   }
 
+  /** Takes the first candidate that this node may hand out: deletes it, or applies `set`. Errors: as `take`. */
   #takeFirst(taking: Taking, { set }: TakeOptions<T>, candidates: number[], form: Form): Entry<T> | undefined {
     this.#access.guard.checkWritable();
     const document = chooseToTake(this.#access, taking, candidates);
     if (document === NO_CELL) return undefined;
-    if (taking.isClient === true && set !== undefined) checkWriteSize(this.#access, document, set, true);
+    const keepsOtherFields = true;
+    if (taking.isClient === true && set !== undefined) checkWriteSize(this.#access, document, set, keepsOtherFields);
     return this.#access.guard.atomically(() => {
       const key = this.#catalog.documents.keyOf(document);
       const id = key.slice(this.#prefix.length);
@@ -510,7 +555,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
         this.delete(id);
         return entry;
       }
-      this.#update(id, set, NO_OPTIONS, true);
+      const mayStayInvalid = true;
+      this.#update(id, set, NO_OPTIONS, mayStayInvalid);
       if (this.#catalog.documents.matches(document, taking.query.filters))
         throw new MerganserError(
           'BAD_ARGUMENT',
@@ -544,6 +590,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const isDocument = (cell: number): boolean => replica.cells.tag(cell) === map.tag && documents.isShown(cell);
     const pages = (...page: [prefix: string, after: string, limit: number]): Steps<string[]> =>
       replica.keyOrder.page(...page, isDocument);
+    // `pages` already returns only documents, so the filter of `listIds` accepts every key.
     return yield* listIds(pages, () => true, this.#prefix, prefix, options);
   }
 
@@ -562,9 +609,10 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /**
-   * Calls `changed` after this turn with the present result of a query, and after each turn in which it changed with
-   * the documents that entered, changed or left. Those that left have no `doc`. Returns a function that ends this.
-   * Within a transaction, the query begins after it. Errors: those of `find`.
+   * Starts a live query. `changed` first receives the present result, after this turn of the event loop. After each
+   * later turn that changes the result, it receives the documents that entered, changed or left; those that left have
+   * no `doc`. Returns a function that ends the query. If a transaction is open, the query starts when the transaction
+   * has ended. Errors: those of `find`.
    */
   watch(query: Query<T>, changed: (changes: readonly Change<T>[]) => void, options?: NoOptions): () => void {
     refuseOptions(options);
@@ -597,7 +645,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return this.#searchNow(checkQuery(query));
   }
 
-  /** For a caller that cannot wait until the documents are listed. */
+  /** Like `#searchFor`, for synchronous callers: lists a small collection now instead of waiting for the background. */
   #searchNow(query: CheckedQuery): Search {
     this.#catalog.listNowIfSmall(this.name);
     return this.#searchFor(query);
@@ -621,13 +669,13 @@ function checkDocument(doc: unknown): Readonly<Record<string, unknown>> {
 }
 
 /**
- * The fields that have a value, each value at the index of its name. Objects and arrays are encoded, so no getter runs
- * later. Errors: BAD_ARGUMENT, BAD_VALUE, VALUE_TOO_LARGE.
+ * Splits a document into parallel arrays of names and values, without undefined fields. Objects and arrays are encoded
+ * now, so that none of their getters can run during the write. Errors: BAD_ARGUMENT, BAD_VALUE, VALUE_TOO_LARGE.
  */
 function listFields(fields: Readonly<Record<string, unknown>>): { names: string[]; values: unknown[] } {
   const names = Object.keys(fields);
   const values = Object.values(fields);
-  // The lengths differ if a getter has deleted a later field.
+  // The lengths differ if a getter has deleted a later field. Retry with a copy, which has no getters.
   if (names.length !== values.length) return listFields({ ...fields });
   let count = 0;
   for (let i = 0; i < names.length; i++) {
@@ -643,7 +691,10 @@ function listFields(fields: Readonly<Record<string, unknown>>): { names: string[
   return { names, values };
 }
 
-/** The fields that have a value. Refuses paths as in queries, which would become fields that no query finds. */
+/**
+ * Validates the changes of an update, and returns those that are not undefined. Refuses a path such as `customer.city`:
+ * it would create a field with that literal name, which no query can find.
+ */
 function changedFieldsOf(changes: object): Readonly<Record<string, unknown>> {
   const names = Object.keys(checkDocument(changes));
   checkFieldCount(names.length);

@@ -2,9 +2,9 @@
  * Keeps small documents that were read as JavaScript objects, so that the next read need not decode their fields. The
  * owner (documents.ts) removes a document when one of its cells changes. A document is identified by its cell.
  *
- * A full cache evicts nothing, and refuses further documents. If readers use far more documents than it holds, caching
- * each of them would only give the garbage collector more to copy. After many refusals it begins anew, because readers
- * may have turned to other documents.
+ * A full cache evicts nothing, and refuses further documents. If readers use far more documents than fit, constant
+ * replacement would only burden the garbage collector. After many refusals the cache is cleared, because the working
+ * set may have changed.
  *
  * Cost: about 250 bytes of the heap for a document with four short fields, up to the limit.
  */
@@ -12,7 +12,7 @@ import type { Value } from '../../base/value.js';
 
 /** Larger documents would displace many small ones. */
 const MAX_DOCUMENT_BYTES = 2048;
-/** The cache begins anew when the documents that it has refused would have filled it so many times. */
+/** The cache is cleared once the refused documents add up to this multiple of its capacity. */
 const REFUSED_SIZES_BEFORE_RENEWAL = 4;
 /** Approximate memory of a cached document apart from its fields, of a field apart from its text, and of an id. */
 const DOCUMENT_BYTES = 128;
@@ -30,7 +30,7 @@ export interface IdentifiedDocument {
 
 interface CachedDocument {
   readonly doc: Fields;
-  /** Undefined until a query finds the document. */
+  /** The `{ id, doc }` object that queries return. Undefined until `addId` sets it. */
   entry: IdentifiedDocument | undefined;
   bytes: number;
 }
@@ -61,7 +61,10 @@ export class DocumentCache {
     this.#bytes += bytes;
   }
 
-  /** Adds the id to a document, if that is cached and there is room. @param keyLength the id is a slice of the key */
+  /**
+   * Also caches the `{ id, doc }` object of a cached document, if there is room.
+   * @param keyLength the length of the whole key. The id is a slice of the key, and so can keep all of it in memory
+   */
   addId(document: number, entry: IdentifiedDocument, keyLength: number): void {
     const cached = this.#documents.get(document);
     const bytes = ID_BYTES + keyLength;
@@ -78,7 +81,7 @@ export class DocumentCache {
     this.#bytes -= cached.bytes;
   }
 
-  /** Returns whether the cache takes so many more bytes. */
+  /** Returns whether `bytes` more fit into the cache. Counts each refusal, and clears the cache after too many. */
   #makeRoom(bytes: number): boolean {
     const maxBytes = this.#maxBytes();
     if (this.#bytes + bytes <= maxBytes) return true;
@@ -92,8 +95,8 @@ export class DocumentCache {
 }
 
 /**
- * The approximate memory of a field. Infinity for an object, which must not be cached, because the caller can change
- * bytes in it.
+ * The approximate memory of a field. Returns Infinity for an object, to keep its document out of the cache: the object
+ * may contain byte arrays, which a reader could modify for all later readers.
  */
 export function bytesOfField(name: string, value: Value): number {
   if (typeof value === 'object' && value !== null) return Number.POSITIVE_INFINITY;

@@ -76,11 +76,12 @@ export class DocumentsByPlace {
     return this.#entries.bytes;
   }
 
+  /** The group to which a negative entry refers. */
   #group(entry: number): Group {
     return this.#groups[-entry] as Group;
   }
 
-  /** Returns the number of the new group. */
+  /** Creates a group of two documents. Returns its index in `#groups`. */
   #createGroup(first: number, second: number): number {
     const number = this.#freeGroups.pop() ?? this.#groups.push(undefined) - 1;
     const documents = new CellSet();

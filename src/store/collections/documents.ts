@@ -29,21 +29,24 @@ import type { IndexedValue } from './value-places.js';
 
 const REGISTER = registers.register.tag;
 
-/** A stamp (`stampOf`) is below this number, which is small enough that sums of stamps are exact. */
-const STAMPS = 2 ** 45;
+/** The modulus of stamps (`stampOf`). It is far below 2^53, so that stamps can be added without rounding. */
+const STAMP_MODULUS = 2 ** 45;
 
 /** Reading this many bytes of a value takes as long as reading a small document. */
 const BYTES_PER_READ = 256;
-/** The same for the elements of a set. */
+/** Reading this many elements of a set takes as long as reading a small document. */
 const ELEMENTS_PER_READ = 8;
 
 /** A set with more elements is *large*: queries look its elements up, and indexes read it in pages of this size. */
 const SET_PAGE = 256;
-/** A read for a client decodes about this many bytes of a document, but each value of up to MIN_DECODED_BYTES. */
+/**
+ * A read for a client divides DECODED_BYTES evenly among the fields, and leaves a value encoded if it exceeds its part.
+ * Values of up to MIN_DECODED_BYTES are always decoded.
+ */
 const DECODED_BYTES = 64 << 10;
 const MIN_DECODED_BYTES = 32;
 
-/** After so many reads of documents that have just changed, the changes feed is sealed, so that they can be cached. */
+/** `read` seals the changes feed itself after this many reads that it could not cache for lack of a seal. */
 const READS_PER_SEAL = 256;
 /** Up to this many fields are sorted by insertion, which is faster for few. */
 const MAX_INSERTION_SORT = 64;
@@ -57,10 +60,11 @@ export class Documents {
   /** Counts the reads that were not cached because the document had changed since the last `Changes.seal`. */
   #readsOfChanged = 0;
   readonly #names: FieldNames;
+  /** The reused result of `indexedValueOf`. */
   readonly #primitive = new EncodedPrimitive();
   /**
-   * Counts the work on large values, many indexes and live queries, in reads of small documents. Work in steps pauses
-   * earlier if it grows.
+   * A running total of the extra work caused by large values, many indexes and live queries. Its unit is the time to
+   * read one small document. Code that works in steps watches how much it grows, to decide when to pause.
    */
   extraReads = 0;
 
@@ -107,15 +111,16 @@ export class Documents {
 
   /** All fields of a document, frozen, in the order of their names. */
   read(document: number, form: Form = 'decoded'): Fields {
-    const kept = this.#cache.get(document);
-    if (kept !== undefined) return kept.doc;
+    const cached = this.#cache.get(document);
+    if (cached !== undefined) return cached.doc;
     const { cells, changes, containers, slots } = this.#access.replica;
     const names: string[] = [];
     const values: Value[] = [];
     let bytes = 0;
     let hasJustChanged = false;
     const children = containers.candidates(document);
-    // The loop must see all removed fields to decide about caching.
+    // A document may be cached only if `onMove` is certain to report its next change. That must also hold for removed
+    // fields, which can be set again. So do not cache if `candidates` has omitted some of the removed fields.
     let mayCache = children.length === containers.size(document);
     const maxDecoded = form === 'decoded' ? Infinity : Math.max(MIN_DECODED_BYTES, DECODED_BYTES / children.length);
     slots.prefetchValues(children);
@@ -125,9 +130,9 @@ export class Documents {
       // This method reads only registers. The handle of a map reads all types.
       const needsHandle = cells.hasFlag(cell, CONTESTED) || (isLive && !isRegister);
       if (needsHandle) return this.#readByHandle(document, form, maxDecoded);
-      // No caching if `onMove` could miss a change: the cell has just changed, or is a set that can change below its
-      // cell. This includes removed fields, because they can return.
+      // `onMove` reports a cell only once between two calls of `seal`, so it would miss the next change of this cell.
       if (changes.hasJustChanged(cell)) hasJustChanged = true;
+      // A removed set has cells for its elements, which this loop does not check.
       if (!isRegister) mayCache = false;
       if (!isLive) continue;
       const value = inForm(this.#counted(registers.valueOnce(slots, cells.head(cell), maxDecoded)), form);
@@ -137,11 +142,13 @@ export class Documents {
     }
     const fields = sortedFields(names, values);
     if (mayCache && !hasJustChanged) this.#cache.add(document, fields, bytes);
-    // The node seals the changes feed in each step. A program that writes and then reads in a loop lets no step run.
+    // Usually the node seals the feed in each step. No step runs while a program writes and then reads in a synchronous
+    // loop, so seal here from time to time; otherwise its documents would never be cached.
     else if (mayCache && ++this.#readsOfChanged % READS_PER_SEAL === 0) changes.seal();
     return Object.freeze(fields);
   }
 
+  /** The slow path of `read`, for documents with fields other than registers. Its result is not cached. */
   #readByHandle(document: number, form: Form, maxDecoded: number): Fields {
     const names = this.#handle(document).fields();
     const fields = names.map((name) => [name, inForm(this.#fieldOf(document, name, maxDecoded), form)]);
@@ -181,10 +188,13 @@ export class Documents {
       // A set field has no state of its own, but cells for its elements.
       if (cells.head(cell) === NO_SLOT) stamp += this.stampOf(cell);
     }
-    return stamp % STAMPS;
+    return stamp % STAMP_MODULUS;
   }
 
-  /** The value of one field, as far as queries can compare it. The elements of a set have no particular order. */
+  /**
+   * The value of one field, for comparisons in queries. Content that a query cannot compare may be replaced by the
+   * placeholder UNREAD. The elements of a set have no particular order.
+   */
   valueOf(document: number, field: Field): Value | undefined {
     const { cells, slots } = this.#access.replica;
     const [name] = field.path;
@@ -193,6 +203,7 @@ export class Documents {
     if (largeSet !== NO_CELL) return field.isList ? [...this.#elementsOf(document, field)] : UNREAD;
     const value =
       cell === undefined ? this.#fieldOf(document, name) : this.#counted(registers.valueOnce(slots, cells.head(cell)));
+    // `valueWithin` follows the rest of a path, such as `city` in `customer.city`.
     return field.path.length === 1 && typeof value !== 'object' ? value : valueWithin(field, value);
   }
 
@@ -212,7 +223,8 @@ export class Documents {
   #cellOf(document: number, field: Field): number | undefined {
     const { cells } = this.#access.replica;
 
-    // Documents of one collection usually have a field at the same distance from their own cell.
+    // Guess the cell from the previous look-up: documents of one collection usually have a field at the same distance
+    // from their own cell.
     const cell = cells.findChild(document + field.distance, REGISTER, field.cellName, document);
     if (cell !== NO_CELL) field.distance = cell - document;
     return cells.rival === NO_CELL && !cells.hasFlag(cell, CONTESTED) ? cell : undefined;
@@ -228,6 +240,7 @@ export class Documents {
     const { field, values } = filter;
     const largeSet = field.isList ? this.#largeSetCell(document, field) : NO_CELL;
     if (largeSet === NO_CELL || values === undefined) return isMatch(filter, this.valueOf(document, field));
+    // An equality on a large set: look up the wanted values instead of reading all elements.
     this.extraReads += Math.floor(values.length / ELEMENTS_PER_READ);
     const { cells } = this.#access.replica;
     const isElement = (value: Value | undefined): value is string =>
@@ -238,8 +251,8 @@ export class Documents {
   }
 
   /**
-   * The elements of a field that is a large set; otherwise undefined. They are read as the caller proceeds, so it can
-   * pause. If the set changes meanwhile, any elements may be missing.
+   * Iterates over a field that is a large set; undefined for any other field. The elements are read lazily in pages, so
+   * the caller can pause. If the set changes during a pause, even unchanged elements may be missed.
    */
   largeSetOf(document: number, field: Field): Iterable<string> | undefined {
     return this.#largeSetCell(document, field) === NO_CELL ? undefined : this.#elementsOf(document, field);
@@ -248,7 +261,7 @@ export class Documents {
   *#elementsOf(document: number, field: Field): Generator<string, void> {
     const { cells, containers } = this.#access.replica;
     for (let from = 0; ;) {
-      // Each page looks the set up again, because its cell can get another use during a pause.
+      // Look the set up again for each page, because its cell may be dropped and reused during a pause.
       const largeSet = this.#largeSetCell(document, field);
       const page = largeSet === NO_CELL ? [] : containers.candidatesFrom(largeSet, from, SET_PAGE);
       if (page.length === 0) return;
@@ -265,7 +278,7 @@ export class Documents {
     return cell !== NO_CELL && this.#access.replica.containers.live(cell) > SET_PAGE ? cell : NO_CELL;
   }
 
-  /** See `Replica.watchDrops`. */
+  /** Collects the cells that are dropped until `end` is called, so that paused work can detect stale cell numbers. */
   watchDrops(): ReturnType<Access['replica']['watchDrops']> {
     return this.#access.replica.watchDrops();
   }
@@ -275,6 +288,7 @@ export class Documents {
   }
 }
 
+/** Prepares a stored value for a reader: it stays encoded for a client if it is encoded, and is copied otherwise. */
 function inForm(value: LazyValue | undefined, form: Form): Value {
   return (form === 'for a client' && EncodedValue.is(value) ? value : copyForCaller(value)) as Value;
 }

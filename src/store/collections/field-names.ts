@@ -13,6 +13,7 @@ const MAX_WORDS = 4;
 
 interface CachedName {
   readonly name: string;
+  /** The length and the words of the name as a cell stores it. A cache hit must match both. */
   readonly length: number;
   readonly words: readonly number[];
 }
@@ -25,21 +26,23 @@ export class FieldNames {
     this.#cells = cells;
   }
 
-  /** The name of a field by its cell. */
+  /** Returns the name of the field in `cell`. On a cache miss, the name replaces the entry with the same hash. */
   of(cell: number): string {
     const cells = this.#cells;
+    // A stored name begins with the number of the parent cell (PARENT_BYTES). The rest is rounded up to whole words.
     const length = cells.keyLength(cell);
-    const words = (length - PARENT_BYTES + 3) >>> 2;
-    if (words > MAX_WORDS) return cells.name(cell);
+    const wordCount = (length - PARENT_BYTES + 3) >>> 2;
+    if (wordCount > MAX_WORDS) return cells.name(cell);
     let hash = length;
     // Word 0 is the number of the document's cell, and not part of the name.
-    for (let i = 1; i <= words; i++) hash = Math.imul(hash ^ cells.keyWord(cell, i), 0x5bd1e995);
+    for (let i = 1; i <= wordCount; i++) hash = Math.imul(hash ^ cells.keyWord(cell, i), 0x5bd1e995);
     // The top 8 bits select one of the 256 entries.
     const index = hash >>> 24;
     const cached = this.#cache[index];
     if (cached !== undefined && cached.length === length && this.#hasWords(cell, cached.words)) return cached.name;
     const name = cells.name(cell);
-    this.#cache[index] = { name, length, words: Array.from({ length: words }, (_, i) => cells.keyWord(cell, i + 1)) };
+    const words = Array.from({ length: wordCount }, (_, i) => cells.keyWord(cell, i + 1));
+    this.#cache[index] = { name, length, words };
     return name;
   }
 

@@ -11,21 +11,27 @@ import type { LazyValue, Value } from '../../base/value.js';
 import { type ChildName, childName } from '../child-name.js';
 
 export interface Field {
-  /** As given. */
+  /** The name as the query or the index spells it, such as `customer.city` or `skills[]`. */
   readonly name: string;
   /** The field of the document, followed by the names within its value. */
   readonly path: readonly [field: string, ...within: string[]];
-  /** The first part of `path`, as the name of its cell. */
+  /** `path[0]`, encoded in advance for looking up the field's cell among the children of a document. */
   readonly cellName: ChildName;
   /** Whether the name ends in `[]`. */
   readonly isList: boolean;
-  /** A hint for the next look-up (documents.ts): the number of the field's last cell minus that of its document. */
+  /**
+   * A hint that documents.ts updates on each look-up: the cell number of this field minus the cell number of its
+   * document. The next document usually has the field at the same distance, so that cell is tried first.
+   */
   distance: number;
 }
 
 /**
- * The names of the fields of `T`, with paths and lists. Any name is allowed where the fields are not declared, and below
- * the third level, because a type can contain itself.
+ * The field names that are valid for documents of type `T`, including paths and lists. If `T` does not declare its
+ * fields, any name is valid.
+ *
+ * `Above` gains one element per level of nesting. After three levels any name is valid, because the expansion of a
+ * recursive type would never end. `T extends unknown` expands each member of a union separately.
  */
 export type FieldName<T, Above extends unknown[] = []> = Above['length'] extends 3
   ? string
@@ -46,12 +52,12 @@ type Suffix<V, Above extends unknown[]> = unknown extends V
 
 const LIST = '[]';
 
-/** The fields that were parsed last, by name. Queries name the same ones again and again. */
+/** A cache of parsed fields by name, because queries repeat the same fields. It is cleared when it is full. */
 const PARSED = new Map<string, Field>();
 const MAX_PARSED = 1000;
 const MAX_PARSED_CHARACTERS = 64;
 
-/** Errors: BAD_ARGUMENT. */
+/** Parses a field name. The result is cached, so callers may share one object. Errors: BAD_ARGUMENT. */
 export function parseField(name: string): Field {
   const known = PARSED.get(name);
   if (known !== undefined) return known;
@@ -62,7 +68,7 @@ export function parseField(name: string): Field {
   return field;
 }
 
-/** Whether a query takes this name for something within a field. */
+/** Whether a query interprets this name as a path (`customer.city`) or a list (`skills[]`) instead of a plain field. */
 export function isPath(name: string): boolean {
   return name.includes('.') || name.endsWith(LIST);
 }
@@ -80,12 +86,15 @@ function parse(name: string): Field {
   return { name, path: [field, ...within], cellName: childName(field), isList, distance: 1 };
 }
 
-/** Stands for an object, an array or bytes that a query need not decode: these have no order, and equal nothing. */
+/**
+ * A placeholder for an object, an array or bytes that were not decoded. A query does not need their content, because
+ * such values have no order and match no condition.
+ */
 export const UNREAD: Value = Object.freeze({});
 
 /**
- * Follows the rest of the path: for `customer.city`, takes the value of `customer` and returns its `city`. Of an encoded
- * value, only the parts that a query can compare are decoded.
+ * Follows the rest of the path: for `customer.city`, takes the value of `customer` and returns its `city`. If the value
+ * is encoded, only the parts that a query can compare are decoded.
  */
 export function valueWithin({ path, isList }: Field, value: LazyValue | undefined): Value | undefined {
   let found: unknown = value;
@@ -95,13 +104,16 @@ export function valueWithin({ path, isList }: Field, value: LazyValue | undefine
   return items === undefined ? comparable(found) : Array.from(items, comparable);
 }
 
+/** Returns the property `name` of a decoded or encoded value; undefined if the value has no such property. */
 function partOf(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   if (!EncodedValue.is(value)) return Object.hasOwn(value, name) ? Reflect.get(value, name) : undefined;
   if (value.isObject) return fieldOf(value, name);
+  // The value is an encoded array or scalar. Unpack one level, so that a path such as `tags.0` can index into it.
   return partOf(value.isNested ? [...(itemsOf(value) ?? [])] : value.decode(), name);
 }
 
+/** Decodes an encoded scalar, and replaces an encoded object or array with UNREAD. Other values pass through. */
 function comparable(value: unknown): Value {
   if (!EncodedValue.is(value)) return value as Value;
   return value.isNested ? UNREAD : (value.decode() as Value);

@@ -1,11 +1,12 @@
 /**
- * The live queries of clients. These are only *followed*: the caller learns that the result may have changed, and reads
- * it itself, in steps and whenever it has time. Each read tells the follower which documents it has found (`track`).
- * A follower never searches itself, because another search at another time can find other documents.
+ * The live queries of clients, which work by invalidation. A *follower* only notifies its owner that the result of a
+ * query may have changed. The owner reruns the query when it has time (a *read*), and does so through `track`, so that
+ * the follower learns which documents the read has found. A follower never searches itself, because a search at another
+ * time could find other documents than the client has received.
  *
- * A follower is notified if a document changes that the last read has found, or that fulfils its conditions now.
- * Before the first read, after a read that has failed, and while the result has too many documents to track, it is
- * notified of every change in the collection.
+ * A follower is notified if a changed document was in the result of the last read, or matches the query now. If the
+ * follower does not know the result, it is notified of every change in the collection. That is the case before the
+ * first read, after a failed read, and while the result has too many documents to track.
  *
  * Example: a read of `state` = "queued" finds the document `a`, which was created a moment ago. Then `a` gets another
  * state, still before the next `notify`. The follower is notified, because it knows that the read has found `a`.
@@ -25,13 +26,19 @@ import { compareValues } from './value-order.js';
 
 /** Tracking this many documents takes about a millisecond. */
 const MAX_TRACKED = 4096;
-/** The work of comparisons in one step, in reads of small documents (`Documents.extraReads`): a few milliseconds. */
+/**
+ * The work budget for comparisons in one step: a few milliseconds. The unit of work is the time to read one small
+ * document. All work is added to the running counter `Documents.extraReads`.
+ */
 export const COMPARED_PER_STEP = 4096;
-/** Each new change allows this much further work, so that comparisons with few queries keep up with the writes. */
+/** Each changed document adds this much to the budget, so that comparisons with few queries keep up with the writes. */
 const READS_PER_CHANGE = 8;
-/** A comparison is given up after pausing in so many steps with new changes. Each later one would be longer still. */
+/**
+ * A comparison is abandoned after it has paused in this many steps that brought new changes. Those changes pile up
+ * meanwhile, so each following comparison would take even longer.
+ */
 const MAX_PAUSES_UNDER_WRITES = 16;
-/** Approximate memory for a document that a query tracks, and for a value of its anchor (anchors.ts). */
+/** Approximate memory per tracked document, and per value under which `#anchors` indexes a query. */
 const TRACKED_BYTES = 100;
 const ANCHOR_VALUE_BYTES = 250;
 
@@ -39,9 +46,9 @@ const ANCHOR_VALUE_BYTES = 250;
 type Read<Y, R> = (found: number[]) => Generator<Y, R, undefined>;
 
 export interface Follower {
-  /** Whether every change in the collection notifies it. */
+  /** Whether the follower is notified of every change in the collection, because it does not know its result. */
   readonly followsAll: () => boolean;
-  /** Runs a read of the result, and follows the documents that it finds; all documents if it finds more than `max`. */
+  /** Runs `read` and tracks the documents that it finds. If it finds more than `max`, all documents are followed. */
   readonly track: <Y, R>(read: Read<Y, R>, max?: number) => Generator<Y, R, undefined>;
   /** Notifies the followers of the collection now. Returns false if there were too many changes to compare all. */
   readonly catchUp: () => boolean;
@@ -50,12 +57,16 @@ export interface Follower {
   readonly end: () => void;
 }
 
+/** The internal state of a `Follower`. */
 interface Followed {
   readonly query: CheckedQuery;
   readonly changed: () => void;
-  /** What the last read has found. */
+  /** The documents that the last read has found. */
   documents: ReadonlySet<number>;
-  /** The last document of a result that has reached its limit. Undefined during a read. */
+  /**
+   * The last document of the result, if the result has reached its limit: a document that sorts after it cannot enter
+   * the result. Undefined during a read.
+   */
   last: number | undefined;
   hasEnded: boolean;
 }
@@ -63,30 +74,39 @@ interface Followed {
 export class Followers {
   readonly #documents: Documents;
   readonly #noteChanges: () => boolean;
+  /** Indexes each query by one of its conditions (its *anchor*), to find the queries that a document may match. */
   readonly #anchors: Anchors<Followed>;
+  /** For each document: the followers that had it in their last result. */
   readonly #byDocument = new Map<number, Set<Followed>>();
   readonly #all = new Set<Followed>();
+  /** The followers that do not know their result, and so are notified of every change. */
   readonly #followingAll = new Set<Followed>();
   /** Documents that may have changed since they were last compared. */
   readonly #noted = new Set<number>();
+  /** The followers that `notify` calls when the current comparison ends. */
   readonly #toNotify = new Set<Followed>();
   /** Whether any document was noted or released since the last call of `notify`. */
   #hasChange = false;
-  /** The comparison that has paused, and the document that it has reached. */
+  /** The comparison in progress, which the next `notify` resumes. */
   #comparison: Steps<void> | undefined;
+  /** The document that is being compared. `forget` resets this if the document's cell is released during a pause. */
   #compared: number = NO_CELL;
   #pausesUnderWrites = 0;
-  /** The work that the changes since the last call of `notify` allow. */
-  #readsForChanges = 0;
+  /** The additional budget for the next `notify`: READS_PER_CHANGE for each newly noted document. */
+  #budgetForChanges = 0;
   /** The value of `extraReads` at which the comparison pauses. */
   #pauseAt = 0;
-  /** Counts the calls of `notify` with changes or a comparison. */
+  /**
+   * A logical clock that shows whether a document has changed since a read began. It advances in each call of `notify`
+   * that has changes or a comparison to process.
+   */
   #round = 0;
-  /** The number of running reads, and the documents that have changed meanwhile, each with its last round. */
-  #reads = 0;
+  /** The number of reads in progress. */
+  #runningReads = 0;
+  /** The documents that have changed while any read was in progress, each with the `#round` of its last change. */
   readonly #changedDuringReads = new Map<number, number>();
 
-  /** @param noteChanges calls `note` for some of the changes that are not noted yet; returns whether that were all */
+  /** @param noteChanges calls `note` for a batch of the pending changes; returns true if none are left */
   constructor(documents: Documents, noteChanges: () => boolean) {
     this.#documents = documents;
     this.#noteChanges = noteChanges;
@@ -102,7 +122,10 @@ export class Followers {
     return this.#comparison !== undefined || this.#noted.size > 0;
   }
 
-  /** Calls `changed` if the result may differ from that of the last read: on `notify`, or at the end of a read. */
+  /**
+   * Adds a follower for a query. `changed` is called whenever the result may differ from the result of the last read.
+   * The calls come from `notify`, or from the end of a read.
+   */
   add(query: CheckedQuery, changed: () => void): Follower {
     const followed: Followed = { query, changed, documents: new Set(), last: undefined, hasEnded: false };
     const removeAnchor = this.#anchors.add(followed, query.filters);
@@ -136,7 +159,8 @@ export class Followers {
   note(document: number): void {
     if (this.isEmpty) return;
     const { size } = this.#noted;
-    if (this.#noted.add(document).size > size) this.#readsForChanges += READS_PER_CHANGE;
+    this.#noted.add(document);
+    if (this.#noted.size > size) this.#budgetForChanges += READS_PER_CHANGE;
     this.#hasChange = true;
   }
 
@@ -145,35 +169,45 @@ export class Followers {
     this.#noted.delete(document);
     if (this.#compared === document) this.#compared = NO_CELL;
     this.#hasChange = true;
-    if (this.#reads > 0) this.#changedDuringReads.set(document, this.#round + 1);
+    // Record the next round, so that the change also counts for a read that began in the current round.
+    if (this.#runningReads > 0) this.#changedDuringReads.set(document, this.#round + 1);
     for (const followed of this.#byDocument.get(document) ?? []) this.#toNotify.add(followed);
   }
 
   /**
-   * Calls the followers whose result may have changed, unless the comparison pauses before its end.
-   * @param reads the work after which it pauses, in addition to that for new changes
+   * Starts or resumes a comparison. Once the comparison ends, calls the followers that may have a new result. The
+   * catalog (catalog.ts) calls this in each step.
+   * @param budget the work after which the comparison pauses; `#budgetForChanges` is added to it
    */
-  notify(reads: number): void {
+  notify(budget: number): void {
     const hasChange = this.#hasChange;
     if (hasChange || this.hasWork) this.#round++;
     if (hasChange) for (const followed of this.#followingAll) this.#toNotify.add(followed);
     this.#hasChange = false;
-    this.#pauseAt = this.#documents.extraReads + reads + this.#readsForChanges;
-    this.#readsForChanges = 0;
+    this.#pauseAt = this.#documents.extraReads + budget + this.#budgetForChanges;
+    this.#budgetForChanges = 0;
     if (this.hasWork) {
       this.#comparison ??= this.#compareNoted();
-      if (this.#comparison.next().done !== true) {
-        if (!hasChange || ++this.#pausesUnderWrites < MAX_PAUSES_UNDER_WRITES) return;
+      const hasPaused = this.#comparison.next().done !== true;
+      if (hasPaused) {
+        if (!hasChange) return;
+        this.#pausesUnderWrites++;
+        if (this.#pausesUnderWrites < MAX_PAUSES_UNDER_WRITES) return;
+        // The comparison cannot keep up with the writes. Abandon it, and notify all followers instead.
         this.#noted.clear();
         for (const followed of this.#all) this.#toNotify.add(followed);
       }
       this.#comparison = undefined;
       this.#pausesUnderWrites = 0;
     }
+    // A callback may end another follower, so check that each follower is still in the set.
     for (const followed of Array.from(this.#toNotify)) if (this.#toNotify.delete(followed)) followed.changed();
   }
 
-  /** Compares the documents that are noted now. One that changes during a pause is noted and compared again. */
+  /**
+   * Compares as many documents as are noted at the start, and pauses whenever the budget is used up. A document that
+   * changes again during a pause is noted again, and waits for the next comparison.
+   */
   *#compareNoted(): Steps<void> {
     const documents = this.#documents;
     let left = this.#noted.size;
@@ -184,16 +218,23 @@ export class Followers {
       for (const _ of this.#compare(document)) {
         if (documents.extraReads < this.#pauseAt) continue;
         yield;
+        // Skip the rest of this document if it was released, deleted or hidden during the pause.
         if (this.#compared !== document || !documents.isShown(document)) break;
       }
-      if (left > 0 && ++documents.extraReads >= this.#pauseAt) yield;
+      if (left === 0) continue;
+      // Each document costs at least one unit of work.
+      documents.extraReads++;
+      if (documents.extraReads >= this.#pauseAt) yield;
     }
   }
 
-  /** Yields wherever the comparison can pause. */
+  /**
+   * Adds the followers that a changed document affects to `#toNotify`: first those that had it in their result, then
+   * those that it matches now. Yields wherever the comparison can pause.
+   */
   *#compare(document: number): Steps<void> {
     const documents = this.#documents;
-    if (this.#reads > 0) this.#changedDuringReads.set(document, this.#round);
+    if (this.#runningReads > 0) this.#changedDuringReads.set(document, this.#round);
     const tracking = this.#byDocument.get(document);
     for (const followed of tracking ?? []) this.#toNotify.add(followed);
     documents.extraReads += Math.floor((tracking?.size ?? 0) / QUERIES_PER_READ);
@@ -213,38 +254,45 @@ export class Followers {
     const documents = this.#documents;
     if (!documents.matches(document, filters)) return false;
     if (order === undefined || last === undefined || !documents.isShown(last)) return true;
-    // If `last` has changed since the read, that notifies the follower in any case.
+    // Using the current value of `last` is safe: if `last` has changed since the read, the follower is notified anyway.
     const difference = compareValues(documents.valueOf(document, order.field), documents.valueOf(last, order.field));
     return order.isDescending ? difference >= 0 : difference <= 0;
   }
 
   *#track<Y, R>(followed: Followed, read: Read<Y, R>, max: number): Generator<Y, R, undefined> {
-    const round = this.#round;
+    const startRound = this.#round;
     const found: number[] = [];
     let isTracked = false;
     followed.last = undefined;
-    this.#reads++;
+    this.#runningReads++;
     try {
       const result = yield* read(found);
       isTracked = found.length <= max;
       return result;
     } finally {
-      if (!followed.hasEnded) this.#follow(followed, isTracked ? found : undefined, round);
-      if (--this.#reads === 0) this.#changedDuringReads.clear();
+      if (!followed.hasEnded) this.#follow(followed, isTracked ? found : undefined, startRound);
+      if (--this.#runningReads === 0) this.#changedDuringReads.clear();
     }
   }
 
-  /** @param found undefined to follow all documents @param round that of the start of the read */
-  #follow(followed: Followed, found: readonly number[] | undefined, round: number): void {
+  /**
+   * Stores the outcome of a read, and notifies the follower at once if that outcome is already stale.
+   * @param found undefined if the read has failed or found too much; all documents are then followed
+   * @param startRound the value of `#round` when the read began
+   */
+  #follow(followed: Followed, found: readonly number[] | undefined, startRound: number): void {
     this.#replaceDocuments(followed, found ?? []);
     if (found === undefined) this.#followingAll.add(followed);
     else this.#followingAll.delete(followed);
     if (found !== undefined && found.length >= followed.query.limit) followed.last = found.at(-1);
-    // A document can have changed in a pause: after it was found, and before it was tracked.
-    const hasChanged = (document: number): boolean => (this.#changedDuringReads.get(document) ?? 0) > round;
-    if (found?.some(hasChanged) ?? this.#round > round) followed.changed();
+    // A read pauses between its steps. So a document may have changed after the read found it, but before it was
+    // entered in `#byDocument`. If the result is unknown, any change during the read counts.
+    const hasChanged = (document: number): boolean => (this.#changedDuringReads.get(document) ?? 0) > startRound;
+    const isStale = found === undefined ? this.#round > startRound : found.some(hasChanged);
+    if (isStale) followed.changed();
   }
 
+  /** Replaces the tracked documents of a follower, and updates the reverse index `#byDocument`. */
   #replaceDocuments(followed: Followed, found: readonly number[]): void {
     const before = followed.documents;
     followed.documents = new Set(found);

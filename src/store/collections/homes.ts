@@ -4,22 +4,23 @@
  * Each document has a home: the only node that may hand it out. A `take` at the home needs no other node. Any other
  * node requests the document, and the home passes it on.
  *
- * Example: `us` is the home of call 17, and an agent in `eu` takes it. `eu` names the call in its request, a reserved
- * register. When `us` has received that, it writes that `eu` is the next home. When `eu` has received this, the agent
- * gets the call.
+ * Nodes communicate through replicated registers under reserved keys. Example: `us` is the home of call 17, and an
+ * agent in `eu` wants to take it. `eu` writes the call's key to its *request register*. When `us` receives the request,
+ * it writes `eu` to the call's *home register*. When `eu` receives that write, the agent gets the call.
  *
- *   - At first, the home follows from the key. The keys are divided into parts (key-parts.ts), each owned by one node.
- *     This reuses the assignment by which nodes own the PARTS parts of the rights of new bounded counters
- *     (escrow/initial-rights.ts). So a document without requests needs no record of its home.
- *   - To pass a document on, its home writes the next home to a reserved register. The next home deletes the register
- *     when the document is taken or not used for a while. Then the first rule applies again.
+ *   - The *first home* follows from the key. Keys are hashed into PARTS parts (key-parts.ts), and each part has one
+ *     owning node. The owners are those that bounded counters already use (escrow/initial-rights.ts). So a document
+ *     that was never requested needs no home register.
+ *   - To pass a document on, its home writes the *next home* to the home register. The next home deletes the register
+ *     when the document is taken or stays unused for a while. The document then belongs to its first home again.
  *
- * Invariant: two running nodes are never the home of the same document. Only the home changes that, and replicas see
- * writes in causal order. So the next home knows everything that the previous ones have handed out. The exception is a
- * `take` with `atLeastOnce`: it ignores homes, and deletes the register of its document at any node.
+ * Invariant: two running nodes are never the home of the same document. Only the current home appoints the next one,
+ * and replicas see writes in causal order. So the next home knows everything that the previous ones have handed out.
+ * The exception is a `take` with `atLeastOnce`: it ignores homes, and deletes the home register at any node.
  *
- * A document can reach a node that has made its last write, and cannot return it. With that write, the node therefore
- * *resigns*: it replaces its request with its incarnation. Registers that name this incarnation no longer count.
+ * A requested document may arrive when the requesting node is exiting and can no longer write to return it. So in its
+ * last write, a node *resigns*: it replaces the keys in its request register with its incarnation number. The other
+ * nodes then ignore all home registers that name this incarnation.
  *
  * If a home crashes, another node replaces it once all writes of the home that survived have arrived there. A document
  * that was taken shortly before the crash can then be taken again, unless the caller required a durable write.
@@ -48,15 +49,15 @@ const SECOND_SEED = 0x6d65;
 const RADIX = 36;
 /** Minimum time between two requests of this node. */
 const REQUEST_MS = 50;
-/** For this time, all requests name a wanted document, because each replaces the previous one. */
+/** A wanted document is repeated in every request for this long, because each request overwrites the previous one. */
 const WANTED_MS = 300;
-/** For this time, a document that this node has requested is kept for its own callers. */
+/** After a requested document has arrived, it is reserved for local callers for this long, and is not passed on. */
 const KEPT_MS = 500;
 /** A document that was not taken for this time returns to its first home. */
 const UNUSED_MS = 10_000;
 /** Interval between searches for unused documents. */
 const CHECK_MS = 1000;
-/** Documents that one request names. */
+/** The maximum number of documents in one request. */
 const MAX_REQUESTED = 1000;
 
 /**
@@ -78,7 +79,9 @@ interface OtherHome {
 }
 
 export class Homes {
+  /** The local callers of `take` that are waiting for a document from another node. */
   readonly waiters: Waiters = new Waiters();
+  /** Throttles long searches of `take` that found no document with its home here. */
   readonly vainSearches: VainSearches = new VainSearches();
   readonly #access: Access;
   /** The names of the existing registers with a `Home`, with the time at which this node first noticed them. */
@@ -87,11 +90,13 @@ export class Homes {
   readonly #wanted = new Map<string, number>();
   /** Whether a caller has needed a document since the last request was sent. */
   #mustRequest = false;
+  /** Whether this incarnation has ever sent a request. If not, it need not resign. */
   #hasRequested = false;
-  /** Nodes whose requests are not answered. */
+  /** The nodes that have changed their request register. The next `run` answers them. */
   readonly #requesters = new Set<string>();
   /** By node: the incarnation that has resigned. */
   readonly #resigned = new Map<string, number>();
+  /** The time that was last passed to `run`. */
   #now = 0;
   #requestedAt = Number.NEGATIVE_INFINITY;
   #checkedAt = Number.NEGATIVE_INFINITY;
@@ -106,7 +111,10 @@ export class Homes {
     return home === undefined ? this.#access.rights.owns(partOf(key)) : this.#isSelf(home);
   }
 
-  /** Returns a function that finds the homes of documents at other nodes. It is valid until this step ends. */
+  /**
+   * Returns a function that finds the home of a document for which `isHere` is false. The function caches the state of
+   * the cluster, so it is valid only until this step ends.
+   */
   finder(): (key: string) => OtherHome {
     const { replica } = this.#access;
     const { actors, cluster } = replica;
@@ -118,6 +126,7 @@ export class Homes {
     const owner = (part: number): OtherHome => {
       const { node, incarnation } = readOwnerships(replica)[part] as Actor;
       const isOwner = (server: Actor): boolean => server.node === node && server.incarnation === incarnation;
+      // `'ending'` includes the running members that are about to stop or leave.
       return otherHome(node, cluster.servers('ending').some(isOwner));
     };
     const owners: OtherHome[] = [];
@@ -129,7 +138,7 @@ export class Homes {
     };
   }
 
-  /** Requests a document from its home. Returns false if it is requested already, or the request is full. */
+  /** Adds a document to the next request. Returns false if it is already wanted, or if the request is full. */
   request(key: string): boolean {
     this.#mustRequest = true;
     this.#access.replica.changes.requestStep();
@@ -138,7 +147,7 @@ export class Homes {
     return true;
   }
 
-  /** Sends the next request without the usual pause, because a caller waits for nothing else. */
+  /** Lets the next request skip the REQUEST_MS pause. Used when a caller is blocked until its document arrives. */
   hurry(): void {
     this.#requestedAt = Number.NEGATIVE_INFINITY;
   }
@@ -151,7 +160,7 @@ export class Homes {
     if (this.#homeRegisters.has(register)) this.#open(register).delete();
   }
 
-  /** Notes a reserved register that has changed. */
+  /** Tracks home registers and incoming requests. The catalog calls this for both local and replicated changes. */
   noteChange(name: string, cell: number): void {
     const { cells, changes, node } = this.#access.replica;
     const isLive = cells.hasFlag(cell, LIVE);
@@ -164,13 +173,18 @@ export class Homes {
     }
   }
 
-  /** Sends and answers requests. @param now milliseconds of a monotonic clock */
+  /**
+   * Sends and answers requests, and returns unused documents. The engine calls this as part of its background work.
+   * @param now milliseconds of a monotonic clock
+   */
   run(now: number): void {
     this.#now = now;
     this.waiters.advance(now);
     this.vainSearches.advance(now);
     const { isFenced, replica } = this.#access;
     const hasJoined = replica.cluster.isServing() || replica.cluster.isEnding();
+    // The rest reads and writes registers. Skip it if this node must not write (it is fenced or still joining), or if a
+    // partly merged large frame (the overlay) may still change homes.
     if (isFenced || replica.overlay !== undefined || !hasJoined) return;
     this.#sendRequest();
     for (const node of this.#requesters) this.#answer(node);
@@ -186,7 +200,10 @@ export class Homes {
     }
   }
 
-  /** Gives up the documents that are still on their way to this node. It must hand out and pass on none afterwards. */
+  /**
+   * Gives up the documents that are still on their way to this node. Called just before the node exits: afterwards it
+   * must neither hand out nor pass on any document.
+   */
   resign(): void {
     const { node, incarnation } = this.#access.replica;
     if (this.#hasRequested) this.#open<number>(REQUEST_PREFIX + node).set(incarnation);
@@ -209,15 +226,17 @@ export class Homes {
     for (const [register, since] of this.#homeRegisters) this.#deleteIfUnused(register, since);
   }
 
-  /** Passes the documents that another node has requested on to it, as far as this node is their home. */
+  /** Reads the request register of `node`, and passes on each requested document that has its home here. */
   #answer(node: string): void {
-    const keys: unknown = this.#open(REQUEST_PREFIX + node).get();
-    if (typeof keys === 'number') this.#resigned.set(node, keys);
+    const request: unknown = this.#open(REQUEST_PREFIX + node).get();
+    // A number in place of the list of keys is a resignation (see `resign`).
+    if (typeof request === 'number') this.#resigned.set(node, request);
     const incarnation = this.#access.replica.actors.nodes.running(node);
     if (incarnation === undefined) return;
-    for (const key of Array.isArray(keys) ? keys.filter(isKey) : []) {
+    for (const key of Array.isArray(request) ? request.filter(isKey) : []) {
       const register = registerOf(key);
-      const isKept = this.#now - (this.#homeRegisters.get(register) ?? Number.NEGATIVE_INFINITY) < KEPT_MS;
+      const arrivedAt = this.#homeRegisters.get(register) ?? Number.NEGATIVE_INFINITY;
+      const isKept = this.#now - arrivedAt < KEPT_MS;
       if (isKept || !this.#exists(key) || !this.isHere(key)) continue;
       this.#open<Home>(register).set({ key, node, incarnation });
     }
@@ -230,7 +249,10 @@ export class Homes {
     if (isUnused && this.isHere(home.key)) this.#open(register).delete();
   }
 
-  /** The home in a document's register; undefined if there is none, or if all writes that it will make are here. */
+  /**
+   * Returns the home that the document's home register names. Returns undefined if the first home applies: there is no
+   * register, or the named incarnation has resigned, or it has ended and all its writes have arrived here.
+   */
   #nextHomeOf(key: string): Home | undefined {
     if (this.#homeRegisters.size === 0) return undefined;
     const register = registerOf(key);
@@ -238,13 +260,16 @@ export class Homes {
     const home = this.#homeIn(register);
     const { actors, cluster } = this.#access.replica;
     if (home === undefined || this.#resigned.get(home.node) === home.incarnation) return undefined;
-    if (home.incarnation > actors.nodes.endedUpTo(home.node)) return home;
+    const hasNotEnded = home.incarnation > actors.nodes.endedUpTo(home.node);
+    if (hasNotEnded) return home;
     if (cluster.isFinal(home.node, home.incarnation)) return undefined;
+    // Another replica may still have a write in which the ended home handed the document out. Query the other nodes,
+    // and keep the ended home in place until their answers rule that out.
     cluster.requestFinality();
     return home;
   }
 
-  /** The content of a register; undefined also if a faulty member has written something else. */
+  /** Reads a home register. Returns undefined if it is absent, or if a faulty member has written a malformed value. */
   #homeIn(register: string): Home | undefined {
     const home: Partial<Home> | null | undefined = this.#open<Home>(register).get();
     const isHome = isKey(home?.key) && typeof home.node === 'string' && typeof home.incarnation === 'number';
@@ -269,7 +294,7 @@ function isKey(key: unknown): key is string {
   return typeof key === 'string' && key !== '' && !isReservedName(key) && utf8(key).length <= MAX_KEY_BYTES;
 }
 
-/** The part of the initial rights that decides about a document. */
+/** The part to which a key hashes. The owner of that part is the document's first home. */
 function partOf(key: string): number {
   return partHash(utf8(key)) % PARTS;
 }

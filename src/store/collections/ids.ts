@@ -1,6 +1,8 @@
 /**
- * Lists the ids of documents by their beginning, a range or a pattern, in order and in pages. Cost: O(log n) and some
- * 0.2 microseconds per id that is read. A pattern reads the ids that share the characters before its first wildcard.
+ * Lists the ids of documents in order and in pages, filtered by a prefix, a range or a glob pattern.
+ *
+ * Cost: O(log n) plus about 0.2 microseconds per id that is read. With a pattern, all ids are read that begin with the
+ * characters before its first wildcard.
  */
 import { checkWhole } from '../../base/argument.js';
 import { checkName } from '../../base/element.js';
@@ -20,11 +22,12 @@ export interface CollectionKeysOptions {
 }
 
 const OPTIONS = { after: true, before: true, match: true, limit: true };
+/** The number of keys that are fetched at a time. */
 const PAGE = 1000;
 /** Characters to compare with a pattern before the caller may pause; a few milliseconds. */
 const COMPARISONS_PER_STEP = 1_000_000;
 
-/** Lists keys in order. Fewer than `limit` mean that there are no more. */
+/** Returns up to `limit` keys with `prefix` that sort after `after`, in order. A short page is the last one. */
 type KeyPages = (prefix: string, after: string, limit: number) => Steps<string[]>;
 
 /**
@@ -45,18 +48,19 @@ export function* listIds(
   if (before !== undefined) checkName('before', before);
   // The characters before the first wildcard narrow the listing, as the prefix does.
   const literal = checkName('match', match).slice(0, match.search(/[*?]|$/u));
-  const start = combinePrefixes(checkName('a prefix', prefix), literal);
+  const idPrefix = combinePrefixes(checkName('a prefix', prefix), literal);
   const found: string[] = [];
   const pattern = match.split('').map((character) => character.charCodeAt(0));
   let comparisons = 0;
-  if (start === undefined) return found;
+  if (idPrefix === undefined) return found;
   for (let last = checkName('after', after); found.length < limit;) {
     const pageSize = match === '*' ? Math.min(PAGE, limit - found.length) : PAGE;
-    // The first page begins after the key that consists of `keyPrefix` alone, which has no id.
-    const page = yield* pages(keyPrefix + start, keyPrefix + last, pageSize);
+    // With `last` empty, the page begins after `keyPrefix` itself. That key has no id, so it is not a document.
+    const page = yield* pages(keyPrefix + idPrefix, keyPrefix + last, pageSize);
     for (const key of page) {
       const id = key.slice(keyPrefix.length);
       if (before !== undefined && compareStrings(id, before) >= 0) return found;
+      // Charge the worst case of `isMatch`, so that long ids and patterns cause a pause within a page.
       if (match !== '*') comparisons += id.length * match.length;
       if (comparisons > COMPARISONS_PER_STEP) {
         comparisons = 0;
@@ -72,7 +76,7 @@ export function* listIds(
   return found;
 }
 
-/** The prefix that implies both: the longer one if it begins with the other. Undefined if no id can have both. */
+/** Combines two required prefixes into the longer one. Returns undefined if they conflict, so that no id has both. */
 function combinePrefixes(one: string, other: string): string | undefined {
   if (one.startsWith(other)) return one;
   return other.startsWith(one) ? other : undefined;
@@ -86,9 +90,9 @@ const ANY_CHARACTER = 63; // ?
  * only the last `*` is ever extended.
  */
 function isMatch(text: string, pattern: readonly number[]): boolean {
-  /** The positions in the text and in the pattern. */
+  /** `at` is the position in the text, `i` the position in the pattern. */
   let [at, i] = [0, 0];
-  /** The position behind the last `*`, and the end of the text that it stands for. */
+  /** For backtracking: the pattern position after the last `*` (-1 if none), and where its match ends in the text. */
   let [star, starEnd] = [-1, 0];
   while (at < text.length) {
     const code = pattern[i];

@@ -1,6 +1,7 @@
 /**
- * Decides which indexes are dropped when memory runs out. An index grows only after the writes or the policy were
- * accepted, so refusing writes does not stop it. It would end every node, and again after each restart.
+ * Decides which indexes are dropped when memory runs out. A node with *full* memory refuses writes, but that does not
+ * stop an index from growing, because indexes are built from writes that were already accepted. Unchecked, such an
+ * index would *exhaust* the memory and crash every node, and do so again after each restart.
  *
  * The JavaScript heap and the whole process have separate limits, so the catalog (catalog.ts) has one guard for each.
  * A guard blames the indexes only if they have grown since the node began to refuse writes.
@@ -11,20 +12,21 @@
 import type { ListedCollections } from './listed-collections.js';
 import type { ValueIndex } from './value-index.js';
 
-/** Indexes that have grown less while memory is full are not the cause of exhausted memory. */
+/** If the indexes have grown by at most this much since memory became full, they are not to blame and are kept. */
 const HARMLESS_GROWTH_BYTES = 1 << 20;
-/** Otherwise at least this share of their memory is freed, so that the node does not stay at its limit. */
+/** When indexes are dropped, at least this share of all index memory is freed, to get the node clear of its limit. */
 const DROPPED_SHARE = 1 / 2;
 
 export class IndexMemoryGuard {
   readonly #bytesOf: (index: ValueIndex) => number;
   readonly #isExhausted: (grownBytes: number) => boolean;
-  /** The least memory that all indexes have taken since memory became full; Infinity while it is not. */
+  /** The baseline for growth: the smallest total size of the indexes since memory became full; Infinity if not full. */
   #bytesWhenFull = Number.POSITIVE_INFINITY;
 
   /**
    * @param bytesOf the memory of an index that counts towards the limit
-   * @param isExhausted receives the growth of the indexes since memory became full. May collect garbage
+   * @param isExhausted tests whether the hard limit is near, given the growth of the indexes since memory became full.
+   *   It may run the garbage collector
    */
   constructor(bytesOf: (index: ValueIndex) => number, isExhausted: (grownBytes: number) => boolean) {
     this.#bytesOf = bytesOf;

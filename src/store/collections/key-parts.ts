@@ -1,9 +1,10 @@
 /**
- * Divides the keys of documents into parts. The node that owns a part is the first home of its documents (homes.ts).
+ * Hashes the keys of documents into PARTS parts, and generates ids. Each part is owned by one node. By default, only
+ * that node may hand out the part's documents through `take`: it is their first *home* (homes.ts).
  *
- * `add` chooses an id in a part of the writer's node, so that this node can hand out its own documents while others are
- * unreachable. Such an id is like any other: its home follows from the hash of the key alone. So the guarantee of `take`
- * does not depend on who has made an id, or on whether the writer knew the present owners.
+ * `Collection.add` chooses an id that hashes to a part of the writer's node, so that this node can hand out its own
+ * documents while other nodes are unreachable. This is only an optimisation. The home always follows from the hash of
+ * the key, so `take` stays correct even if the writer had an outdated view of the owners.
  */
 import { utf8 } from '../../base/text.js';
 import { hasPart, NO_PARTS, PARTS, type PartSet } from '../../crdt/escrow-parts.js';
@@ -11,25 +12,31 @@ import { hashBytes } from '../indexes/key-index.js';
 
 const PART_SEED = 0x686f;
 const RADIX = 36;
-/** Two digits. Even a single part is missed by all of these endings with a probability below 10^-19. */
+/**
+ * The number of suffixes that `idInParts` tries: all with up to two digits. Even if the node owns a single part, the
+ * probability that no suffix hits it is below 10^-19.
+ */
 const ENDINGS = RADIX ** 2;
-/** Characters of a hybrid timestamp, which has 53 bits. */
+/** The base-36 digits that a timestamp of 53 bits needs. Padding to this width makes ids sort by time. */
 const TIME_CHARACTERS = 11;
 
-/** A new id. Nodes and clients use the same form, so that all ids ascend with time. @param timestamp see base/hlc.ts */
+/**
+ * Formats a new id. Nodes and clients use the same format, so that all ids ascend with time.
+ * @param timestamp a reading of the hybrid logical clock (base/hlc.ts)
+ */
 export function newIdOf(timestamp: number, suffix: string): string {
   return `${timestamp.toString(RADIX).padStart(TIME_CHARACTERS, '0')}-${suffix}`;
 }
 
-/** The hash of a key, in UTF-8, whose remainder modulo PARTS is its part. */
+/** Hashes a key that is given in UTF-8. The hash modulo PARTS is the key's part. */
 export function partHash(key: Uint8Array): number {
   return hashBytes(key, 0, key.length, PART_SEED) >>> 0;
 }
 
 /**
- * Appends digits to a new id, so that its document belongs to one of these parts. Without parts, returns the id itself.
+ * Appends digits to a new id, so that its key hashes to one of `parts`. If `parts` is empty, returns the id unchanged.
  * Cost: on average, as many hashes as the cluster has nodes.
- * @param prefix see `documentPrefix`
+ * @param prefix the text that precedes the id in the keys of the collection
  */
 export function idInParts(prefix: string, id: string, parts: PartSet): string {
   if (parts === NO_PARTS) return id;

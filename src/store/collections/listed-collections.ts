@@ -1,8 +1,8 @@
 /**
  * The collections that are in use at a replica, each with its documents and indexes; catalog.ts keeps them up to date.
- * Clients can name any collection, and each takes some memory, so their number is limited. At the limit, a new one
- * replaces another, whose next query lists its documents again. Collections with live queries cannot be replaced, so
- * they never take all the room.
+ * Clients can name any collection, and each takes some memory, so this is a bounded cache. At the limit, a new
+ * collection replaces another one. No data is lost: the next query of the replaced collection rebuilds its list of
+ * documents. Collections with live queries are never replaced.
  *
  * Each collection has a number, by which keys refer to it (memberships.ts). A new collection does not reuse the number
  * of the one that it replaces.
@@ -17,7 +17,10 @@ import type { StoredPolicy } from './policy.js';
 import type { ValueIndex } from './value-index.js';
 
 const MAX_COLLECTIONS = 10_000;
-/** So many collections without live queries have room in any case, if necessary beyond the limit. */
+/**
+ * There is always room for this many collections without live queries, if necessary beyond MAX_COLLECTIONS. So live
+ * queries cannot crowd out ordinary ones.
+ */
 const MIN_WITHOUT_LIVE_QUERIES = 1000;
 /** The largest number of a collection. Twice the number must fit into an Int32 (memberships.ts). */
 const MAX_NUMBER = 2 ** 30 - 1;
@@ -31,10 +34,13 @@ export class ListedCollection {
   readonly number: number;
   /** The sequence number of its last query, counted over all collections; 0 if it was never queried. */
   lastQuery = 0;
-  /** The cells of the documents that readers see, and their number. */
+  /** The cell numbers of the documents that readers see. `size` is their count; the catalog updates both. */
   readonly documents: CellSet = new CellSet();
   size = 0;
-  /** Undefined while there is no memory for its new indexes. Thousands of decoded policies would not fit either. */
+  /**
+   * The decoded settings of the collection. Undefined while memory is too full to create the indexes that they declare:
+   * the policy is not cached then, because thousands of decoded policies would not fit either.
+   */
   policy: StoredPolicy | undefined;
   /** The indexes that are completely built, and that queries may use. */
   indexes: readonly ValueIndex[] = [];
@@ -42,10 +48,11 @@ export class ListedCollection {
   allIndexes: readonly ValueIndex[] = [];
   /** Whether an index of the policy was dropped, because it did not fit into the memory. */
   hasDroppedIndex = false;
-  /** Whether the first scan of all cells has ended, so that `documents` lacks none. */
+  /** Whether the catalog has finished its initial scan of all cells, so that `documents` is complete. */
   isComplete = false;
-  /** The live queries of the embedding program, and those of clients. */
+  /** The live queries of the embedding program; created with the first such query. */
   live: LiveQueries | undefined;
+  /** The live queries of clients; created with the first such query. */
   followers: Followers | undefined;
 
   constructor(name: string, number: number) {
@@ -118,7 +125,7 @@ export class ListedCollections {
     return bytes;
   }
 
-  /** Drops the largest indexes until so many bytes are freed. Returns them. */
+  /** Drops indexes, the largest first, until at least `bytes` are freed. Returns the dropped indexes. */
   dropLargestIndexes(bytes: number, bytesOf: (index: ValueIndex) => number): ValueIndex[] {
     const all = [...this.#byName.values()].flatMap((owner) =>
       owner.allIndexes.map((index) => ({ owner, index, size: bytesOf(index) })),
@@ -160,6 +167,7 @@ export class ListedCollections {
   makeRoom(): void {
     if (this.tryToMakeRoom()) return;
     const candidates = this.where(({ hasLiveQueries }) => !hasLiveQueries);
+    // Most collections have live queries: exceed the limit instead of replacing one of the few others.
     if (candidates.length < MIN_WITHOUT_LIVE_QUERIES) return;
     this.#remove(candidates.reduce((oldest, other) => (other.lastQuery < oldest.lastQuery ? other : oldest)));
   }

@@ -2,18 +2,18 @@
  * Live queries of an embedded collection, whose watchers receive the changes of the result. Those of clients are in
  * followers.ts.
  *
- * The catalog notes documents that have changed. At the end of a step, each such document is compared with the queries
- * whose result it can change: the queries that contained it, and those whose anchor it fulfils now (anchors.ts). A
- * change costs nothing for all other queries. The changes of a query are reported once per step, however many there
- * are. What its own watcher or a later one writes is reported in the next step.
+ * The catalog (catalog.ts) calls `note` for each changed document. At the end of a step, `notify` compares each noted
+ * document with the queries that it can affect: those that had it in their result, and those that it may match now
+ * (`#anchors`). A change costs nothing for all other queries. All changes of a query in one step form one report. If a
+ * watcher writes, the queries that were already reported in this step see the write in the next step.
  *
  * Example: there are live queries for `status` = "open", "closed" and "new". A document changes from "open" to
- * "closed". It is compared with the first query, which had it, and with the second, whose condition it fulfils now.
+ * "closed". It is compared with the first query, which contained it, and with the second, which it matches now.
  *
- * A query with a limit is run again when a document changes that is in its result or fulfils its conditions.
+ * A query with a limit is rerun if a changed document is in its result or matches its conditions.
  *
  * Invariant: each report leads to a result that the query has really had, so it never contains part of a transaction.
- * Cost: about 100 bytes per query and document that it has.
+ * Cost: about 100 bytes for each document in the result of each query.
  */
 import { finish } from '../../base/steps.js';
 import { Anchors } from './anchors.js';
@@ -22,7 +22,7 @@ import type { Documents } from './documents.js';
 import type { CheckedQuery } from './query.js';
 import type { Search } from './search.js';
 
-/** The documents that entered the result or changed, and without `doc` those that left. */
+/** The documents that have entered the result, changed, or left it. `doc` is undefined for a document that has left. */
 type Changes = readonly { readonly id: string; readonly doc: Fields | undefined }[];
 
 export type Report = (changes: Changes) => void;
@@ -36,8 +36,12 @@ class LiveQuery {
   readonly undelivered: Changes[] = [];
   /** For the next report: the documents that have entered or changed, each with whether it is new to the watcher. */
   readonly changed = new Map<number, boolean>();
+  /** For the next report: the ids of the documents that have left the result. */
   readonly left: string[] = [];
-  /** Whether a query with a limit must be answered again. */
+  /**
+   * Whether the query must be rerun before its next report. Only a query with a limit becomes stale, because there one
+   * change can push another document out of the result, or make room for one.
+   */
   isStale = false;
 
   constructor(query: CheckedQuery, report: Report) {
@@ -53,7 +57,7 @@ class LiveQuery {
 /** A document in the result of a query. */
 interface Reported {
   readonly queries: Set<LiveQuery>;
-  /** The hash of the state that was compared last (`Documents.stampOf`). */
+  /** A hash of the document's state at its last comparison (`Documents.stampOf`). An equal hash means no change. */
   stamp: number;
 }
 
@@ -63,10 +67,12 @@ export class LiveQueries {
   readonly #prefix: string;
   readonly #search: (query: CheckedQuery) => Search;
   readonly #noteChanges: () => void;
+  /** Indexes each query by one of its conditions (its *anchor*), to find the queries that a document may match. */
   readonly #anchors: Anchors<LiveQuery>;
   readonly #byDocument = new Map<number, Reported>();
   /** Documents that may have changed since the last comparison. */
   readonly #noted = new Set<number>();
+  /** The queries for which the next `notify` may have something to report. */
   readonly #toReport = new Set<LiveQuery>();
 
   /** @param noteChanges calls `note` for all changes that are not noted yet */
@@ -82,15 +88,17 @@ export class LiveQueries {
     return this.#anchors.isEmpty;
   }
 
-  /** Reports the present result on the next `notify`, and then its changes. Returns a function that ends this. */
+  /** Starts a live query: the next `notify` reports its result, later ones its changes. Returns a cancel function. */
   add(query: CheckedQuery, report: Report): () => void {
     const found = this.#search(query).find();
     const live = new LiveQuery(query, report);
     live.undelivered.push(this.#changesOf(found, []));
     this.#toReport.add(live);
-    // Other queries must learn of the changes that this result includes.
+    // Apply the pending changes to the other queries before this query is registered. Its result already includes those
+    // changes, and the stamps that `#enter` stores would make `#compare` skip them.
     this.#compareNoted();
     for (const document of found) this.#enter(live, document);
+    // `#enter` has marked the documents as changed, but the first report already contains them.
     live.changed.clear();
     const removeAnchor = this.#anchors.add(live, query.filters);
     return () => {
@@ -121,17 +129,17 @@ export class LiveQueries {
   notify(): void {
     this.#compareAll();
     const errors: unknown[] = [];
-    // A copy, because watchers that write could otherwise keep each other busy for ever.
+    // Iterate over a copy. Watchers that write add queries to the set, which could keep this loop running forever.
     for (const live of Array.from(this.#toReport)) {
       // An earlier watcher may have written, or ended this query.
       this.#compareAll();
       if (!this.#toReport.has(live)) continue;
-      if (live.isStale) this.#answerAgain(live);
+      if (live.isStale) this.#rerun(live);
       this.#toReport.delete(live);
       if (live.changed.size > 0 || live.left.length > 0)
         live.undelivered.push(this.#changesOf([...live.changed.keys()], live.left.splice(0)));
       live.changed.clear();
-      // One by one, because a watcher can end its query.
+      // Dequeue the reports one by one, because a watcher can cancel its query, which empties the queue.
       while (live.undelivered.length > 0) {
         try {
           live.report(live.undelivered.shift() as Changes);
@@ -148,6 +156,7 @@ export class LiveQueries {
     return [...left.map((id) => ({ id, doc: undefined })), ...entries];
   }
 
+  /** Fetches all pending changes from the catalog, and applies them to the results of the queries. */
   #compareAll(): void {
     this.#noteChanges();
     this.#compareNoted();
@@ -160,14 +169,14 @@ export class LiveQueries {
     }
   }
 
-  /** Compares a document with the queries that it can concern. */
+  /** Updates the results of the queries that a changed document can affect. */
   #compare(document: number): void {
     const isShown = this.#documents.isShown(document);
     const reported = this.#byDocument.get(document);
     const candidates = new Set(reported?.queries);
     if (isShown) {
       const stamp = this.#documents.stampOf(document);
-      // The changes feed can name a document twice for one change.
+      // Skip a document that has not changed since its last comparison. One change can be noted twice.
       if (reported?.stamp === stamp) return;
       if (reported !== undefined) reported.stamp = stamp;
       finish(this.#anchors.collect(document, candidates));
@@ -178,13 +187,14 @@ export class LiveQueries {
       if (!fits && !isInResult) continue;
       this.#toReport.add(live);
       live.isStale = live.hasLimit;
+      // A new match does not enter a result with a limit here: `#rerun` decides whether it is within the limit.
       if (!fits) this.#leave(live, document);
       else if (isInResult || !live.hasLimit) this.#enter(live, document);
     }
   }
 
   /** Runs a query again, and records the difference to its previous result. */
-  #answerAgain(live: LiveQuery): void {
+  #rerun(live: LiveQuery): void {
     const found = new Set(this.#search({ ...live.query, mayScan: true }).find());
     live.isStale = false;
     for (const document of live.documents.keys()) if (!found.has(document)) this.#leave(live, document);
@@ -202,6 +212,7 @@ export class LiveQueries {
     else this.#byDocument.set(document, { queries: new Set([live]), stamp: this.#documents.stampOf(document) });
   }
 
+  /** Removes a document from a result. That is not reported if the document has entered only since the last report. */
   #leave(live: LiveQuery, document: number): void {
     const isKnownToWatcher = live.changed.get(document) !== true;
     if (isKnownToWatcher) live.left.push(live.documents.get(document) as string);

@@ -6,7 +6,9 @@
  *   UNKNOWN   the key was not examined
  *   2n + 1    it is a document of collection n, and is *listed* there, because readers see it
  *   2n        it belongs to collection n, but is not listed, for example after its deletion
- *   −n        it belongs to none of the collections 1 to n. A later one may contain it
+ *   −n        it belongs to none of the collections 1 to n, but may belong to a collection that is added later
+ *
+ * The collections in use are numbered from 1, in the order in which they were added (listed-collections.ts).
  */
 import { CellTable } from '../indexes/cell-table.js';
 import type { ListedCollection, ListedCollections } from './listed-collections.js';
@@ -15,19 +17,22 @@ const UNKNOWN = 0;
 
 export class Memberships {
   readonly #collections: ListedCollections;
+  /** The membership of each key, by cell number. */
   readonly #table = new CellTable();
 
   constructor(collections: ListedCollections) {
     this.#collections = collections;
   }
 
-  /** The collection to which the key is known to belong; undefined if there is none, or if it was replaced. */
+  /**
+   * The key's collection, whether the key is listed or not. Undefined if none is known, or if it is no longer in use.
+   */
   collectionOf(key: number): ListedCollection | undefined {
     const membership = this.#table.get(key);
     return membership > 0 ? this.#collections.numbered(membership >>> 1) : undefined;
   }
 
-  /** The collection in which the cell is listed as a document. */
+  /** Like `collectionOf`, but only if the cell is listed as a document, that is, if its membership is odd. */
   listedIn(cell: number): ListedCollection | undefined {
     const membership = this.#table.get(cell);
     return membership > 0 && (membership & 1) === 1 ? this.#collections.numbered(membership >>> 1) : undefined;

@@ -3,9 +3,9 @@
  * under a reserved name, so it reaches every region. Each replica builds the indexes itself (catalog.ts).
  *
  * A program declares the policy that it needs. A declaration adds missing indexes and keeps the others, so programs of
- * two releases can run side by side. If regions change the policy concurrently, the collection has the indexes of all
- * versions, and an index is unique if any version declares it so. The latest version decides the expiry, and the latest
- * one with a backing store decides that store.
+ * two releases can run side by side. If regions change the policy concurrently, the register keeps each write as a
+ * *version*. The collection then has the indexes of all versions, and an index is unique if any version declares it so.
+ * `ttl` comes from the latest version, and `backing` from the latest version that has one.
  *
  * Example: one release of a program declares an index of `status`, the next release one of `agent`. While both run, the
  * collection has both indexes.
@@ -19,7 +19,7 @@
  *   { indexes, …, restored }      a later declaration. It keeps the restored policy, except the settings that it names
  *   { indexes, … }                `configure`, or a declaration at a node without a restored policy
  *
- * Invariant: a restored policy ends as soon as a version of the third kind arrives, however old that version is.
+ * Invariant: the restored policy stops applying as soon as a version without `restored` arrives, however old it is.
  *
  * Example: a client declares a `ttl` in `us`, and an operator removes it there with `configure`. The client moves to
  * `eu`, which has received neither write. `eu` applies the `ttl` until the operator's policy arrives.
@@ -35,9 +35,9 @@ import { parseField } from './field.js';
 
 /** Reserved keys of policies begin with this. */
 export const POLICY_PREFIX = '\u0000collection/';
-/** Limited, because a new document enters all indexes of its collection. */
+/** The number of indexes is limited, because each new document must be added to all indexes of its collection. */
 const MAX_INDEXES = 64;
-/** Fields of one index. */
+/** The maximum number of fields in one index. */
 const MAX_FIELDS = 8;
 
 export interface CollectionPolicy {
@@ -51,6 +51,7 @@ export interface CollectionPolicy {
   readonly backing?: string;
 }
 
+/** A validated policy in normal form: each index is an array of fields, and `indexes` includes the unique ones. */
 export interface StoredPolicy {
   readonly indexes: readonly (readonly string[])[];
   /** Those of `indexes` that are unique; absent if there are none. */
@@ -61,19 +62,24 @@ export interface StoredPolicy {
 
 /** The two parts of a policy. Each is undefined if the collection lacks it. */
 interface Parts {
+  /** The settings from declarations and from `configure`. */
   readonly declared: StoredPolicy | undefined;
+  /** The settings that clients have repeated after a reconnect, which may be outdated. */
   readonly restored: StoredPolicy | undefined;
 }
 
 /** A value of the register. */
 type Version = Partial<StoredPolicy> & { readonly restored?: StoredPolicy };
 
-/** Stands for the `ttl` Infinity in a restored policy, where an absent `ttl` means that no client has named one. */
+/**
+ * Encodes `ttl: Infinity` in a restored policy, because JSON has no Infinity. The `ttl` cannot simply be omitted as in
+ * a declared policy, because that would mean that no client has specified one.
+ */
 const LONGEST_TTL = Number.MAX_VALUE;
 const OPTIONS = { indexes: true, unique: true, ttl: true, backing: true };
 const EMPTY: StoredPolicy = { indexes: [] };
 
-/** Errors: BAD_ARGUMENT. */
+/** Validates a policy from the application, and converts it to normal form. Errors: BAD_ARGUMENT. */
 export function checkPolicy(policy: CollectionPolicy): StoredPolicy {
   const { indexes = [], unique = [], ttl, backing } = checkKnown(checkOptions(policy), OPTIONS);
   const plain = checkArray('indexes must be an array of at most 64', indexes, MAX_INDEXES).map(checkIndex);
@@ -106,19 +112,23 @@ function checkIndex(index: string | readonly string[]): readonly string[] {
   return names;
 }
 
-/** The policy as all regions will see it, from its concurrent versions. */
+/** Returns the effective policy of a collection, by merging the concurrent versions of its register. */
 export function readPolicy(access: Access, name: string): StoredPolicy {
   return joinParts(readParts(access, name));
 }
 
+/** Merges both parts: the indexes are united, and a declared `ttl` or `backing` overrides the restored one. */
 function joinParts({ declared = EMPTY, restored }: Parts): StoredPolicy {
   if (restored === undefined) return declared;
   return withoutEndlessTtl({ ...restored, ...declared, ...indexesOfAll([restored, declared]) });
 }
 
 function readParts(access: Access, name: string): Parts {
+  // All concurrent versions, the latest first. A version that has only `restored` does not pass `isPolicy`.
   const versions = registerOf(access, name).values();
   const declared = versions.filter(isPolicy);
+  // Once there are declarations, only the restored policies that they have kept count. If any declaration has none,
+  // `every` fails below, and no restored policy applies (the invariant in the header).
   const restored = (declared.length > 0 ? declared : versions).map((version) =>
     isPlainObject(version) ? version['restored'] : undefined,
   );
@@ -128,7 +138,7 @@ function readParts(access: Access, name: string): Parts {
   };
 }
 
-/** No policy is known to be the latest, so the longest `ttl` applies: it deletes no document too early. */
+/** Merges restored policies. Their age is unknown, so the longest `ttl` wins, which deletes no document too early. */
 function joinRestored(policies: readonly StoredPolicy[]): StoredPolicy {
   const ttl = Math.min(LONGEST_TTL, Math.max(...policies.map((policy) => policy.ttl ?? 0)));
   return combined(policies, ttl > 0 ? ttl : undefined);
@@ -140,7 +150,7 @@ function combined(policies: readonly StoredPolicy[], ttl: number | undefined): S
   return { ...indexesOfAll(policies), ...(ttl !== undefined && { ttl }), ...(backing !== undefined && { backing }) };
 }
 
-/** JSON has no Infinity. */
+/** Omits an infinite `ttl`. "Never expires" is expressed by an absent `ttl`, because JSON has no Infinity. */
 function withoutEndlessTtl({ ttl, ...rest }: StoredPolicy): StoredPolicy {
   return ttl === undefined || ttl >= LONGEST_TTL ? rest : { ...rest, ttl };
 }
@@ -153,21 +163,21 @@ export function writePolicy(access: Access, name: string, policy: StoredPolicy):
 function writeVersion(access: Access, name: string, version: Version): void {
   const register = registerOf(access, name);
   const isNew = register.get() === undefined;
-  // The register does not check the memory, because its name is reserved.
+  // Writes to reserved keys skip the usual memory check, so check here if the policy is new or grows.
   if (isNew || JSON.stringify(version).length > JSON.stringify(readPolicy(access, name)).length)
     access.guard.checkMemory();
   register.set(version);
 }
 
 /**
- * Adds a policy that a client repeats to the restored one, unless the collection has a declared policy. Errors:
+ * Merges a policy that a client repeats into the restored policy, unless the collection has a declared one. Errors:
  * BAD_ARGUMENT if there would be too many indexes; OUT_OF_MEMORY as for `declarePolicy`.
  */
 export function restorePolicy(access: Access, name: string, repeated: StoredPolicy): void {
   const { declared, restored: present } = readParts(access, name);
   if (declared !== undefined) return;
   const restored = joinRestored([present ?? EMPTY, repeated]);
-  // Thousands of clients may repeat the same policy.
+  // Skip a write that changes nothing, because thousands of clients may repeat the same policy.
   if (JSON.stringify(restored) === JSON.stringify(present)) return;
   if (restored.indexes.length > MAX_INDEXES)
     throw new MerganserError('BAD_ARGUMENT', `the restored policy of ${name} would have too many indexes`);
@@ -175,16 +185,19 @@ export function restorePolicy(access: Access, name: string, repeated: StoredPoli
 }
 
 /**
- * Adds what a program needs to the policy. Errors: CONFIG_CONFLICT if documents already have another expiry or backing
- * store, or if there would be too many indexes; BAD_ARGUMENT if the policy would change within a transaction;
- * OUT_OF_MEMORY only if there is no room even for the writes of other nodes.
+ * Adds the indexes and settings that a program needs to the policy. Writes nothing if they are already declared.
+ *
+ * Errors: CONFIG_CONFLICT if the collection has another `ttl` or backing store, or would have too many indexes;
+ * BAD_ARGUMENT if the policy would change within a transaction; OUT_OF_MEMORY only if there is no room even for the
+ * writes of other nodes.
  */
 export function declarePolicy(access: Access, name: string, needed: StoredPolicy): void {
   const parts = readParts(access, name);
   const { declared = EMPTY, restored } = parts;
   const present = joinParts(parts);
   const isNew = parts.declared === undefined;
-  // A restored setting may be outdated, so a declaration replaces it without a conflict.
+  // The first declaration chooses the `ttl`. A later one may replace it only if it comes from the restored policy,
+  // which may be outdated.
   const mayChooseTtl = isNew || (declared.ttl === undefined && restored?.ttl !== undefined);
   const isOtherTtl = needed.ttl !== undefined && needed.ttl !== (present.ttl ?? Number.POSITIVE_INFINITY);
   if (!mayChooseTtl && isOtherTtl)
@@ -199,7 +212,8 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
       `documents of ${name} are saved in the bucket ${present.backing}, not ${backing}; to change it, call collection('${name}').configure({ … })`,
     );
   const all = indexesOfAll([present, needed]);
-  // Regions that declare concurrently can exceed the limit together. Their programs must go on.
+  // Concurrent declarations in several regions can exceed the limit together. Their programs must keep working, so
+  // above the limit only a declaration that adds another index is refused.
   if (all.indexes.length > Math.max(MAX_INDEXES, present.indexes.length))
     throw new MerganserError(
       'CONFIG_CONFLICT',
@@ -209,16 +223,19 @@ export function declarePolicy(access: Access, name: string, needed: StoredPolicy
   const addsIndex =
     policy.indexes.length > declared.indexes.length || policy.unique?.length !== declared.unique?.length;
   const choosesTtl = mayChooseTtl && needed.ttl !== undefined;
-  if (!isNew && !addsIndex && !choosesTtl && backing === declared.backing) return;
+  const isAlreadyDeclared = !isNew && !addsIndex && !choosesTtl && backing === declared.backing;
+  if (isAlreadyDeclared) return;
   if (access.guard.isInTransaction)
     throw new MerganserError(
       'BAD_ARGUMENT',
       `declare the policy of ${name} before the transaction, because a rollback would undo it; its handle works within transactions`,
     );
-  // The declared `ttl` Infinity is stored as no `ttl`, so the restored one must not stay.
+  // Keep the restored policy, but drop its `ttl` if this declaration has one. A declared Infinity is stored as an
+  // absent `ttl`, so the restored `ttl` would otherwise still apply.
   const kept = restored && combined([restored], needed.ttl === undefined ? restored.ttl : undefined);
   const version = { ...withoutEndlessTtl(policy), ...(kept && { restored: kept }) };
-  // A handle whose declaration is refused could neither read nor delete, which must work while memory is full.
+  // Allow this write even while ordinary writes are refused for lack of memory. A handle with a refused declaration
+  // could neither read nor delete, and both must work while memory is full.
   access.guard.withLastMemory(() => writeVersion(access, name, version));
 }
 
@@ -241,11 +258,11 @@ function indexesOfAll(policies: readonly StoredPolicy[]): Pick<StoredPolicy, 'in
 }
 
 function union(indexes: readonly (readonly string[])[]): (readonly string[])[] {
-  // JSON, because the name of a field can contain any separator.
+  // Deduplicate by JSON text. Joining the names would be ambiguous, because a name can contain any separator.
   return [...new Map(indexes.map((index) => [JSON.stringify(index), index])).values()];
 }
 
-/** An index as a program declares it. */
+/** Formats an index for error messages as a program would declare it: `'state'` or `['state', 'at']`. */
 export function asDeclared(fields: readonly string[]): string {
   return fields.length === 1 ? `'${fields[0]}'` : `[${fields.map((name) => `'${name}'`).join(', ')}]`;
 }

@@ -22,7 +22,7 @@ export interface Plan {
   /** Undefined if the query reads the whole collection. */
   readonly index: ValueIndex | undefined;
   readonly lookups: readonly Lookup[];
-  /** Restricts the field of the index that follows those of the look-ups. */
+  /** A range on the first index field for which the look-ups have no value. */
   readonly range: Range | undefined;
   /** The conditions that the look-ups and the range do not cover. */
   readonly rest: readonly Filter[];
@@ -32,18 +32,19 @@ export interface Plan {
   readonly benefit: number;
 }
 
-// Each weight exceeds the sum of the following ones.
+// Each weight exceeds the sum of the following ones, so a later criterion only breaks ties of the earlier ones.
 const EQUALITY_WEIGHT = 4;
 const ORDER_WITH_LIMIT_WEIGHT = 2;
 const RANGE_WEIGHT = 1;
 
-/** Look-ups of one query, if more than one of its conditions allows several values. */
+/** The maximum number of look-ups that may result from combining several `in` conditions. */
 const MAX_COMBINATIONS = 1000;
-/** The values of an index from which the number of documents of a plan is estimated, in a microsecond or two. */
+/** How many values of an index are sampled to estimate the documents of a plan. That takes a microsecond or two. */
 const SAMPLES = 64;
 /** One look-up that restricts nothing. */
 const EVERYTHING: readonly Lookup[] = [[]];
 
+/** Returns the best plan that one of `indexes` offers, or a full scan if no index helps. */
 export function choosePlan(indexes: readonly ValueIndex[], query: CheckedQuery): Plan {
   let best = fullScan(query);
   if (query.filters.length === 0 && query.order === undefined) return best;
@@ -61,10 +62,11 @@ function fullScan({ filters, order }: CheckedQuery): Plan {
 
 function isBetter(plan: Plan, other: Plan): boolean {
   if (plan.benefit !== other.benefit) return plan.benefit > other.benefit;
+  // A tie with the full scan means that the index does not help, so the full scan stays.
   if (plan.index === undefined || other.index === undefined) return false;
   const coverTheSame = plan.rest.length === other.rest.length && plan.rest.every((each) => other.rest.includes(each));
   if (coverTheSame) return plan.index.fields.length < other.index.fields.length;
-  return listedDocuments(plan.index, plan) < listedDocuments(other.index, other);
+  return estimateDocuments(plan.index, plan) < estimateDocuments(other.index, other);
 }
 
 /** How the query would use an index; undefined if it cannot. */
@@ -112,7 +114,7 @@ function lookupsIn(index: ValueIndex, filters: readonly Filter[]): { equalities:
 }
 
 /** The estimated number of documents that the look-ups and the range of a plan list. */
-function listedDocuments(index: ValueIndex, { lookups, range }: Plan): number {
+function estimateDocuments(index: ValueIndex, { lookups, range }: Plan): number {
   const samples = Math.ceil(SAMPLES / lookups.length);
   return lookups.reduce((sum, values) => sum + index.estimate(values, range, samples), 0);
 }

@@ -1,6 +1,6 @@
 /**
- * Queries of a collection: conditions on fields, an order and a limit. A checked query has a filter for each condition,
- * with the values that the field may have, or a range.
+ * The types of collection queries, and their validation. A query has conditions on fields, an order and a limit.
+ * `checkQuery` converts each condition into a *filter*, which holds either the allowed values or a range.
  *
  * Example: `{ state: 'queued', at: { gte: 5 } }` becomes two filters, one with the value `queued`, and one with the
  * range from 5 on.
@@ -54,7 +54,7 @@ export type Conditions<T> = {
 } & { readonly [path: `${string}.${string}`]: Condition<Scalar> };
 
 export interface QueryOptions<T> {
-  /** Conditions on fields that are called like an option. */
+  /** Further conditions. Needed for a field that has the name of an option, such as `limit`. */
   readonly where?: Conditions<T>;
   /** The field by which the documents are sorted; with a minus sign, in descending order. */
   readonly order?: (keyof T & string) | `-${keyof T & string}` | `${string}.${string}`;
@@ -93,8 +93,9 @@ export type Query<T> = string extends keyof T
 /** A checked condition: the values that the field may have, or a range. */
 export interface Filter {
   readonly field: Field;
+  /** The allowed values of an equality or of `in`. The value `undefined` matches a missing field. */
   readonly values?: readonly (Value | undefined)[];
-  /** The same values, if there are several: a document is tested in constant time. */
+  /** For `in`: `values` as a set, so that a document is tested in constant time. */
   readonly distinct?: ReadonlySet<Value | undefined>;
   readonly range?: Range;
 }
@@ -104,7 +105,7 @@ export interface Order {
   readonly isDescending: boolean;
 }
 
-/** The place of a document in the order of a query: its value of the order's field, and its id for equal values. */
+/** The sort key of a document in a query: the value of the field in `order`, and the id as a tie-breaker. */
 export interface Place {
   readonly id: string;
   readonly value: Value | undefined;
@@ -122,18 +123,22 @@ export interface CheckedQuery {
   readonly limit: number;
   /** The last document of the previous page; null for the first page, undefined if the query has no pages. */
   readonly after: Place | null | undefined;
+  /** The option `scan`: whether the query may read any number of documents that it does not return. */
   readonly mayScan: boolean;
 }
 
-/** Maximum number of values in `in`, which are checked in one turn. */
+/** Maximum number of values in `in`. It is limited because all values are validated without a pause. */
 const MAX_VALUES = 10_000;
-/** Maximum number of conditions, each of which is tested for hundreds of documents in one turn. */
+/** Maximum number of conditions. It is limited because hundreds of documents are tested without a pause. */
 const MAX_CONDITIONS = 64;
 const COMPARISONS = { gt: true, gte: true, lt: true, lte: true, in: true, startsWith: true };
-/** An order as other databases write it: `at desc`, `at:asc`, `state,at`, or `+at`, whose plus a URL turns into a space. */
+/**
+ * Recognises the order syntax of other databases, so that it is refused instead of being taken for a field name: `at
+ * desc`, `at:asc`, `state,at` and `+at`. In a URL, the plus sign arrives as a space.
+ */
 const FOREIGN_ORDER = /[\s:](?:asc|desc)$|,|^-?[+ ]/i;
 
-/** Errors: BAD_ARGUMENT. */
+/** Validates a query, and converts its top-level conditions and those in `where` to filters. Errors: BAD_ARGUMENT. */
 export function checkQuery(query: object): CheckedQuery {
   const given = checkDefined(query);
   const { where, order, limit, after, scan = false } = given as OpenQuery;
@@ -158,7 +163,8 @@ export function checkQuery(query: object): CheckedQuery {
 /** Like `checkQuery`, for counting all documents that fulfil the conditions. Errors: BAD_ARGUMENT. */
 export function checkCountQuery(query: object = NO_OPTIONS): CheckedQuery {
   const checked = checkQuery(query);
-  if (checked.limit === Number.POSITIVE_INFINITY && (checked.after ?? undefined) === undefined)
+  const startsAtBeginning = checked.after === undefined || checked.after === null;
+  if (checked.limit === Number.POSITIVE_INFINITY && startsAtBeginning)
     return { ...checked, order: undefined, after: undefined };
   throw new MerganserError('BAD_ARGUMENT', 'count has no limit and no pages; omit limit and after, or use find');
 }
@@ -180,7 +186,10 @@ function isAllowed({ values, distinct, range }: Filter, value: Value | undefined
   return prefix === undefined || (value as string).startsWith(prefix);
 }
 
-/** @param distance of a value from a limit, positive within the range */
+/**
+ * Whether a value is on the allowed side of one bound of a range.
+ * @param distance positive on the allowed side, 0 exactly at the bound, negative beyond it
+ */
 function isWithin(distance: number, isIncluded: boolean): boolean {
   return isIncluded ? distance >= 0 : distance > 0;
 }
@@ -225,6 +234,7 @@ function valuesOf(name: string, value: unknown): (Value | undefined)[] {
   return value === null ? [null, undefined] : [checkScalar(name, value)];
 }
 
+/** Converts a comparison to a range. It needs at least one bound, and its bounds must be all numbers or all strings. */
 function rangeOf(name: string, { gt, gte, lt, lte, startsWith: prefix }: Comparison<unknown>): Range {
   const limits = [gt, gte, lt, lte, prefix]
     .filter((limit) => limit !== undefined)
@@ -239,10 +249,11 @@ function rangeOf(name: string, { gt, gte, lt, lte, startsWith: prefix }: Compari
     throw new MerganserError('BAD_ARGUMENT', `a range of ${name} needs limits that are all numbers or all strings`);
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
     throw new MerganserError('BAD_ARGUMENT', `the range of ${name} has two limits on one side`);
-  return { kind, low: limitOf(gt, gte), high: limitOf(lt, lte), prefix };
+  return { kind, low: boundOf(gt, gte), high: boundOf(lt, lte), prefix };
 }
 
-function limitOf(excluded: unknown, included: unknown): Range['low'] {
+/** One bound of a range, from its exclusive (`gt`, `lt`) or inclusive (`gte`, `lte`) form; undefined if it is open. */
+function boundOf(excluded: unknown, included: unknown): Range['low'] {
   if (excluded === undefined && included === undefined) return undefined;
   return { value: (excluded ?? included) as number | string, isIncluded: included !== undefined };
 }

@@ -25,7 +25,7 @@ interface Entry<T> {
 
 export class RangeSet<T> {
   readonly #entries: Entry<T>[] = [];
-  /** The highest upper limit of each block; undefined after a change. */
+  /** The highest upper limit of each block. A change resets it to undefined, and the next search recomputes it. */
   #highest: readonly (number | string)[] | undefined;
 
   get size(): number {
@@ -34,7 +34,7 @@ export class RangeSet<T> {
 
   add(range: Range, item: T): void {
     const entry = { ...limitsOf(range), item };
-    this.#entries.splice(this.#countBeginning(entry.low), 0, entry);
+    this.#entries.splice(this.#countStartingUpTo(entry.low), 0, entry);
     this.#highest = undefined;
   }
 
@@ -45,14 +45,17 @@ export class RangeSet<T> {
     this.#highest = undefined;
   }
 
-  /** Visits the items of all ranges that contain the value, and of some that end or begin exactly there. */
+  /**
+   * Visits the item of each range that contains the value. All limits are treated as inclusive, so the caller must
+   * expect false positives, and test the exact condition itself.
+   */
   visit(value: Value | undefined, visit: (item: T) => void): void {
     this.visitBetween(value, value, visit);
   }
 
   /** Like `visit`, for the ranges that contain any value from `first` to `last`. */
   visitBetween(first: Value | undefined, last: Value | undefined, visit: (item: T) => void): void {
-    const end = this.#countBeginning(last);
+    const end = this.#countStartingUpTo(last);
     const highest = (this.#highest ??= this.#findHighest());
     for (let from = 0; from < end; from += BLOCK_SIZE) {
       if (compareValues(highest[from / BLOCK_SIZE], first) < 0) continue;
@@ -63,8 +66,8 @@ export class RangeSet<T> {
     }
   }
 
-  /** Number of ranges that begin at the value or before it. */
-  #countBeginning(value: Value | undefined): number {
+  /** Counts the ranges with a lower limit of at most `value`, by binary search. */
+  #countStartingUpTo(value: Value | undefined): number {
     let low = 0;
     for (let high = this.#entries.length; low < high;) {
       const middle = (low + high) >>> 1;

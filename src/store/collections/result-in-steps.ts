@@ -2,8 +2,9 @@
  * Yields the result of a query to a caller that pauses while it reads the documents. Documents can change after the
  * search has found them, so each one is tested again in the step in which it is yielded.
  *
- * The next page of a query begins at the value that the last document shows, and a short page looks like the last one.
- * So a page omits the documents whose value of the order has changed, and later documents fill it up.
+ * Pagination needs two precautions. The next page starts at the sort value of this page's last document, so a document
+ * is omitted if its sort value has changed since the search. And callers take a short page for the last one, so further
+ * searches replace the omitted documents with later ones.
  *
  * Example: a page has the documents with `at` from 0 to 99. During a pause, the last one gets the value 5,000. The page
  * then ends with 100 instead; otherwise the next page would skip all documents up to 5,000.
@@ -15,7 +16,7 @@ import type { Item } from './search.js';
 import { compareValues } from './value-order.js';
 
 /**
- * Yields documents, and the pauses of the search.
+ * Yields the cell numbers of the resulting documents. Where the search pauses, it yields `undefined` or LATER instead.
  * @param prefix the part of a document's key before its id
  * @param found receives all documents that the searches find, also those that are not yielded
  */
@@ -26,12 +27,17 @@ export function* resultInSteps(
   search: (query: CheckedQuery) => Steps<Item[]>,
   found?: number[],
 ): Generator<number | typeof LATER | undefined, void, undefined> {
+  /** The order of a paginated query; undefined if the query has no pages. */
   const pageOrder = query.after === undefined ? undefined : query.order;
-  /** The keys from earlier searches. The next search finds those documents again that have moved behind the page. */
+  /**
+   * The keys that earlier searches have found. A document that has moved to a later position can be found again, and
+   * must not be yielded twice. In a paginated query, `Item.id` is the whole key.
+   */
   const earlier = new Set<string>();
   let missing = query.limit;
   for (let rest = query; ;) {
     const items = yield* search(rest);
+    // Collect the cells that are released while the caller pauses, because other keys may reuse their numbers.
     const dropped = documents.watchDrops();
     try {
       for (const { document, value, id } of items) {
@@ -47,8 +53,10 @@ export function* resultInSteps(
       dropped.end();
     }
     const last = items.at(-1);
+    // Only pages are filled up, and only if the search has stopped at its limit, so that more documents may match.
     if (pageOrder === undefined || last === undefined || items.length < rest.limit) return;
     for (const { id } of items) earlier.add(id);
+    // Continue after the last item. Raise the limit, because each earlier document may turn up again and be skipped.
     rest = { ...query, limit: missing + earlier.size, after: { id: last.id.slice(prefix.length), value: last.value } };
   }
 }

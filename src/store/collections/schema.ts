@@ -18,12 +18,12 @@ export interface StandardSchema<T, Input = never> {
     readonly version: 1;
     readonly vendor: string;
     readonly validate: (value: unknown) => Result<T> | PromiseLike<Result<T>>;
-    /** Only for inferring `Input`. Any other object fits too, because a caller that names `T` need not name `Input`. */
+    /** Only for inferring `Input`. The alternative `object` lets a caller specify `T` without specifying `Input`. */
     readonly types?: { readonly input: Input } | object | undefined;
   };
 }
 
-/** Errors: BAD_ARGUMENT. */
+/** Returns `schema` if it implements Standard Schema. Errors: BAD_ARGUMENT. */
 export function checkSchema<T>(schema: StandardSchema<T>): StandardSchema<T> {
   if (typeof (schema as StandardSchema<T> | null)?.['~standard']?.validate === 'function') return schema;
   throw wrongSchema(schema);
@@ -34,8 +34,10 @@ function wrongSchema(schema: unknown): MerganserError {
 }
 
 /**
- * Returns the document as the validator returns it, or unchanged if none of its issues is refused. Errors: BAD_VALUE, which
- * lists what is wrong.
+ * Validates a document, and returns the validator's output, which may have converted values. Errors: BAD_VALUE, which
+ * lists the issues.
+ * @param isRefused selects the issues that count as errors. If there are issues but none counts, the validator has no
+ *   output, so the document is returned unchanged
  */
 export function validate<T>(
   schema: StandardSchema<T>,
@@ -53,8 +55,9 @@ export function validate<T>(
 /**
  * Checks a document as it will be after some changes. Returns the changes as the validator converts them, without the
  * fields that it strips. Errors: those of `validate`.
- * @param mayStayInvalid for `take`. A document may be invalid before, because another program wrote it, or after a merge.
- *   If its faults in other fields refused the changes, it would block its queue. The changes then stay unconverted
+ * @param mayStayInvalid tolerates issues that the document already had in fields that do not change. `take` needs this:
+ *   another program or a merge may have made a document invalid, and refusing it would block its queue. If an issue is
+ *   tolerated, the changes are returned unconverted
  */
 export function validateChanges<T extends object>(
   schema: StandardSchema<T>,
@@ -64,22 +67,26 @@ export function validateChanges<T extends object>(
   mayStayInvalid?: true,
 ): Partial<T> {
   let oldIssues: readonly string[] | undefined;
+  // An issue is new if it concerns a changed field, or if the document did not have it before the changes.
   const isNew = (issue: Issue): boolean =>
     Object.hasOwn(changes, stepsOf(issue)[0] as string) ||
     !(oldIssues ??= resultOf(schema, document).issues?.map(describeIssue) ?? []).includes(describeIssue(issue));
   const valid = validate(schema, key, withoutUndefined({ ...document, ...changes }), mayStayInvalid && isNew);
   return Object.fromEntries([
+    // A change to `undefined` removes a field. The validator has not seen these removals, so add them back.
     ...Object.entries(changes).filter(([, value]) => value === undefined),
     ...Object.entries(valid).filter(([field]) => Object.hasOwn(changes, field)),
   ]) as Partial<T>;
 }
 
+/** Runs the validator. Errors: BAD_ARGUMENT if it is asynchronous. */
 function resultOf<T>(schema: StandardSchema<T>, document: unknown): Result<T> {
   const result = schema['~standard'].validate(document);
   if (!('then' in result)) return result;
   throw wrongSchema(schema);
 }
 
+/** The path to the value that has the issue, such as `['customer', 'city']`. */
 function stepsOf({ path = [] }: Issue): string[] {
   return path.map((step) => String(typeof step === 'object' ? step.key : step));
 }

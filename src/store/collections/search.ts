@@ -2,16 +2,21 @@
  * Answers a query: chooses an index, reads the documents that it lists, and tests the remaining conditions.
  *
  * query-plan.ts chooses the index, and divides the query into *look-ups*: one for each combination of values for the
- * index's first fields. Other equalities on fields with an index of their own are tested in that index, and all other
- * conditions in the documents.
+ * index's first fields. A remaining equality is tested in a single-field index if its field has one. All other
+ * conditions are tested by reading the document.
  *
  * Example: the conditions are `region` = 'eu', `status` = 'open' and `agent` = 'ann', and there are two indexes: one of
  * `region` and `status`, one of `agent`. The first one has two equalities, so it lists the documents. Each of them is
  * then looked up in the second one.
  *
  * A query is refused once it has read `MAX_SKIPPED` documents that it does not return. So every query is fast without
- * indexes while a collection is small, and a missing index is an error instead of a slow node. The exception is *ties*:
- * a page reads all documents that have the value of its first or last one, because no index orders them by id.
+ * indexes while a collection is small, and a missing index is an error instead of a slow node. *Ties* are exempt from
+ * this limit. Pages order equal values by id, which no index does, so a page must read all documents that have the same
+ * sort value as its first or last document.
+ *
+ * A `Search` runs one query once. `find` runs without a pause. `findInSteps` first tries the same with a small budget.
+ * If that fails, it works in phases, and documents can change in the pauses: it copies *candidates* from the index
+ * (`#list`), tests them (`#readInSteps`), sorts the matches, and tests those a second time (`#confirm`).
  */
 import { documentKey, documentPrefix } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
@@ -26,11 +31,11 @@ import { compareValues } from './value-order.js';
 
 /** Reading this many documents takes a few milliseconds. */
 export const MAX_SKIPPED = 10_000;
-/** A query of a client that reads more documents pauses in between. */
+/** The budget of a query in steps for its first attempt, which has no pauses, in documents read. */
 const READS_AT_ONCE = 512;
 /** A query with pauses first lists this many candidates in addition to twice its limit. */
 const SPARE_CANDIDATES = 2048;
-/** If that does not suffice, it multiplies their number by this. */
+/** If the candidates do not suffice, the query starts again with this many times more. */
 const LISTING_GROWTH = 4;
 
 /** The remedy for a query that comes before the indexes are complete. */
@@ -43,13 +48,13 @@ export interface Searched {
   readonly documents: CellSet;
   /** The complete indexes. */
   readonly indexes: readonly ValueIndex[];
-  /** Also those that are still being built. */
+  /** All indexes, including those that are still being built. */
   readonly allIndexes: readonly ValueIndex[];
 }
 
 /** Maintains the indexes (catalog.ts). */
 interface Indexer {
-  /** In the last step, the indexes of the collection have the present values. */
+  /** Applies pending changes to the indexes of a collection. They are up to date from its end until the next pause. */
   catchUp(name: string): Steps<void>;
 }
 
@@ -66,10 +71,10 @@ export interface Explanation {
   readonly returned: number;
 }
 
-/** A document with its place in the order. */
+/** A matching document with its sort key. In a query with pages, `id` holds the whole key; otherwise it is empty. */
 export interface Item extends Place {
   readonly document: number;
-  /** The result of its second test; undefined before that. */
+  /** The result of the second test in `#confirm`; undefined until that test has run. */
   stillMatches?: boolean | undefined;
 }
 
@@ -79,13 +84,14 @@ interface Listing {
   /** Whether the index has further candidates. */
   readonly isPartial: boolean;
   /**
-   * The places of some candidates, by position. A page is complete if `limit` items precede such a place. Each has the
-   * empty id, so it precedes all documents with its value.
+   * Checkpoints at which reading a page may stop: position in `candidates` → sort key of that candidate when it was
+   * listed. If `limit` items sort before a checkpoint, no later candidate can belong to the page. A checkpoint has the
+   * empty id, so that items with the same value do not count as sorting before it.
    */
   readonly pageEnds: ReadonlyMap<number, Place>;
   /** The position of the first candidate that is not read yet. */
   next: number;
-  /** The candidates before it that fulfil all conditions. */
+  /** The candidates before `next` that fulfil all conditions. */
   items: Item[];
 }
 
@@ -97,14 +103,20 @@ export class Search {
   readonly #plan: Plan;
   /** One test for each condition that the look-ups do not cover. */
   readonly #tests: ((document: number) => boolean)[];
-  /** Documents that were visited. An index of a list field, such as `skills[]`, has a document once per element. */
+  /** The visited documents, to skip duplicates: an index of a list such as `skills[]` has one entry per element. */
   readonly #seen = new Set<number>();
   /** Number of documents that were read and are not returned. */
   #skipped = 0;
-  /** Those of them that no index could have saved. */
+  /** How many of `#skipped` are ties of a page (see the header), which do not count towards MAX_SKIPPED. */
   #ties = 0;
-  /** Documents that `find` may still read. */
+  /**
+   * The remaining budget of `find` or `count`, in documents read. Negative if the search was aborted for lack of it.
+   */
   #readsLeft: number = Number.POSITIVE_INFINITY;
+  /**
+   * The value of `Documents.extraReads` when `#isPauseDue` last returned true. That counter measures the additional
+   * work for large values, in reads of small documents.
+   */
   #extraReadsAtPause = 0;
   /** Whether `findInSteps` has reached the limit, so that it may have left out documents that match. */
   hasReachedLimit = false;
@@ -159,7 +171,7 @@ export class Search {
     return (yield* this.findItemsInSteps()).map(({ document }) => document);
   }
 
-  /** Like `findInSteps`. In a query with pages, each item has the place by which its document was sorted. */
+  /** Like `findInSteps`, but returns items. In a query with pages, each has the sort key that decided its position. */
   *findItemsInSteps(): Steps<Item[]> {
     const found = this.findWithin(READS_AT_ONCE);
     if (found === undefined) return yield* this.#findWithPauses();
@@ -169,9 +181,9 @@ export class Search {
   }
 
   /**
-   * Lists candidates, and then reads them in steps. The listing has no pause, so that it misses no document that moves
-   * within the index. It is much faster than reading, but must not cover a whole large index for a query with a limit.
-   * So the search lists a part, and begins again with a larger one if that does not suffice.
+   * Lists candidates, and then reads them in steps. Listing must not pause, or it could miss a document that moves
+   * within the index. Listing is much faster than reading, but a whole large index would still take too long. So if the
+   * index provides the order, the search lists only `max` candidates, and retries with more if they do not suffice.
    */
   *#findWithPauses(): Steps<Item[]> {
     const { isOrdered, lookups } = this.#plan;
@@ -179,6 +191,7 @@ export class Search {
     for (let max = isOrdered ? firstMax : Number.POSITIVE_INFINITY; ; max *= LISTING_GROWTH) {
       this.#skipped = 0;
       this.#ties = 0;
+      // Collect the cells that are released during pauses, because other keys may reuse their numbers.
       const dropped = this.#documents.watchDrops();
       try {
         const items = yield* this.#findAmong(this.#list(max), dropped.cells);
@@ -187,7 +200,7 @@ export class Search {
         dropped.end();
       }
       yield* this.#indexer.catchUp(this.#collection.name);
-      // An index that was dropped during the pause no longer learns of changes.
+      // If the index was dropped during a pause, it is no longer maintained, so the query needs a new plan.
       const { index } = this.#plan;
       if (index !== undefined && !this.#collection.indexes.includes(index)) return yield* this.#findWithNewPlan();
     }
@@ -200,25 +213,31 @@ export class Search {
     return items;
   }
 
-  /** The result; undefined if it needs more candidates than were listed. */
+  /**
+   * Reads, sorts and confirms the listed candidates. Returns the result, or undefined if it needs more candidates.
+   * @param dropped the cells that were released since the listing, and must not be read
+   */
   *#findAmong(listings: readonly Listing[], dropped: ReadonlySet<number>): Steps<Item[] | undefined> {
     const { limit } = this.#query;
     for (;;) {
       let items: Item[] = [];
       for (const listing of listings) {
         yield* this.#readInSteps(listing, items.length, dropped);
-        if (listing.isPartial && listing.next === listing.candidates.length) return undefined;
+        const needsLongerListing = listing.isPartial && listing.next === listing.candidates.length;
+        if (needsLongerListing) return undefined;
         yield* forEachInSteps(listing.items, (item) => items.push(item));
       }
       this.hasReachedLimit = items.length >= limit;
       yield* this.#sortInSteps(items);
-      const { length } = items;
+      const countBeforeConfirm = items.length;
       items = yield* this.#confirm(items, dropped);
-      if (items.length === length || listings.every(({ next, candidates }) => next === candidates.length))
+      const hasLostNone = items.length === countBeforeConfirm;
+      if (hasLostNone || listings.every(({ next, candidates }) => next === candidates.length))
         return items.slice(0, limit);
-      // Further candidates replace the documents that have left the result during a pause.
+      // Some documents have stopped matching during a pause. Remove them, so that the next round reads replacements.
       for (const listing of listings) listing.items = withoutLost(listing.items, dropped);
-      // Confirming many documents takes pauses itself, so the search might never end if it confirmed them again.
+      // The next round may pause again, so a small result is confirmed anew. A large result is not: confirming it needs
+      // pauses too, in which further documents can change, so the search might never end.
       if (limit < ITEMS_PER_STEP) for (const item of items) item.stillMatches = undefined;
     }
   }
@@ -232,7 +251,7 @@ export class Search {
   }
 
   /**
-   * Lists the documents that the plan selects, each one once. Skips earlier pages if the index can. If the index has the
+   * Lists the documents that the plan selects, each once. Skips earlier pages if the index can. If the index has the
    * order of the query, each look-up has a listing of its own, because any of them can contain the first documents.
    * @param max candidates per listing
    */
@@ -257,8 +276,9 @@ export class Search {
   }
 
   /**
-   * A document that changes during a pause no longer shows the value under which it was listed. So the possible ends of
-   * a page are read now, at a few positions with doubling distances: for a limit of 600, at 600, 601, 603, 607 and so on.
+   * Creates a listing, including its `pageEnds`. Their values must be read now, because after a pause a document may no
+   * longer have the value under which it was listed. To keep this cheap, the gaps between the checkpoints double: for a
+   * limit of 600, they are at 600, 601, 603, 607 and so on.
    */
   #listingOf(candidates: ArrayLike<number>, isPartial: boolean): Listing {
     const { order, limit, after } = this.#query;
@@ -281,12 +301,13 @@ export class Search {
     const { candidates, items } = listing;
     const { isOrdered } = this.#plan;
     const hasPages = after !== undefined;
-    // Pages are also ordered by id, which no index provides.
+    // A page cannot stop at `limit` items, because a later candidate may have the same value and a smaller id. It stops
+    // at one of `pageEnds` instead.
     const maxItems = isOrdered && !hasPages ? limit : Number.POSITIVE_INFINITY;
     // Items have whole keys instead of ids, so the end of the previous page needs its key too.
     const previous = !hasPages || after === null ? undefined : { ...after, id: this.#keyOf(after.id) };
     for (; listing.next < candidates.length && items.length < maxItems; listing.next++) {
-      if (listing.next % ITEMS_PER_STEP === 0 || this.#hasReadMuch()) yield;
+      if (listing.next % ITEMS_PER_STEP === 0 || this.#isPauseDue()) yield;
       const end = listing.pageEnds.get(listing.next);
       if (end !== undefined && (yield* this.#countBefore(end, items)) >= limit) return;
       const document = candidates[listing.next] as number;
@@ -317,13 +338,16 @@ export class Search {
     return { document, value, id, stillMatches: undefined };
   }
 
-  /** Tests items again until `limit` of them still fulfil all conditions. Returns all except those that do not. */
+  /**
+   * Tests the items a second time, because their documents may have changed during a pause. Stops once `limit` items
+   * have passed. Returns the items that have passed or were not tested.
+   */
   *#confirm(items: readonly Item[], dropped: ReadonlySet<number>): Steps<Item[]> {
     const { filters, limit } = this.#query;
     for (let i = 0, confirmed = 0; i < items.length && confirmed < limit; i++) {
       const item = items[i] as Item;
       if (item.stillMatches === undefined) {
-        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || this.#hasReadMuch()) yield;
+        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || this.#isPauseDue()) yield;
         item.stillMatches = !dropped.has(item.document) && this.#documents.matches(item.document, filters);
       }
       if (item.stillMatches) confirmed++;
@@ -331,8 +355,8 @@ export class Search {
     return withoutLost(items, dropped);
   }
 
-  /** Whether large values have taken the time of a step since the last call that returned true. */
-  #hasReadMuch(): boolean {
+  /** Whether reading large values has used up a step. If so, the count restarts, and the caller must pause. */
+  #isPauseDue(): boolean {
     const { extraReads } = this.#documents;
     if (extraReads - this.#extraReadsAtPause < ITEMS_PER_STEP) return false;
     this.#extraReadsAtPause = extraReads;
@@ -344,8 +368,8 @@ export class Search {
   }
 
   /**
-   * The documents after a place, in the order of their values and ids. The index does not order equal values by id,
-   * so a full page continues through all documents with its last value.
+   * Returns the page that follows `after`, sorted by value and then by id. The index does not order equal values by id,
+   * so even when the page is full, reading continues until the value changes.
    * @param after null for the first page
    */
   #findPage(order: Order, after: Place | null): number[] {
@@ -396,6 +420,7 @@ export class Search {
   *countInSteps(): Steps<number> {
     this.#readsLeft = READS_AT_ONCE;
     const count = this.count();
+    // If the budget ran out, `count` is incomplete, so count again with pauses.
     return this.#readsLeft >= 0 ? count : (yield* this.#findWithPauses()).length;
   }
 
@@ -426,6 +451,7 @@ export class Search {
    */
   #visit(lookup: Lookup, accept: (document: number) => boolean, start?: Place): void {
     const { index, lookups, range } = this.#plan;
+    // A list index can yield a document twice, but only if the query covers several element values.
     const seen = index?.hasList === true && (lookups.length > 1 || range !== undefined) ? this.#seen : undefined;
     const visit = (document: number): boolean => {
       if (--this.#readsLeft < 0) return false;
@@ -435,6 +461,7 @@ export class Search {
       const isFound = this.#documents.isShown(document) && this.#tests.every((test) => test(document));
       if (!isFound) this.#countSkipped();
       const mayContinue = !isFound || accept(document);
+      // Large values cost more than the one read that was charged above.
       this.#readsLeft -= this.#documents.extraReads - extraReads;
       return mayContinue;
     };
@@ -475,9 +502,11 @@ export class Search {
     this.#countSkipped();
   }
 
-  /** Counts a document that was read in vain. Errors: MISSING_INDEX after too many, with an index that would help. */
+  /** Counts a document that was read but is not returned. Errors: MISSING_INDEX after too many. */
   #countSkipped(): void {
-    if (++this.#skipped - this.#ties <= MAX_SKIPPED || this.#query.mayScan) return;
+    this.#skipped++;
+    if (this.#skipped - this.#ties <= MAX_SKIPPED || this.#query.mayScan) return;
+    // Refuse the query. If a suitable index is still being built, the remedy is to wait.
     const { name: collection, indexes, allIndexes } = this.#collection;
     const { index, benefit } = choosePlan(allIndexes, this.#query);
     if (index !== undefined && benefit > 0 && !indexes.includes(index)) {
@@ -487,6 +516,7 @@ export class Search {
         `the index ${declared} of ${collection} is still being built; ${WAIT_OR_BUILD}`,
       );
     }
+    // Otherwise suggest the ideal index: the fields with equalities, followed by the field of the order or a range.
     const { filters, order } = this.#query;
     const equal = filters.filter(({ values }) => values !== undefined).map(({ field }) => field.name);
     const next = order?.field.name ?? filters.find(({ range }) => range !== undefined)?.field.name;
@@ -505,7 +535,7 @@ export class Search {
     const sign = order.isDescending ? -1 : 1;
     const items: { readonly document: number; readonly value: Place['value'] }[] = [];
     for (const document of found) {
-      // `findWithin` discards the result.
+      // Once the budget has run out, sorting is pointless, because `findWithin` discards the result.
       if (this.#readsLeft < 0) return;
       const { extraReads } = this.#documents;
       items.push({ document, value: this.#documents.valueOf(document, order.field) });
@@ -516,7 +546,7 @@ export class Search {
   }
 }
 
-/** The items that have not failed their second test, and whose cell cannot belong to another key by now. */
+/** Omits the items that have failed their second test, and those with a cell that was released during a pause. */
 function withoutLost(items: readonly Item[], dropped: ReadonlySet<number>): Item[] {
   return items.filter(({ document, stillMatches }) => stillMatches !== false && !dropped.has(document));
 }

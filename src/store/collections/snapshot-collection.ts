@@ -1,7 +1,9 @@
 /**
  * A collection in a snapshot: all documents as they were at that moment.
  *
- * Queries use the present indexes for the documents that have not changed since. All others are read from the snapshot.
+ * A snapshot has no indexes of its own. So a query searches the indexes of the live replica (`SnapshotView.present`),
+ * and keeps the documents that have not changed since the snapshot. It then reads and tests the snapshot's version of
+ * each changed document, and sorts both groups together.
  *
  * Example: order 5 was open when the snapshot was opened, and has been paid since. A query of the open orders finds the
  * others through the index, and order 5 in the snapshot.
@@ -35,7 +37,7 @@ import { checkUniqueQuery, type UniqueValues } from './unique.js';
 import { compareValues } from './value-order.js';
 import { isWide, readCopy } from './wide-documents.js';
 
-/** Each changed document is copied from the snapshot, which takes much longer than reading a present one. */
+/** Changed documents per step. Each must be copied from the snapshot, which is much slower than reading a live one. */
 const COPIES_PER_STEP = 4;
 
 /** Use `snapshot.collection(name)`. */
@@ -43,7 +45,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
   readonly name: string;
   readonly #view: SnapshotView;
   readonly #prefix: string;
-  // The types omit these methods of a collection, but plain JavaScript can call them.
+  // The write methods are hidden from the published types. They exist to give JavaScript callers a READ_ONLY error.
   /** @internal */
   readonly set: () => never = refuseWrite;
   /** @internal */
@@ -64,25 +66,29 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     this.#prefix = documentPrefix(name);
   }
 
-  /** Like `Collection.get`. Errors: those, and SNAPSHOT_CLOSED. */
+  /** Like `Collection.get`. Can also fail with SNAPSHOT_CLOSED. */
   get(id: string, options?: NoOptions): Readonly<T> | undefined {
     refuseOptions(options);
     return this.#read(documentKey(this.#prefix, id)) as Readonly<T> | undefined;
   }
 
-  /** Like `Collection.find`. Errors: those, and SNAPSHOT_CLOSED. */
+  /** Like `Collection.find`. Can also fail with SNAPSHOT_CLOSED. */
   find(query?: Query<T>, options?: NoOptions): Entry<T>[] {
     refuseOptions(options);
+    // `finish` runs all steps at once and cannot wait for background work, so merge pending large frames first.
     this.#view.present.replica.finishMerging();
     return finish(this.findInSteps(query, 'decoded'));
   }
 
-  /** Like `find`. Documents that change between two steps are read from the snapshot. */
+  /**
+   * Like `find`, in steps. Documents that change between two steps are read from the snapshot.
+   * @param form with `'for a client'`, large values stay encoded, so that the node can copy them into its answer
+   */
   *findInSteps(query: Query<T> = NO_OPTIONS as Query<T>, form: Form = 'for a client'): Steps<Entry<T>[]> {
     return yield* this.#find(checkQuery(query), form);
   }
 
-  /** Like `Collection.findUnique`, for an index of the present policy. Errors: those, and SNAPSHOT_CLOSED. */
+  /** Like `Collection.findUnique`. The current policy must have the index. Can also fail with SNAPSHOT_CLOSED. */
   findUnique(values: UniqueValues<T>, options?: NoOptions): Entry<T> | undefined {
     refuseOptions(options);
     this.#view.present.replica.finishMerging();
@@ -97,11 +103,14 @@ export class SnapshotCollection<T extends object = AnyDocument> {
 
   *#find(checked: CheckedQuery, form: Form): Steps<Entry<T>[]> {
     const { replica } = this.#view.present;
+    // Collect the cells that are released during pauses, because other keys may reuse their numbers.
     const dropped = replica.watchDrops();
     try {
       for (;;) {
         const catalog = catalogOf(this.#view.present);
-        if (yield* catalog.listIfSmall(this.name)) yield* catalog.catchUp(this.name);
+        // Bring the live indexes up to date, and then the snapshot's set of changed keys.
+        const isListed = yield* catalog.listIfSmall(this.name);
+        if (isListed) yield* catalog.catchUp(this.name);
         yield* this.#view.noteChangesInSteps();
         // Changed documents are dropped from this search's result, so its limit is raised by their number.
         const limit = checked.limit + this.#view.changes;
@@ -109,8 +118,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
         const documents = yield* search.findInSteps();
         this.#view.noteChanges();
         const found = yield* this.#readUnchanged(documents, dropped.cells, form);
-        // More documents have changed during the search, so too few are left. The search is repeated with a higher
-        // limit.
+        // If further documents have changed during the search, too few may be left. Retry with a higher limit.
         if (search.hasReachedLimit && found.size < checked.limit) continue;
         yield* this.#addChanged(found, checked, form);
         return yield* this.#sort([...found], checked);
@@ -120,16 +128,22 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     }
   }
 
-  /** The present fields of the documents that have not changed, by key. */
+  /**
+   * Reads those of `documents` that have not changed since the snapshot. Returns their fields by key. After each pause,
+   * `noteChanges` must run again, so that `hasChanged` knows of the writes during the pause.
+   */
   *#readUnchanged(documents: readonly number[], dropped: ReadonlySet<number>, form: Form): Steps<Map<string, Fields>> {
     const { present } = this.#view;
     const found = new Map<string, Fields>();
     const reader = catalogOf(present).documents;
-    let { extraReads } = reader;
+    let extraReadsAtPause = reader.extraReads;
     for (let i = 0; i < documents.length; i++) {
-      if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || reader.extraReads - extraReads >= ITEMS_PER_STEP) {
+      // `extraReads` counts the additional work for large values, in reads of small documents.
+      const isPauseDue =
+        i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || reader.extraReads - extraReadsAtPause >= ITEMS_PER_STEP;
+      if (isPauseDue) {
         yield;
-        ({ extraReads } = reader);
+        extraReadsAtPause = reader.extraReads;
         this.#view.noteChanges();
       }
       const document = documents[i] as number;
@@ -137,6 +151,7 @@ export class SnapshotCollection<T extends object = AnyDocument> {
       const key = present.replica.cells.name(document);
       if (this.#view.hasChanged(key)) continue;
       if (form === 'for a client' && isWide(present, document)) {
+        // The document has too many fields or elements for one step, so read a copy that cannot change in the pauses.
         found.set(key, yield* readCopy(yield* this.#view.accessInSteps(key), key));
         this.#view.noteChanges();
       } else found.set(key, reader.read(document, form));
@@ -144,11 +159,13 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     return found;
   }
 
-  /** Adds the documents that have changed since, if they fulfilled the conditions then. */
+  /** Adds to `found` each document that has changed since the snapshot, if its version in the snapshot matches. */
   *#addChanged(found: Map<string, Fields>, { filters, order, after }: CheckedQuery, form: Form): Steps<void> {
+    // Wait until pending large frames are merged.
     while (this.#view.present.replica.overlay !== undefined) yield LATER;
     for (const [i, key] of (yield* this.#view.changedKeys(this.#prefix)).entries()) {
       if (i % COPIES_PER_STEP === COPIES_PER_STEP - 1) yield;
+      // Skip a document that was read before it changed. The bare prefix has no id, so it is not a document.
       if (found.has(key) || key === this.#prefix) continue;
       const access = yield* this.#view.accessInSteps(key);
       if (access.typeOf(key) !== map.name) continue;
@@ -159,8 +176,8 @@ export class SnapshotCollection<T extends object = AnyDocument> {
           ? yield* readCopy(access, key)
           : documents.read(document, form);
       if (!filters.every((filter) => isMatch(filter, valueOf(fields, filter.field)))) continue;
-      const isEarlier = order && after && comparePlaces(order, this.#placeIn(order, key, fields), after) <= 0;
-      if (isEarlier !== true) found.set(key, fields);
+      const isOnEarlierPage = order && after && comparePlaces(order, this.#placeIn(order, key, fields), after) <= 0;
+      if (isOnEarlierPage !== true) found.set(key, fields);
     }
   }
 
@@ -183,13 +200,13 @@ export class SnapshotCollection<T extends object = AnyDocument> {
     return { id: key.slice(this.#prefix.length), value: valueOf(fields, order.field) };
   }
 
-  /** Like `Collection.count`. Errors: those, and SNAPSHOT_CLOSED. */
+  /** Like `Collection.count`. Can also fail with SNAPSHOT_CLOSED. */
   count(query?: Query<T>, options?: NoOptions): number {
     checkCountQuery(query);
     return this.find(query, options).length;
   }
 
-  /** Like `Collection.keys`. Errors: those, and SNAPSHOT_CLOSED. */
+  /** Like `Collection.keys`. Can also fail with SNAPSHOT_CLOSED. */
   keys(prefix = '', options: CollectionKeysOptions = NO_OPTIONS): string[] {
     this.#view.present.replica.finishMerging();
     return finish(this.keysInSteps(prefix, options));

@@ -1,10 +1,10 @@
 /**
- * Unique indexes. Such an index is an ordinary one that the policy also lists under `unique` (policy.ts). A write through
+ * Enforces unique indexes: ordinary indexes that the policy also lists under `unique` (policy.ts). A write through
  * the collection looks up its new values there first, and is refused if another document has them.
  *
  * The check sees only this replica. Merged frames and writes to a document as a map are not checked, so duplicates can
- * exist. Therefore `findUnique` chooses the smallest id, on which all regions agree, and a write is checked only for the
- * values that it adds to its document, so a duplicate can still be changed.
+ * exist. Two rules cope with them. `findUnique` returns the duplicate with the smallest id, so that all regions agree.
+ * And a write is checked only for the values that it adds to its document, so that a duplicate can still be updated.
  *
  * Example: `eu` sets u2 and `us` sets u1, both with the same address. After the merge, `findUnique` returns u1 in both.
  * An update of the name in u2 succeeds; a new document u3 with that address is refused.
@@ -33,24 +33,28 @@ export type UniqueValues<T> = string extends keyof T
 export interface PlannedWrite {
   readonly collection: string;
   readonly key: string;
-  /** The fields that it writes. Those that are undefined are removed. */
+  /** The fields to write. A field with the value `undefined` is removed. */
   readonly fields: object;
-  /** Whether the other fields of the document stay. */
+  /** Whether the fields that the write does not name are kept (an update) or removed (a replacement). */
   readonly keepsOthers: boolean;
 }
 
 /** One value for each field of an index. */
 type IndexKey = readonly Value[];
 
-/** All elements of an array are looked up in one step. */
+/** The most elements that one write may add to a unique array. It is limited because the check cannot pause. */
 const MAX_ELEMENTS = 1000;
 
-/** Errors: UNIQUE_VIOLATION; BAD_VALUE for too many values, or one that `findUnique` could not look up. */
+/**
+ * Refuses a write that would duplicate a value in one of the `unique` indexes. Must be called before the write.
+ * Errors: UNIQUE_VIOLATION; BAD_VALUE for too many values, or for a value that `findUnique` could not look up.
+ */
 export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], write: PlannedWrite): void {
   const { documents } = catalog;
   const { collection, fields: written, keepsOthers } = write;
   const document = documents.find(write.key);
   const isWritten = ({ path: [name] }: Field): boolean => !keepsOthers || Object.hasOwn(written, name);
+  // `uniqueLookups` is a running total over all writes, so the limit for this write is relative to it.
   const maxLookups = catalog.uniqueLookups + MAX_UNIQUE_LOOKUPS;
   for (const names of unique) {
     const fields = names.map(parseField);
@@ -61,8 +65,10 @@ export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], w
       if (++catalog.uniqueLookups > maxLookups)
         throw new MerganserError('BAD_VALUE', `a write can add at most ${MAX_UNIQUE_LOOKUPS} values to unique indexes`);
       const index = catalog.completeIndex(collection, names);
-      if (index?.visit(key, undefined, false, (other) => other === document || !documents.isShown(other)) !== false)
-        continue;
+      // The visit stops, and returns false, at the first other visible document that has this key.
+      const isHarmless = (other: number): boolean => other === document || !documents.isShown(other);
+      const isDuplicate = index?.visit(key, undefined, false, isHarmless) === false;
+      if (!isDuplicate) continue;
       // The writer may have no permission to read, so the message has only values that it has sent.
       const values = fields
         .map((field, i) => (isWritten(field) ? `${field.name} ${describeValue(key[i])}` : `the same ${field.name}`))
@@ -72,7 +78,9 @@ export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], w
   }
 }
 
-/** The value as it will be stored. Errors: BAD_VALUE, VALUE_TOO_LARGE. */
+/**
+ * The value of `field` among the written fields, converted as it will be stored. Errors: BAD_VALUE, VALUE_TOO_LARGE.
+ */
 function valueIn(fields: object, field: Field): Value | undefined {
   const [name] = field.path;
   const value: unknown = Object.hasOwn(fields, name) ? Reflect.get(fields, name) : undefined;
@@ -80,32 +88,39 @@ function valueIn(fields: object, field: Field): Value | undefined {
 }
 
 /**
- * The keys under which the index will list a document, and does not yet. Keys with a missing value or null are omitted,
- * because many documents may have them. Errors: BAD_VALUE.
+ * Returns the index keys that a write adds for its document. `before` and `after` have one value per field of the
+ * index. Keys with a missing value or null are omitted, because many documents may have them. Errors: BAD_VALUE.
  */
 function addedKeys(
   fields: readonly Field[],
   before: readonly (Value | undefined)[],
   after: readonly (Value | undefined)[],
 ): IndexKey[] {
-  const hasSameOthers = fields.every(({ isList }, i) => isList || isSameInIndex(before[i], after[i]));
-  const list = fields.findIndex(({ isList }) => isList);
-  if (list < 0) return hasSameOthers || !after.every(isPresent) ? [] : [checkKey(fields, after)];
-  const value = after[list];
-  if (isPresent(value) && !Array.isArray(value) && (Array.isArray(before[list]) || !isSameInIndex(before[list], value)))
-    throw new MerganserError('BAD_VALUE', `${fields[list]?.name} has a unique index, so it takes an array or null`);
-  const known = new Set(hasSameOthers ? elementsOf(before[list]) : []);
+  const areScalarsUnchanged = fields.every(({ isList }, i) => isList || isSameInIndex(before[i], after[i]));
+  const listAt = fields.findIndex(({ isList }) => isList);
+  // Without a list field, a document has one key. With a list field, it has one key per element.
+  if (listAt < 0) return areScalarsUnchanged || !after.every(isPresent) ? [] : [checkKey(fields, after)];
+  const value = after[listAt];
+  const isNonArray = isPresent(value) && !Array.isArray(value);
+  // A value that is not an array is tolerated only if the document already had it.
+  if (isNonArray && (Array.isArray(before[listAt]) || !isSameInIndex(before[listAt], value)))
+    throw new MerganserError('BAD_VALUE', `${fields[listAt]?.name} has a unique index, so it takes an array or null`);
+  // If another field of the index changes, the keys of all elements are new.
+  const known = new Set(areScalarsUnchanged ? elementsOf(before[listAt]) : []);
   const added = elementsOf(value).filter((element) => !known.has(element));
   if (added.length > MAX_ELEMENTS)
     throw new MerganserError(
       'BAD_VALUE',
-      `${fields[list]?.name} has a unique index, so a write can add at most ${MAX_ELEMENTS} elements, not ${added.length}`,
+      `${fields[listAt]?.name} has a unique index, so a write can add at most ${MAX_ELEMENTS} elements, not ${added.length}`,
     );
-  const keys = added.map((element) => after.with(list, element));
+  const keys = added.map((element) => after.with(listAt, element));
   return keys.filter((key) => key.every(isPresent)).map((key) => checkKey(fields, key));
 }
 
-/** An index does not tell objects apart. So a document that has one from before the index can still be written. */
+/**
+ * Whether the index treats two values as equal. All objects are equal there. So a document that had an object in the
+ * field before the index was declared adds no key, and can still be written.
+ */
 function isSameInIndex(a: Value | undefined, b: Value | undefined): boolean {
   return a === b || (typeof a === 'object' && typeof b === 'object' && a !== null && b !== null);
 }
@@ -118,7 +133,7 @@ function isPresent(value: Value | undefined): boolean {
   return value !== undefined && value !== null;
 }
 
-/** Errors: BAD_VALUE. */
+/** Refuses a key that no query could look up: with an object, or a long or malformed string. Errors: BAD_VALUE. */
 function checkKey(fields: readonly Field[], key: readonly (Value | undefined)[]): IndexKey {
   const wrong = key.findIndex((value) =>
     typeof value === 'string'
@@ -133,8 +148,8 @@ function checkKey(fields: readonly Field[], key: readonly (Value | undefined)[])
 }
 
 /**
- * The query for `findUnique`: the first page of one document, because pages order equal values by id. Errors:
- * BAD_ARGUMENT; MISSING_INDEX unless the fields are those of a unique index.
+ * Builds the query for `findUnique`. It requests a first page of one document: pages order equal values by id, so the
+ * duplicate with the smallest id wins. Errors: BAD_ARGUMENT; MISSING_INDEX unless the fields form a unique index.
  * @param query has the values in `where`
  */
 export function checkUniqueQuery(collection: string, { unique = [] }: StoredPolicy, query: object): CheckedQuery {
@@ -148,12 +163,15 @@ export function checkUniqueQuery(collection: string, { unique = [] }: StoredPoli
       'MISSING_INDEX',
       `${collection} has no unique index of these fields; declare unique: [${asDeclared(names)}], or use find`,
     );
-  // Null identifies no document, because many may have it.
+  // Remove null from the values, so that it finds nothing. Many documents may have null, so it identifies none.
   const filters = checked.filters.map(({ field, values = [] }) => ({ field, values: values.filter(isPresent) }));
   return { filters, order: { field: first.field, isDescending: false }, after: null, limit: 1, mayScan: false };
 }
 
-/** In a URL, `5` and `true` also stand for their texts, which counts as one value. */
+/**
+ * Whether a filter allows exactly one value. URLs have no types, so the HTTP API turns `5` into `{ in: [5, '5'] }`, and
+ * likewise `true`. Such a pair of a value and its text counts as one value.
+ */
 function hasOneValue({ values }: Filter): boolean {
   const [value, text, ...others] = values?.filter((each) => each !== undefined) ?? [];
   const isOwnText = typeof text === 'string' && (text === JSON.stringify(value) || Number(text) === value);

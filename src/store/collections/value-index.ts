@@ -9,17 +9,21 @@
  *         │        └─ 'up'   → documents 17, 42
  *         └─ 'us' ─── 'up'   → document 9
  *
- * Numbers in the last field, such as times, are usually different in each document, so they have no places of their
- * own: a sorted index has the documents themselves in the order of their numbers. If the second field were `age`, a
- * query for `region` = 'eu' and `age` > 3 would find 'eu' below the root, and start at the first document above 3
- * there.
+ * A *place* is a node of this tree (value-places.ts). The places below a place are found by hash, for equalities. For
+ * ranges, they are also kept in *sorted indexes* (`OrderTree`), one per kind of value: constants, numbers, strings and
+ * unordered values.
  *
- * A *place* is a node of this tree (value-places.ts). An equality costs one look-up, and a range starts at the right
- * place.
+ * Numbers in the last field, such as times, usually differ in each document, so they get no places of their own.
+ * Instead, the place above has a sorted index of the documents themselves, ordered by that number (`#numbers`). If the
+ * second field were `age`, a query for `region` = 'eu' and `age` > 3 would find the place 'eu', and read its sorted
+ * index from the first document above 3.
  *
- * Invariant: a value exists only while a document is listed below it.
- * Cost: 4 bytes per document, another 0.2 to 4 at its last value, or about 20 if that is a number, and about 90 per
- * distinct value, all outside the JavaScript heap. Moving a document among a million takes about a microsecond.
+ * One field may be a *list*, such as `skills[]`. A document is then listed once per element, and `#numbers` is not
+ * used.
+ *
+ * Invariant: a place exists only while a document is listed at it or below it.
+ * Cost: 4 bytes per document for its position, plus 0.2 to 4 at its place or about 20 in `#numbers`; about 90 bytes per
+ * place. All of this is outside the JavaScript heap. Moving a document among a million takes about a microsecond.
  */
 import { finish, type Steps } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
@@ -45,15 +49,13 @@ const NOT_LISTED = 0;
 const DESCENDING: readonly Kind[] = ASCENDING.toReversed();
 /** Larger than every byte of UTF-8. A prefix followed by this byte sorts after all strings with that prefix. */
 const AFTER_ALL_BYTES = 0xff;
-/**
- * Values that a descending visit copies from a sorted index at once: few at first, because a query may need no more.
- */
+/** The batch sizes of `visitBackwards`. The first batch is small, because a query with a limit may need no more. */
 const FIRST_BATCH = 16;
 const BATCH = 1024;
 /** Elements of a list that enter or leave an index in one step, of about a millisecond. */
 const ELEMENTS_PER_STEP = 512;
 
-/** Approximate memory in the heap: of a value with several documents, a sorted index, a list, and one of its elements. */
+/** Approximate heap memory per place with several documents, per sorted index, per list, and per list element. */
 const GROUP_BYTES = 350;
 const TREE_BYTES = 100;
 const LIST_BYTES = 80;
@@ -68,14 +70,14 @@ export interface Range {
   readonly prefix?: string | undefined;
 }
 
-/** The value with which a visit begins: of any kind, or a missing one. */
+/** The value at which a visit begins. It is wrapped, because `undefined` (a missing field) is a valid start too. */
 interface FirstValue {
   readonly value: Value | undefined;
 }
 
-/** The fields of documents. */
+/** The source from which an index reads the fields of documents (documents.ts). */
 export interface Fields {
-  /** Counts the work on large values, so that the caller pauses in time. */
+  /** A running total of extra work. The index adds its work on lists, so that its caller pauses in time. */
   extraReads: number;
   valueOf(document: number, field: Field): Value | undefined;
   /** The elements of a set that is too large to read at once; undefined for any other field. */
@@ -93,19 +95,22 @@ export class ValueIndex {
   /** The first four bytes of the name of each field. */
   readonly #nameStarts: readonly number[];
   readonly #tree = new ValuePlaces();
+  /** The posting lists: the documents at each place of the last field. */
   readonly #documents = new DocumentsByPlace();
-  /** Documents whose last field is a number, in the order of these numbers, by the place above them. */
+  /**
+   * The documents with a number in the last field, sorted by it. Each place of the preceding field has its own tree.
+   */
   readonly #numbers = new OrderTrees();
-  /** Document → its *position*: a place, `inNumbersOf` a place, or NOT_LISTED. */
+  /** Document → its *position*: its place; the negated place above if the document is in `#numbers`; or NOT_LISTED. */
   readonly #positions = new CellTable();
   /** Replaces `#positions` if a field is a list: document → its places, one for each element. */
   readonly #listPlaces: Map<number, number[]> | undefined;
   /**
-   * The documents whose long arrays must still enter or leave, each with whether it is to be listed. An array is read
-   * when its turn comes, because all of them together may not fit into the heap.
+   * The queue of `continueArrays`: documents with lists too long for one step, each with true for `put` or false for
+   * `remove`. The lists themselves are not queued, because together they may not fit into the heap.
    */
   readonly #unfinished = new Map<number, boolean>();
-  /** The one of these documents whose turn has come. */
+  /** The document of `#unfinished` that is being processed, with its paused work. */
   #current: { readonly document: number; readonly steps: Steps<void> } | undefined;
   /** Number of documents in `#positions`. */
   #positioned = 0;
@@ -138,7 +143,7 @@ export class ValueIndex {
     if (this.#listPlaces !== undefined) return this.#changeLists(document, source);
     const last = this.fields.length - 1;
     const before = this.#positions.get(document);
-    // Often the document stays at its place, or only its number changes.
+    // Try the old place before a hash look-up, because often the document stays there, or only its number changes.
     const guess = placeOf(before);
     let above = this.#tree.root;
     for (let i = 0; i < last; i++)
@@ -147,8 +152,8 @@ export class ValueIndex {
   }
 
   /**
-   * The first of `fields` whose name begins with these four bytes (child-name.ts); NO_FIELD if there is none. A change of
-   * a field with such a name affects at most that one and those after it.
+   * A quick test whether a changed field affects this index. Returns the offset in `fields` of the first field with a
+   * name that begins with the four bytes `nameStart`, or NO_FIELD. The caller passes the offset to `putFrom`.
    */
   firstFieldWith(nameStart: number): number {
     const nameStarts = this.#nameStarts;
@@ -156,7 +161,10 @@ export class ValueIndex {
     return NO_FIELD;
   }
 
-  /** Like `put`, for a document in which the fields before this one have not changed. */
+  /**
+   * Like `put`, if the fields before `fields[field]` have not changed. If only the last field of a listed document has
+   * changed, the old position leads to the place above, so the other fields need not be read.
+   */
   putFrom(document: number, field: number, source: Fields): void {
     const before = field === this.fields.length - 1 ? this.#positions.get(document) : NOT_LISTED;
     if (before === NOT_LISTED) return this.put(document, source);
@@ -165,7 +173,8 @@ export class ValueIndex {
 
   /**
    * Lists a document under the value of the last field.
-   * @param before its position @param above the place of the values of the other fields
+   * @param before the document's previous position
+   * @param above the place that stands for the values of all fields but the last
    */
   #putLast(document: number, before: number, above: number, source: Fields): void {
     const value = source.indexedValueOf(document, this.fields[this.fields.length - 1] as Field);
@@ -180,7 +189,8 @@ export class ValueIndex {
     this.#removeNumber(before, document);
     if (isNumber) this.#numbers.update(above, document, value);
     else this.#documents.add(position, document);
-    // The old place is left last. That removes empty places, which the new place may share with it.
+    // Leave the old place last. Leaving prunes empty ancestors, and could otherwise prune one that the new position
+    // needs.
     if (before === NOT_LISTED) this.#positioned++;
     else this.#leave(before, document);
   }
@@ -209,12 +219,13 @@ export class ValueIndex {
       return place === NO_PLACE ? 0 : this.#documents.count(place);
     }
     const tree = this.#numbers.treeOf(this.#tree.find(values.slice(0, -1)));
+    // The documents up to and including the number, minus those strictly below it.
     return tree === undefined ? 0 : tree.countBelow(number, true) - tree.countBelow(number, false);
   }
 
   /**
-   * Estimates how many documents `visit` would list. The result is exact unless the remaining fields have more than
-   * `samples` values. Those of the last field do not count if they are numbers.
+   * Estimates how many documents `visit` would list. The result is exact if the fields after `equal` have at most
+   * `samples` values. Numbers in the last field need no samples, because their sorted index counts them directly.
    */
   estimate(equal: readonly (Value | undefined)[], range: Range | undefined, samples: number): number {
     if (equal.length === this.fields.length) return this.countEqual(equal);
@@ -222,7 +233,10 @@ export class ValueIndex {
     return place === NO_PLACE ? 0 : this.#estimateBelow(place, equal.length, range, samples);
   }
 
-  /** Counts the documents below the first values of each kind, and assumes that the other values have as many. */
+  /**
+   * Counts the documents below the first `samples` places of each kind, and extrapolates to the other places. The
+   * sampled places share the `samples` for the next level.
+   */
   #estimateBelow(place: number, depth: number, range: Range | undefined, samples: number): number {
     if (depth === this.fields.length) return this.#documents.count(place);
     let sum = 0;
@@ -248,9 +262,9 @@ export class ValueIndex {
   }
 
   /**
-   * Visits the documents whose first fields have these values, in the order of the following fields.
-   * @param range restricts the field after them
-   * @param first the value of that field with which to begin
+   * Visits the documents that have the values `equal` in the first fields, in the order of the remaining fields.
+   * @param range restricts the first remaining field
+   * @param first the value of the first remaining field at which to begin, to skip earlier pages
    * @returns whether `visit` never returned false
    */
   visit(
@@ -262,6 +276,7 @@ export class ValueIndex {
   ): boolean {
     const value = this.#lastNumber(equal);
     if (value !== undefined) {
+      // A number in the last field has no place, so turn its equality into a range of one value.
       const limit = { value, isIncluded: true };
       return this.visit(equal.slice(0, -1), { kind: NUMBER, low: limit, high: limit }, isDescending, visit);
     }
@@ -269,13 +284,13 @@ export class ValueIndex {
     return place === NO_PLACE || this.#visitBelow(place, equal.length, range, isDescending, visit, first);
   }
 
-  /** The last value, if there is one for every field and it is a number: documents with it are in `#numbers`. */
+  /** Returns the last of `values` if it must be looked up in `#numbers`; otherwise undefined. */
   #lastNumber(values: readonly (Value | undefined)[]): number | undefined {
     const value = values.length === this.fields.length && !this.hasList ? values.at(-1) : undefined;
     return typeof value === 'number' ? value : undefined;
   }
 
-  /** A test whether a document has one of these values, in an index with one field. */
+  /** Returns a test whether a document has one of `values`, without reading it. Only for an index of one field. */
   testOf(values: readonly (Value | undefined)[]): (document: number) => boolean {
     const numbers = this.#numbers.treeOf(this.#tree.root);
     const places = new Set(values.map((value) => (typeof value === 'number' ? NO_PLACE : this.#tree.find([value]))));
@@ -298,17 +313,21 @@ export class ValueIndex {
   }
 
   /**
-   * `put` or `remove` for an index with a list field, which lists a document once for each element. Replaces an earlier
-   * change of the document that has not ended.
+   * `put` or `remove` for an index with a list field. A short list is processed at once, and a long one is queued for
+   * `continueArrays`. Any unfinished work for the same document is abandoned.
    * @param source undefined to remove the document
    */
   #changeLists(document: number, source: Fields | undefined): void {
     if (this.#current?.document === document) this.#current = undefined;
     const elements = this.#elementsOf(document, source);
+    // A large set arrives as an iterator of unknown length, and is always queued.
     const count = Array.isArray(elements) ? elements.length : Number.POSITIVE_INFINITY;
     if (source !== undefined) source.extraReads += Math.min(count, ELEMENTS_PER_STEP);
-    if (count + (this.#listPlaces?.get(document)?.length ?? 0) > ELEMENTS_PER_STEP)
-      return void this.#unfinished.set(document, source !== undefined);
+    const oldCount = this.#listPlaces?.get(document)?.length ?? 0;
+    if (count + oldCount > ELEMENTS_PER_STEP) {
+      this.#unfinished.set(document, source !== undefined);
+      return;
+    }
     this.#unfinished.delete(document);
     finish(this.#listInSteps(document, this.#valuesOf(document, source), elements));
   }
@@ -318,7 +337,7 @@ export class ValueIndex {
     return this.fields.map((field) => (field.isList ? undefined : source?.valueOf(document, field)));
   }
 
-  /** The elements of the list. */
+  /** The elements of the document's list field; none if `source` is undefined, or if the value is no array or set. */
   #elementsOf(document: number, source: Fields | undefined): Iterable<Value> {
     const field = this.fields.find(({ isList }) => isList) as Field;
     const largeSet = source?.largeSetOf(document, field);
@@ -335,11 +354,12 @@ export class ValueIndex {
   }
 
   /**
-   * Runs one more step for a long array. If its document has changed while it waited, another `put` or `remove` must
-   * follow.
+   * Runs one step of the queued work on long lists. The index does not notice if a queued document changes, so the
+   * caller must still call `put` or `remove` for each change.
    * @param mayRead whether a document can still be read; otherwise it leaves the index
    */
   continueArrays(source: Fields, mayRead: (document: number) => boolean): void {
+    // The loop only fetches the head of the queue: every path returns in the first iteration.
     for (const [document, isToBeListed] of this.#unfinished) {
       if (this.#current === undefined) {
         const from = isToBeListed && mayRead(document) ? source : undefined;
@@ -356,24 +376,27 @@ export class ValueIndex {
   /**
    * Lists a document under these elements, and no others. At each pause, `#listPlaces` has the places at which it is
    * listed, so the steps can be abandoned.
-   * @param values of all fields; each element replaces that of the list field
+   * @param values one per field of the index; each element in turn takes the position of the list field
    */
   *#listInSteps(document: number, values: readonly (Value | undefined)[], elements: Iterable<Value>): Steps<void> {
-    const all = this.#listPlaces as Map<number, number[]>;
-    const places = all.get(document) ?? [];
-    all.set(document, places);
+    const placesByDocument = this.#listPlaces as Map<number, number[]>;
+    const places = placesByDocument.get(document) ?? [];
+    placesByDocument.set(document, places);
     const outdated = new Set<number>();
     const present = new Set<number>();
     let work = 0;
+    // 1. Presume that all old places are outdated.
     for (const place of places) {
       outdated.add(place);
       if (++work % ELEMENTS_PER_STEP === 0) yield;
     }
+    // 2. Keep or add the place of each element. `present` filters out repeated elements.
     for (const element of elements) {
       let place = this.#tree.root;
       for (const [i, { isList }] of this.fields.entries())
         place = this.#tree.findOrCreate(place, isList ? element : values[i]);
-      if (!outdated.delete(place) && !present.has(place)) {
+      const wasListed = outdated.delete(place);
+      if (!wasListed && !present.has(place)) {
         this.#documents.add(place, document);
         places.push(place);
         this.#listedElements++;
@@ -381,6 +404,7 @@ export class ValueIndex {
       present.add(place);
       if (++work % ELEMENTS_PER_STEP === 0) yield;
     }
+    // 3. Leave the places that are still outdated. The last entry of `places` fills each gap.
     for (let i = places.length - 1; outdated.size > 0; i--) {
       const place = places[i] as number;
       if (outdated.delete(place)) {
@@ -391,22 +415,26 @@ export class ValueIndex {
       }
       if (++work % ELEMENTS_PER_STEP === 0) yield;
     }
-    if (places.length === 0) all.delete(document);
-    // The copy has no room to grow, and so takes less memory.
-    else all.set(document, places.slice());
+    if (places.length === 0) placesByDocument.delete(document);
+    // Store a copy, because it has no spare capacity and so takes less memory.
+    else placesByDocument.set(document, places.slice());
   }
 
   #removeNumber(position: number, document: number): void {
     if (isInNumbers(position)) this.#numbers.update(placeOf(position), document, undefined);
   }
 
-  /** Removes a document from its earlier place, after `#removeNumber`. */
+  /**
+   * Removes a document from its old position, and prunes empty places. If the position is in `#numbers`, the caller
+   * must have called `#removeNumber`, and only the pruning is left.
+   */
   #leave(position: number, document: number): void {
+    // `delete` returns whether the place has no documents left.
     const mayBeEmpty = isInNumbers(position) || this.#documents.delete(position, document);
     if (mayBeEmpty) this.#removeIfEmpty(placeOf(position));
   }
 
-  /** Removes a place without documents, and the places above it that have no others below them. */
+  /** Removes `start` and then its ancestors, stopping at the first place that still has anything below it. */
   #removeIfEmpty(start: number): void {
     for (let place = start; place !== this.#tree.root;) {
       if (this.#numbers.treeOf(place) !== undefined || this.#tree.hasPlacesBelow(place)) return;
@@ -414,9 +442,7 @@ export class ValueIndex {
     }
   }
 
-  /**
-   * Visits the documents below a place that is `depth` levels below the root. Returns and takes the same as `visit`.
-   */
+  /** The recursive part of `visit`: visits the documents below `place`, which is `depth` levels below the root. */
   #visitBelow(
     place: number,
     depth: number,
@@ -427,11 +453,13 @@ export class ValueIndex {
   ): boolean {
     if (depth === this.fields.length) return this.#documents.every(place, visit);
     const kinds = isDescending ? DESCENDING : ASCENDING;
+    // Skip the kinds that come before the kind of `first`.
     for (const kind of first === undefined ? kinds : kinds.slice(kinds.indexOf(kindOf(first.value)))) {
       const hasDocuments = this.#areMembersDocuments(depth, kind);
       const tree = hasDocuments ? this.#numbers.treeOf(place) : this.#tree.placesBelow(place, kind);
       if (tree === undefined || (range !== undefined && range.kind !== kind)) continue;
       let [from, to] = range === undefined ? [0, tree.size] : rankRange(tree, range);
+      // Within the kind of `first`, skip the values before it. Unordered values are all equal, so none is skipped.
       const beginsAtFirst = first !== undefined && kind === kindOf(first.value) && kind !== UNORDERED;
       if (beginsAtFirst) {
         const value = kind === CONSTANT ? rankOfConstant(first.value) : (first.value as number | string);

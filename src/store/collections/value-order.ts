@@ -12,17 +12,19 @@ export const STRING = 2;
 /** Objects, arrays and bytes. All of them are equal in the order. */
 export const UNORDERED = 3;
 
+/** The kinds of values, numbered in their sort order. */
 export type Kind = typeof CONSTANT | typeof NUMBER | typeof STRING | typeof UNORDERED;
 
-/** The longest string in a condition. */
+/** The maximum length of a string in a query condition. */
 export const MAX_COMPARED_CHARACTERS = 1024;
 
 /**
- * The part of a string that decides its order, and that an index keeps. It has one character more than a condition can
- * have, so it fulfils the same conditions as the whole string.
+ * Truncates a long string to the prefix by which it is sorted and indexed. The prefix is one character longer than any
+ * string in a condition, so it fulfils exactly the same conditions as the whole string.
  */
 export function orderedPart(text: string): string {
   if (text.length <= MAX_COMPARED_CHARACTERS) return text;
+  // Do not cut a surrogate pair in half.
   const endsWithPair = (text.codePointAt(MAX_COMPARED_CHARACTERS) as number) > 0xffff;
   return text.slice(0, MAX_COMPARED_CHARACTERS + (endsWithPair ? 2 : 1));
 }
@@ -40,7 +42,7 @@ export function kindOf(value: Value | undefined): Kind {
   }
 }
 
-/** The place of a constant among the constants. */
+/** The sort order within the kind CONSTANT: missing < null < false < true. */
 export function rankOfConstant(value: Value | undefined): number {
   if (value === undefined) return 0;
   if (value === null) return 1;

@@ -3,9 +3,9 @@
  * value of a field. Example: in an index of `region` and `state`, the place 'up' below the place 'eu' stands for
  * { region: 'eu', state: 'up' }.
  *
- * A place is a cell in a table that belongs to the index and has nothing to do with the cells of the replica. Its name
- * is the encoded value, and its parent is the place above. So a value is found by its hash (cells.ts), and the values
- * below a place are kept in order (indexes/order-tree.ts), separately for each kind of value (value-order.ts).
+ * Places are stored as cells in a private `Cells` table (cells.ts), which is unrelated to the replica's table. The name
+ * of a cell is the encoded value, and its parent is the place above. So the table's hash index finds a value below a
+ * given place. For ranges, `#order` also keeps the places below each place sorted.
  */
 import { EncodedPrimitive } from '../../base/encoded-primitive.js';
 import { MAX_CELLS } from '../../base/limits.js';
@@ -19,22 +19,25 @@ export const NO_PLACE: number = NO_CELL;
 /** The kinds of values, in their order. */
 export const ASCENDING: readonly Kind[] = [CONSTANT, NUMBER, STRING, UNORDERED];
 const KINDS = 4;
-/** The tag of a place's cell is the kind of its value plus this, because no cell has the tag 0. */
+/** The type tag of a place's cell is FIRST_TAG + the kind of its value. Kinds begin at 0, which is not a valid tag. */
 const FIRST_TAG = 1;
 const ROOT_TAG = FIRST_TAG + KINDS;
 const NO_FLAGS = 0;
 const WORD_BYTES = 4;
 
-/** The value of a field; undefined if it is missing. Only strings are encoded. */
+/**
+ * The value of a field; undefined if it is missing. An `EncodedPrimitive` here is always a string that was not decoded.
+ */
 export type IndexedValue = Value | EncodedPrimitive | undefined;
 
-/** Receives the number that is to be encoded. */
+/** A reusable buffer for converting a number to its eight bytes. */
 const scratch = new Float64Array(1);
 const scratchBytes = new Uint8Array(scratch.buffer);
 
 export class ValuePlaces {
-  /** In ordinary memory, which V8 counts, so that the memory limit sees it. */
+  /** Uses plain `ArrayBuffer`s, because V8 counts their size, so that the node's memory limit includes the index. */
   readonly #cells = new Cells(MAX_CELLS, ArrayBuffer);
+  /** One sorted index for each place and kind of value (`treeNumber`), with the places below that place. */
   readonly #order = new OrderTrees(this.#cells);
   readonly root: number = this.#cells.create(ROOT_TAG, this.#cells.encode('', NO_PARENT), NO_PARENT, NO_FLAGS);
 
@@ -49,7 +52,10 @@ export class ValuePlaces {
     return place;
   }
 
-  /** The place of a value below another place. @param guess a place that may be the result */
+  /**
+   * Returns the place of `value` below `above`, and creates it if necessary.
+   * @param guess the likely result, which is tried before the hash look-up
+   */
   findOrCreate(above: number, value: IndexedValue, guess: number = NO_PLACE): number {
     const isEncoded = value instanceof EncodedPrimitive;
     const kind = isEncoded ? STRING : kindOf(value);
@@ -71,6 +77,7 @@ export class ValuePlaces {
   remove(place: number): number {
     const above = this.#cells.parent(place);
     const kind = (this.#cells.tag(place) - FIRST_TAG) as Kind;
+    // The score `undefined` removes the place from its sorted index.
     this.#order.update(treeNumber(above, kind), place, undefined);
     this.#cells.drop(place);
     return above;
@@ -95,7 +102,10 @@ export class ValuePlaces {
     return this.#cells.bytes + this.#order.bytes;
   }
 
-  /** Encodes a value as the name of a cell, for `Cells.find`. Returns its length. */
+  /**
+   * Writes a value as a cell name into the look-up buffer of `#cells`, where the next `find` or `create` reads it.
+   * Returns the length of the name.
+   */
   #encode(kind: Kind, value: Value | undefined, above: number): number {
     if (kind === STRING) return this.#cells.encode(orderedPart(value as string), above);
     // Adding 0 turns −0 into 0. All unordered values share one place.
@@ -105,14 +115,14 @@ export class ValuePlaces {
   }
 
   /**
-   * A number by which most values of one kind can be compared without reading them. For a string, it consists of the
-   * first six bytes: 'a' and 'b' have different scores. Strings with equal scores, such as 'person 1' and 'person 2',
-   * are ordered by all their bytes (indexes/name-order.ts).
+   * The number by which a sorted index orders a place. The score of a string consists of its first six bytes, so most
+   * comparisons need not read the string. Strings with equal scores, such as 'person 1' and 'person 2', are ordered by
+   * all their bytes (indexes/name-order.ts).
    */
   #scoreOf(place: number, kind: Kind, value: IndexedValue): number {
     if (kind === NUMBER) return value as number;
     if (kind !== STRING) return rankOfConstant(value as Value | undefined);
-    // Word 0 of the name is the place above.
+    // The name is stored in 32-bit words. Word 0 is the number of the place above, so the string begins at word 1.
     const length = this.#cells.keyLength(place) - PARENT_BYTES;
     const firstWord = length > 0 ? this.#cells.keyWord(place, 1) : 0;
     const secondWord = length > WORD_BYTES ? this.#cells.keyWord(place, 2) : 0;

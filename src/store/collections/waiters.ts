@@ -1,6 +1,7 @@
 /**
- * Decides whether a caller of `take` waits for the first document of its query, while another node passes that document
- * on (homes.ts). The caller waits by repeating its call, so this node remembers it from one attempt to the next.
+ * Decides whether a caller of `take` waits for the first document of its query, or takes a later one. Only one node,
+ * the document's *home*, may hand a document out (homes.ts). If that is another node, it must first pass the document
+ * to this one. The caller waits by retrying its call, so this class remembers it from one attempt to the next.
  *
  * Waiting keeps the order of a queue, but costs a round trip for each document. Callers that compete would only delay
  * each other, so they take any document that is available. A caller competes
@@ -11,43 +12,50 @@
  * This affects only the order. Homes alone ensure that no two callers get the same document.
  */
 
-/** A caller that repeats `take` while it fails with INSUFFICIENT_RIGHTS. */
+/** A caller that retries `take` as long as it fails with INSUFFICIENT_RIGHTS. */
 export interface Waiter {
   /** The same in all attempts of one call. */
   readonly id: unknown;
-  /** How long the caller repeats its call. */
+  /** How long the caller keeps retrying. */
   readonly timeoutMs: number;
 }
 
 /** A caller waits for the first document at most this long, and at most for half of its timeout. */
 const MAX_WAIT_MS = 1000;
-/** A single loss is no competition: this node may not have known yet that the document was taken. */
+/**
+ * After this many losses, callers count as competing. One loss is not enough: the document may have been taken before
+ * the wait began, without this node knowing yet.
+ */
 const MAX_LOSSES = 2;
 const CONTESTED_MS = 500;
 /** A caller that has made no attempt for this time is forgotten. */
 const FORGET_MS = 1000;
 
 interface Wait {
+  /** The times of the caller's first and of its latest refused attempt. */
   readonly since: number;
   attemptedAt: number;
-  /** The number of documents for which the caller has waited in vain. */
+  /** The number of documents that the caller has waited for and not received. */
   losses: number;
   /** The document for which the caller waits. */
   key?: string | undefined;
 }
 
 export class Waiters {
-  /** The waiter of a `take` that names none, because it runs within `node.acquire`. */
+  /** The waiter for embedded calls of `take`. `Engine.asWaiter` sets it during each attempt of `node.acquire`. */
   current: Waiter | undefined;
   /** By the id of the waiter. */
   readonly #waits = new Map<unknown, Wait>();
-  /** The keys of all `#waits`. */
+  /** The keys of the documents for which a caller is waiting. */
   readonly #awaited = new Set<string>();
   /** The names of collections, with the time until which their callers compete. */
   readonly #contested = new Map<string, number>();
   #now = 0;
 
-  /** @param now milliseconds of a monotonic clock */
+  /**
+   * Sets the current time, and forgets contests that have ended and callers that no longer retry.
+   * @param now milliseconds of a monotonic clock
+   */
   advance(now: number): void {
     this.#now = now;
     for (const [collection, until] of this.#contested) if (now >= until) this.#contested.delete(collection);
@@ -73,26 +81,32 @@ export class Waiters {
     const wait = this.#waits.get(waiter.id);
     if (wait?.key === key) return true;
     if (wait?.key !== undefined) {
-      if (++wait.losses >= MAX_LOSSES) this.#contested.set(collection, this.#now + CONTESTED_MS);
+      // The caller was waiting for another document, which is no longer the first: that counts as a loss.
+      wait.losses++;
+      if (wait.losses >= MAX_LOSSES) this.#contested.set(collection, this.#now + CONTESTED_MS);
       this.#stopWaiting(wait);
     }
     if (this.#contested.has(collection) || this.#awaited.has(key)) return false;
-    this.#attempt(waiter).key = key;
+    this.#noteAttempt(waiter).key = key;
     this.#awaited.add(key);
     return true;
   }
 
+  /** Records a refused attempt. That starts the caller's waiting time, or keeps the caller from being forgotten. */
   noteRefused(waiter: Waiter): void {
-    this.#attempt(waiter);
+    this.#noteAttempt(waiter);
   }
 
-  /** Keeps the time that the caller has waited, because its transaction may still wait for a further document. */
+  /**
+   * Ends the wait for a document. The waiting time keeps running, because the same transaction may call `take` again.
+   */
   noteServed({ id }: Waiter): void {
     const wait = this.#waits.get(id);
     if (wait !== undefined) this.#stopWaiting(wait);
   }
 
-  #attempt({ id }: Waiter): Wait {
+  /** Records an attempt. Returns the caller's entry, which the first attempt creates. */
+  #noteAttempt({ id }: Waiter): Wait {
     const wait = this.#waits.get(id) ?? { since: this.#now, attemptedAt: this.#now, losses: 0 };
     wait.attemptedAt = this.#now;
     this.#waits.set(id, wait);

@@ -1,10 +1,10 @@
 /**
- * Keeps *wide* documents from delaying other clients. Merges or the methods of maps have given such a document more
- * fields than `set` accepts, or sets with very many elements.
+ * Keeps *wide* documents from delaying other clients. A document is wide if it has more fields than `Collection.set`
+ * accepts, or sets with very many elements. It can grow that far through merges, or through writes to it as a map.
  *
- * A client reads a wide document in steps. The steps read a copy in a snapshot, so that the client receives the document
- * of one moment, which is the one that a query has tested. Writes and `take` are atomic and cannot pause, so their size
- * has a limit, like that of a transaction. The embedded store has no such limit.
+ * A client reads a wide document in steps. The steps read a copy in a snapshot, so that the client receives exactly the
+ * state that its query has tested. Writes and `take` are atomic and cannot pause, so their size is limited instead, as
+ * for a transaction. The embedded store has no such limit.
  *
  * Cost: some microseconds per field, and the memory of the copy.
  */
@@ -23,7 +23,9 @@ import { MapHandle } from '../handles/map.js';
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { Fields } from './document-cache.js';
 
-/** An answer needs at most this much for a field or element besides its name and stored value, as for a counter. */
+/**
+ * The allowance per field or element of an answer, on top of its name and stored bytes. It covers a counter's value.
+ */
 const ITEM_BYTES = 16;
 
 export function isWide(access: Access, document: number): boolean {
@@ -32,8 +34,9 @@ export function isWide(access: Access, document: number): boolean {
   );
 }
 
-/** The number of fields and of elements in them. It is exact up to MAX_DOCUMENT_CHANGES. */
+/** Counts the fields plus the elements of set fields. Above MAX_DOCUMENT_CHANGES, the result is only a lower bound. */
 function widthOf({ replica: { containers } }: Access, document: number): number {
+  // `containers.live` counts the existing children of a cell: the fields of a document, or the elements of a set.
   let width = containers.live(document);
   if (width > MAX_DOCUMENT_CHANGES) return width;
   for (const field of containers.candidates(document)) width += containers.live(field);
@@ -51,12 +54,15 @@ export function checkWriteSize(access: Access, document: number, fields: object,
   const width = widthOf(access, document);
   const hasNoSets = width <= MAX_DOCUMENT_CHANGES && width === containers.live(document);
   if (hasNoSets) return;
+  // Replacing the document touches all its old content. An update touches only the fields that it names.
   let changes = keepsOthers ? 0 : width;
   for (const [name, value] of Object.entries(fields))
     for (const field of access.liveFields(document, name)) {
-      const before = containers.live(field);
-      if (before === 0 || changes > MAX_DOCUMENT_CHANGES) continue;
-      changes += Math.max(before, countElements(value)) - (keepsOthers ? 0 : before);
+      const oldSize = containers.live(field);
+      if (oldSize === 0 || changes > MAX_DOCUMENT_CHANGES) continue;
+      // Overwriting a set costs the larger of its old and its new size.
+      const alreadyCounted = keepsOthers ? 0 : oldSize;
+      changes += Math.max(oldSize, countElements(value)) - alreadyCounted;
     }
   if (changes <= MAX_DOCUMENT_CHANGES) return;
   throw new MerganserError(
@@ -83,6 +89,7 @@ export function isLargerThan(access: Access, key: string, bytes: number): boolea
   const type = access.typeOf(key);
   if (type !== map.name && type !== register.name) return false;
   const cell = access.readableCell(type === map.name ? map.tag : register.tag, key);
+  // Merge pending large frames into the key first, so that its size is current.
   access.replica.resolveTree(cell);
   return (type === map.name && isWide(access, cell)) || bytesOf(access, cell) > bytes;
 }
@@ -104,7 +111,7 @@ export function tooLargeToTake(key: string): MerganserError {
   );
 }
 
-/** The fields that a document has at the first step. Errors: OUT_OF_MEMORY, SNAPSHOT_CLOSED if memory is short. */
+/** Reads a document as it is at the first step. Errors: OUT_OF_MEMORY, SNAPSHOT_CLOSED if memory is short. */
 export function* readWide(access: Access, key: string): Steps<Fields> {
   const view = new SnapshotView(access);
   try {
@@ -119,8 +126,10 @@ export function* readCopy(copy: Access, key: string): Steps<Fields> {
   const entries = yield* listInSteps(new MapHandle(copy, key).entriesInSteps());
   const names: string[] = [];
   const values: unknown[] = [];
+  // The positions of set fields in `values`. They first hold the steps that read the set, which are run below.
   const sets: number[] = [];
-  yield* forEachInSteps(yield* sortInSteps(entries, ([a], [b]) => (a < b ? -1 : 1)), ([name, value]) => {
+  const sorted = yield* sortInSteps(entries, ([a], [b]) => (a < b ? -1 : 1));
+  yield* forEachInSteps(sorted, ([name, value]) => {
     if (isSteps(value)) sets.push(values.length);
     names.push(name);
     values.push(value);

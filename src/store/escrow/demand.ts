@@ -9,7 +9,7 @@ import { IDLE_MS, REFUSED_MS, USE_MS } from './rights-policy.js';
 /** The demand for the rights of one counter: to decrement (`down`), and to increment (`up`). */
 export type Demands = Readonly<Record<Side, Demand>>;
 
-/** Less use than this counts as none. An exponential decay alone would never reach 0. */
+/** `recentUse` is rounded down to 0 below this value, because exponential decay alone would never reach 0. */
 const MIN_USE = 0.5;
 
 /** Another node's request for rights. */
@@ -23,7 +23,7 @@ interface Request {
 export class Demand {
   /** Rights spent within about the last USE_MS milliseconds. */
   recentUse = 0;
-  /** The amount of the largest operation that was refused within the last REFUSED_MS milliseconds; 0 without one. */
+  /** The amount of the largest recently refused operation. It returns to 0 after REFUSED_MS without a refusal. */
   refusedAmount = 0;
   /** Unanswered requests, by actor. */
   readonly #requests = new Map<number, Request>();
@@ -67,7 +67,10 @@ export class Demand {
     this.#requests.delete(actor);
   }
 
-  /** Lets `recentUse` decay exponentially and adds the rights spent since the last update. Forgets old refusals. */
+  /**
+   * Lets `recentUse` decay exponentially, adds the rights spent since the last update, and forgets old refusals.
+   * rebalancer.ts calls this before it reads the demand.
+   */
   update(now: number): void {
     const elapsedMs = Math.max(0, now - this.#updatedAt);
     this.#updatedAt = now;

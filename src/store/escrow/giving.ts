@@ -17,7 +17,9 @@ import type { RowChange } from './row-change.js';
 
 /**
  * Adds gifts to `change` for the running nodes that request rights. Returns whether no request is left open.
- * @param demand the demand at this node, which keeps the rights that it needs itself
+ * @param change the pending write of this node's row, which the caller commits
+ * @param demand this node's own demand, so that it keeps the rights it needs. Also records when requests were first
+ *   seen
  * @param now milliseconds of a monotonic clock
  */
 export function answerRequests(replica: Replica, change: RowChange, side: Side, demand: Demand, now: number): boolean {
@@ -31,14 +33,14 @@ export function answerRequests(replica: Replica, change: RowChange, side: Side, 
       continue;
     }
     const firstSeenAt = demand.noteRequest(actor, row[side].requested, now);
-    const isTurn = now - firstSeenAt >= givingDelay(self, possibleGivers(replica, head, side, actor));
+    const isOwnTurn = now - firstSeenAt >= givingDelay(self, possibleGivers(replica, head, side, actor));
     const requester = {
       outstanding,
       unused: unusedRightsOf(replica, head, actor, side),
       // Breaks the tie if both nodes need all rights.
       precedesGiver: actors.compare(actor, self) < 0,
     };
-    const gift = isTurn ? rightsToGive(requester, change.unused(side), demand) : 0;
+    const gift = isOwnTurn ? rightsToGive(requester, change.unused(side), demand) : 0;
     if (gift > 0) change.give(side, actor, gift);
     if (gift < outstanding) areAllAnswered = false;
   }
@@ -53,7 +55,7 @@ export function possibleGivers(replica: Replica, head: number, side: Side, recei
     .map((actor) => ({ actor, unused: unusedRightsOf(replica, head, actor, side) }));
 }
 
-/** Whether `actor` differs from `other`, and has neither ended nor is down. */
+/** Whether `actor` is running and is not `other`. An actor is *hidden* if it has ended or its node is down. */
 function isOtherRunningActor({ actors }: Replica, actor: number, other: number): boolean {
   return actor !== other && !actors.isHidden(actor);
 }

@@ -1,7 +1,7 @@
 /**
  * Keeps the rights of bounded counters usable when this node stops. A right is the permission to change a counter by
- * one. After a crash, the rights up to the limit that the node has published count as lost (crdt/escrow.ts), and an
- * orderly stop avoids that.
+ * one. A node publishes a *limit* up to which it may spend rights (crdt/escrow.ts). After a crash, it is unknown how
+ * far the node got, so all rights up to that limit count as lost. An orderly stop avoids this loss.
  *
  * Example: `us` has 30 rights, has spent 10, and has published the limit 15. Before a restart, it lowers the limit to
  * 10, so that it finds all 20 unused rights again. Before it leaves for good, it gives them to another node.
@@ -27,16 +27,19 @@ export class Handover {
     this.#previousActors = previousActors;
   }
 
-  /** Publishes in each counter that this node will spend nothing more. */
+  /**
+   * Before a restart: lowers the limit in each counter to the amount already spent, so that no rights count as lost.
+   */
   lowerAllLimits(): void {
     this.#changeAllCounters((change) => {
       for (const side of change.sides) change.publishLimit(side, change.position(side));
     });
   }
 
-  /** Gives the unused rights of each counter to a node that stays, preferably the one that has the most. */
+  /** Before leaving for good: gives each counter's unused rights to the remaining node that already has the most. */
   giveAllRights(): void {
     const replica = this.#replica;
+    // Prefer members that will stay. Temporary members can end at any time, so they are the last resort.
     const lasting = replica.cluster.receiversOfRights('lasting');
     const receivers = lasting.length > 0 ? lasting : replica.cluster.receiversOfRights();
     this.#changeAllCounters((change) => {
@@ -44,6 +47,7 @@ export class Handover {
         const [richest] = possibleGivers(replica, change.head, side, replica.self)
           .filter(({ actor }) => receivers.includes(actor))
           .sort((a, b) => b.unused - a.unused);
+        // If none of the receivers uses this counter, choose the first.
         const receiver = richest?.actor ?? receivers[0];
         const unused = change.unused(side);
         if (unused > 0 && receiver !== undefined) change.give(side, receiver, unused);
@@ -66,7 +70,10 @@ export class Handover {
     });
   }
 
-  /** Visits all counters in which this node has taken part, as its present actor or as an earlier one. */
+  /**
+   * Visits all counters in which this node has taken part, as its present actor or as an earlier one. `visit` receives
+   * an uncommitted change of this node's row, in which the rights of the earlier actors are already taken over.
+   */
   #visitCounters(visit: (change: RowChange) => void): void {
     const { cells, slots, self } = this.#replica;
     this.#replica.finishMerging();

@@ -53,18 +53,22 @@ const CHECK_MS = 50;
 export class InitialRights {
   readonly #replica: Replica;
   readonly #writer: CellWriter;
-  /** Whether parts without an owner must be assigned. */
+  /** Whether this node applies for parts without an owner. Set by `requireOwners`. */
   #needsOwners = false;
   #checkedAt = Number.NEGATIVE_INFINITY;
   /** The state of each part, after the last check. */
   #ownerships: readonly Ownership[] = UNASSIGNED;
   #ownedAtLastCheck: PartSet = NO_PARTS;
-  /** Whether this process has recorded the crash of an earlier one that wrote as the same actor, if there was one. */
+  /** Whether `#recordRestart` has run. It must run only once per process. */
   #isRestartHandled = false;
   /** The dot (sequence number) of this node's last write to the list of owners. */
   #lastWriteDot = 0;
+  /** Whether that write would survive a crash of this node, as of the last check. */
   #isLastWriteBackedUp = false;
-  /** `crashedAt` of parts → when this process first saw it, by the monotonic clock, because the wall clock can jump. */
+  /**
+   * For each `crashedAt` in the list of owners: when this process first saw it. The age of a crash is measured from
+   * this monotonic time, because `crashedAt` comes from a wall clock, which can jump.
+   */
   #crashesSeenAt = new Map<number, number>();
 
   constructor(replica: Replica, writer: CellWriter) {
@@ -86,19 +90,22 @@ export class InitialRights {
     return this.#ownedAtLastCheck & this.#ownPartsIn(readOwnerships(this.#replica));
   }
 
-  /** The parts that this node owned at the last check. Unlike `ownParts`, this reads nothing, and may name too many. */
+  /** The parts that this node owned at the last check. Cheaper than `ownParts`, but may include parts lost since. */
   get recentParts(): PartSet {
     return this.#neverHadCluster ? ALL_PARTS : this.#ownedAtLastCheck;
   }
 
-  /** The joining members whose agreement is needed, because parts had no owner at the last check. */
+  /** The joining members that delay the assignment of parts without an owner, which needs the agreement of all. */
   get awaitedJoiners(): readonly string[] {
     const { cluster } = this.#replica;
     const lacksOwners = this.#ownerships.some((part) => isFree(part) || isAppliedFor(part));
     return lacksOwners && cluster.knowsAllNodes() ? cluster.joining() : [];
   }
 
-  /** The parts of a counter that this node owns, and that are not `taken` yet. */
+  /**
+   * The parts of a counter that this node owns, and that are not `taken` yet. Each counter numbers the parts
+   * differently, depending on its key; `partsInCounter` converts from the numbers in the list of owners.
+   */
   partsToTake(key: string, taken: PartSet): PartSet {
     return withoutParts(partsInCounter(key, this.ownParts), taken);
   }
@@ -115,11 +122,14 @@ export class InitialRights {
     return reserveOf(rightsIn(parts & partsInCounter(key, partsWithReserve), total));
   }
 
-  /** How many rights in these parts earlier owners may have spent before they crashed. `total`: as for `reserveIn`. */
+  /**
+   * How many rights in these parts count as lost, because earlier owners may have spent them before they crashed.
+   * @param total the initial rights of the counter, in all parts together
+   */
   lostIn(key: string, parts: PartSet, total: number): number {
     if (this.#neverHadCluster) return 0;
     let lost = 0;
-    // The parts with the same time of a crash had the same owner, and therefore one reserve.
+    // Parts with the same `crashedAt` had the same owner, so their reserve is computed together.
     for (const time of new Set(this.#ownerships.map(({ crashedAt }) => crashedAt))) {
       if (time === undefined) continue;
       const partsOfCrashedOwner = partsWhere(this.#ownerships, ({ crashedAt }) => crashedAt === time);
@@ -129,7 +139,8 @@ export class InitialRights {
   }
 
   /**
-   * Checks the owners, at most once per CHECK_MS. Returns whether this node has gained a part.
+   * Runs a *check*, at most once per CHECK_MS: reads the list of owners, advances the state of each part, and writes
+   * the list back if it has changed. Returns whether this node has gained a part.
    * @param now milliseconds of a monotonic clock
    */
   update(now: number): boolean {
@@ -145,15 +156,17 @@ export class InitialRights {
     if (!isInCluster) return false;
     const next = this.#nextStates(current, now);
     this.#writeIfChanged(current, next);
-    // Other nodes know the actor of this one, and can give rights to it, only after its first write.
+    // A leaving member can give rights to this node only if it knows this node's actor, and it learns of an actor only
+    // from a write. So if this node has never written, it rewrites the list just to become known.
     const hasWritten = this.#replica.vv.get(this.#replica.self) > 0;
-    if (!hasWritten && !isEnding && current !== UNASSIGNED && cluster.mayInheritRights()) this.#write(next);
+    const mustBecomeKnown = !hasWritten && !isEnding && current !== UNASSIGNED && cluster.mayInheritRights();
+    if (mustBecomeKnown) this.#write(next);
     this.#ownedAtLastCheck = this.#ownPartsIn(next);
     this.#isLastWriteBackedUp = cluster.ensureBackedUp(this.#lastWriteDot);
     return withoutParts(this.#ownedAtLastCheck, previouslyOwned) !== NO_PARTS;
   }
 
-  /** Gives all parts to another member, because this node stops. */
+  /** Gives all parts to another member, preferably a reachable one, because this node stops. With none, frees them. */
   handOver(): void {
     const receiver = this.#reachableServer() ?? this.#replica.cluster.servers()[0] ?? NO_HOLDER;
     const current = readOwnerships(this.#replica);
@@ -162,14 +175,17 @@ export class InitialRights {
     this.#ownedAtLastCheck = NO_PARTS;
   }
 
-  /** Records the crash of an earlier process with the same actor. Must precede this process's first change of a part. */
+  /**
+   * On the first call, records a crash in the parts that this node's actor already holds. An earlier process must have
+   * left them, and an orderly stop would have passed them on. Must run before this process changes any part.
+   */
   #recordRestart(current: readonly Ownership[], time = this.#replica.clock.next()): readonly Ownership[] {
     if (this.#isRestartHandled) return current;
     this.#isRestartHandled = true;
     return current.map((part) => stateAfterRestart(part, this.#self, time));
   }
 
-  /** Notes new crashes. Returns those that this process has known for FORGOTTEN_MS. */
+  /** Updates `#crashesSeenAt`. Returns the crashes that are too old to matter: known here for FORGOTTEN_MS or more. */
   #findOldCrashes(current: readonly Ownership[], now: number): number[] {
     const seenAt = new Map<number, number>();
     for (const { crashedAt } of current)
@@ -178,6 +194,7 @@ export class InitialRights {
     return [...seenAt].flatMap(([crashedAt, at]) => (now - at >= FORGOTTEN_MS ? [crashedAt] : []));
   }
 
+  /** Advances each part by part-transitions.ts. Then passes on surplus parts, or all parts if this node is ending. */
   #nextStates(current: readonly Ownership[], now: number): readonly Ownership[] {
     const replica = this.#replica;
     const isEnding = replica.cluster.isEnding();
@@ -195,6 +212,7 @@ export class InitialRights {
     return receiver === undefined ? advanced : advanced.map((part) => stateAfterHandover(part, check.self, receiver));
   }
 
+  /** Another running member that can be reached and is not about to stop; undefined if there is none. */
   #reachableServer(): Actor | undefined {
     const { cluster } = this.#replica;
     const unreachable = cluster.unreachable();
@@ -220,6 +238,7 @@ export class InitialRights {
     return this.#replica.actors.get(this.#replica.self);
   }
 
+  /** Whether this node is alone, and no list of owners was ever written. */
   get #neverHadCluster(): boolean {
     return this.#ownerships === UNASSIGNED && isOnlyNode(this.#replica.cluster);
   }

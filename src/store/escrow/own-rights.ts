@@ -33,13 +33,17 @@ export class OwnRights {
     const { slots, self, cluster } = this.#replica;
     const row = rowsOf(slots, head).get(self);
     if (row === undefined) return 0;
-    // Another node may have received a newer limit by now.
+    // An older, lower limit binds this node until a newer one is backed up. Drop the limits that no longer bind it.
     publishedLimits(slots, head)?.forgetSuperseded((dot) => cluster.ensureBackedUp(dot));
+    // `position` is the net amount that this node has already spent.
     const belowLimit = safeLimit(slots, head, self, side) - escrow.position(row, side);
     return Math.min(belowLimit, this.#distanceToBound(head, bounds, side));
   }
 
-  /** How far this node may change the value right after a rebalance (rebalancer.ts), without any other node. */
+  /**
+   * How far this node could change the value after a local rebalance (rebalancer.ts), without waiting for another node.
+   * The rebalance would take this node's parts of the counter's initial rights, and publish a new limit.
+   */
   spendableAfterRebalance(key: string, head: number, bounds: Bounds, side: Side): number {
     return Math.min(this.#rightsAfterRebalance(key, head, bounds, side), this.#distanceToBound(head, bounds, side));
   }
@@ -50,7 +54,7 @@ export class OwnRights {
     const total = escrow.initialRights(bounds, side);
     const partsToTake = total === 0 ? NO_PARTS : initialRights.partsToTake(key, takenParts(slots, head));
     if (isOnlyNode(cluster)) {
-      // The limits of a single node take effect at once.
+      // A single node need not wait for a new limit to be backed up, so all its unused rights become spendable.
       const gained = rightsIn(partsToTake, total) - initialRights.lostIn(key, partsToTake, total);
       return rightsOf(slots, head, self, side) + gained - escrow.position(rowOf(slots, head, self), side);
     }
@@ -61,8 +65,8 @@ export class OwnRights {
   }
 
   /**
-   * The distance from the value to the bound. It is shorter than the rights of this node only after disconnected
-   * regions declared different bounds: then the value can be outside the tightest ones.
+   * The distance from the value to the bound. Normally the rights alone keep the value within its bounds. But if
+   * disconnected regions have declared different bounds, the tightest apply, and the rights can exceed this distance.
    */
   #distanceToBound(head: number, bounds: Bounds, side: Side): number {
     const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY, initial } = bounds;
@@ -85,7 +89,10 @@ export class OwnRights {
     return sum;
   }
 
-  /** This node's row with `n` lost rights restored: first those of its present actor, then those of earlier ones. */
+  /**
+   * Returns `row`, this node's account in the counter, with `n` lost rights made usable again. The losses of the
+   * present actor are recovered first, then those of earlier actors.
+   */
   withRecovered(head: number, row: Row, side: Side, n: number): Row {
     const fromOwnRow = Math.min(n, row[side].lost);
     let next = escrow.withRecovered(row, side, fromOwnRow);

@@ -1,10 +1,11 @@
 /**
- * Records which node owns which part of the rights of new bounded counters (initial-rights.ts). The list is the value
- * of a register under a reserved name, so it is replicated like any other key.
+ * Stores the list of owners for initial-rights.ts. The rights with which a bounded counter begins are divided into
+ * PARTS *parts*, and the list records which node owns each part. It is the value of a register under a reserved name,
+ * so it is replicated like any other key.
  *
  * If nodes write the register concurrently, it has several values, and they are combined part by part. Example: `us`
- * passes part 3 to `eu`, while `ap` applies for part 7. In each value one part has a higher version, so both changes
- * count.
+ * passes part 3 to `eu`, while `ap` applies for part 7. Part 3 has the higher version in the value of `us`, and part 7
+ * in the value of `ap`, so both changes take effect.
  */
 import type { Actor } from '../../base/actor.js';
 import { compareText } from '../../base/text-order.js';
@@ -25,7 +26,7 @@ export const INITIAL_RIGHTS = '\u0000rights of new bounded counters';
 export interface Ownership extends Actor {
   /** Rises with each change. */
   readonly version: number;
-  /** When the holder applied for the part; undefined if it is the owner, or if the part is free. */
+  /** When the holder applied to become the owner; undefined once it is the owner, or if the part is free. */
   readonly appliedAt: number | undefined;
   /** Whether the owner may spend some rights of a new counter, the *reserve*, before another node knows the counter. */
   readonly usesReserve: boolean;
@@ -78,8 +79,10 @@ export function passOn({ version, crashedAt }: Ownership, { node, incarnation }:
 export function readOwnerships({ cells, slots, overlay }: Replica): readonly Ownership[] {
   const cell = cells.findKey(register.tag, INITIAL_RIGHTS);
   if (cell === NO_CELL) return UNASSIGNED;
+  // If a large frame is still being merged, merge its writes to this cell first.
   overlay?.resolve(cell);
   const latest = UNASSIGNED.slice();
+  // For each part, keep the winning state among all concurrent values of the register.
   for (const [parts, ...stored] of values(slots, cells.head(cell)).flatMap(entriesIn)) {
     const state = decodeState(stored);
     for (let i = 0; i < PARTS; i++)
@@ -104,7 +107,8 @@ export function writeOwnerships(replica: Replica, writer: CellWriter, states: re
 
 /**
  * Compares two states of a part; positive if `a` wins. The higher version wins. At equal versions, an application loses
- * against any other state, and a later application against an earlier one. The holders break ties.
+ * against any other state, and a later application against an earlier one. The holder's name and incarnation break
+ * ties.
  */
 function compareStates(a: Ownership, b: Ownership): number {
   return (
@@ -116,10 +120,10 @@ function compareStates(a: Ownership, b: Ownership): number {
   );
 }
 
-// The form in the register: a list with one entry for all parts that have the same state.
+// The stored format: a list of entries. Parts with the same state share one entry, which names them in a bit mask.
 
 type Entry = [parts: PartSet, ...state: StoredState];
-/** `reserve` is USES_RESERVE, or else `crashedAt`. */
+/** `reserve` packs two fields that are never both set: it is USES_RESERVE, the time `crashedAt`, or NO_TIME. */
 type StoredState = [version: number, appliedAt: number, reserve: number, node: string, incarnation: number];
 
 const ENTRY_TYPES = ['number', 'number', 'number', 'number', 'string', 'number'];

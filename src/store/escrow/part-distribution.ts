@@ -1,6 +1,7 @@
 /**
- * Evens out the parts of the rights of new bounded counters (initial-rights.ts) among the running members. Only the
- * node with the most parts gives, so that several nodes do not fill the same gap.
+ * The rights with which a bounded counter begins are divided into PARTS parts, each owned by one node
+ * (initial-rights.ts). This file evens out the parts among the running members. Only the node with the most parts gives
+ * any away, so that several nodes do not fill the same gap.
  *
  * Example: `us` owns 16 parts and `eu` 14 when `ap` joins, so an equal share is 10. `us` passes 6 parts to `ap`. Then
  * `eu` has the most, and passes 4.
@@ -18,18 +19,18 @@ export function distributeParts(
   const equalShare = Math.floor(PARTS / (others.length + 1));
   const countOf = (actor: Actor): number => ownerships.filter((part) => isOwnedBy(part, actor)).length;
   const ownCount = countOf(self);
-  // Of several nodes with the most parts, the first by name gives.
+  // If several nodes tie for the most parts, the one with the smallest name gives.
   const givesFirst = (other: Actor): boolean =>
     countOf(other) > ownCount || (countOf(other) === ownCount && other.node < self.node);
   if (ownCount <= equalShare || others.some(givesFirst)) return ownerships;
 
-  // Lists a member once for each part that it lacks.
+  // List each member once for each part that it lacks. For a surplus, the negative length yields an empty array.
   const lacking = others.flatMap((other) => Array.from({ length: equalShare - countOf(other) }, () => other));
   const receivers = lacking.slice(0, ownCount - equalShare);
   const next = ownerships.slice();
   for (let i = PARTS - 1; i >= 0 && receivers.length > 0; i--) {
     const part = ownerships[i] as Ownership;
-    // The parts of a crashed owner stay together, so that the rights that it may have spent are counted once.
+    // Keep the parts that came from a crashed owner together, so that its possibly spent rights are counted only once.
     if (isOwnedBy(part, self) && part.crashedAt === undefined) next[i] = passOn(part, receivers.shift() as Actor);
   }
   return next;

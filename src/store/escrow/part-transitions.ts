@@ -24,7 +24,7 @@ import type { Actor } from '../../base/actor.js';
 import type { Replica } from '../replica.js';
 import { isAppliedFor, isFree, isHeldBy, NO_HOLDER, type Ownership, passOn } from './ownership-register.js';
 
-/** How long after the crash of an owner clients are expected to create its forgotten counters again. */
+/** For this long after an owner's crash, clients are expected to recreate the counters that were lost with it. */
 export const FORGOTTEN_MS = 600_000;
 
 /** The situation of this node when it checks the parts. */
@@ -33,20 +33,22 @@ export interface PartCheck {
   readonly self: Actor;
   /** The present time, as a hybrid timestamp. */
   readonly time: number;
-  /** The values of `crashedAt` that this process has known for FORGOTTEN_MS. */
+  /**
+   * The crashes (values of `crashedAt`) that no longer matter, because this process has known them for FORGOTTEN_MS.
+   */
   readonly oldCrashes: readonly number[];
   /** Whether parts without an owner must be assigned. */
   readonly needsOwners: boolean;
-  /** The dot (sequence number) of this node's last write of the states, which contains its open applications. */
+  /** The dot (sequence number) of this node's last write to the list of owners. That write has all its applications. */
   readonly lastWriteDot: number;
 }
 
 /** The next state of a part, by the table above; the same object if nothing changes. */
 export function nextState(part: Ownership, check: PartCheck): Ownership {
-  if (!isHeldBy(part, check.self)) return mayApplyFor(part, check) ? application(part, check) : part;
+  if (!isHeldBy(part, check.self)) return mayApplyFor(part, check) ? stateAfterApplying(part, check) : part;
   if (isAppliedFor(part)) return decideApplication(part, check);
   const mayBeginReserves = !part.usesReserve && !hasRecentCrash(part, check);
-  return mayBeginReserves ? ownership(part, check) : part;
+  return mayBeginReserves ? stateAsOwner(part, check) : part;
 }
 
 /** The state of a part when this process continues as the actor of an earlier process that has crashed. */
@@ -54,7 +56,7 @@ export function stateAfterRestart(part: Ownership, self: Actor, time: number): O
   if (!isHeldBy(part, self)) return part;
   // The application of the crashed process is withdrawn.
   if (isAppliedFor(part)) return passOn(part, NO_HOLDER);
-  // This node keeps the part, but must count the reserves that the crashed process may have spent.
+  // This node keeps the part. If the crashed process used reserves, record the crash, so that they count as lost.
   if (!part.usesReserve && part.crashedAt === undefined) return part;
   return { ...part, version: part.version + 1, usesReserve: false, crashedAt: crashTime(part, time) };
 }
@@ -62,7 +64,7 @@ export function stateAfterRestart(part: Ownership, self: Actor, time: number): O
 /** The state of a part after `self` has given up all that it holds. */
 export function stateAfterHandover(part: Ownership, self: Actor, receiver: Actor): Ownership {
   if (!isHeldBy(part, self)) return part;
-  // An application is withdrawn. If two applicants passed the part on, it would have two owners.
+  // An applicant frees the part instead of passing it on. Two concurrent applicants could otherwise create two owners.
   return passOn(part, isAppliedFor(part) ? NO_HOLDER : receiver);
 }
 
@@ -71,25 +73,28 @@ function mayApplyFor(part: Ownership, { replica, needsOwners }: PartCheck): bool
   return isFree(part) || confirmEnd(replica, part);
 }
 
-function application(part: Ownership, { self, time }: PartCheck): Ownership {
+/** The state after this node has applied for a part that is free, or has a holder that has ended. */
+function stateAfterApplying(part: Ownership, { self, time }: PartCheck): Ownership {
   return { ...passOn(part, self), appliedAt: time, crashedAt: crashTime(part, time) };
 }
 
+/** Withdraws this node's application if a link is down, wins it once all members have agreed, or leaves it open. */
 function decideApplication(part: Ownership, check: PartCheck): Ownership {
   const { replica, lastWriteDot } = check;
   if (!replica.cluster.isLinkedToAll()) return passOn(part, NO_HOLDER);
-  // An earlier application of another node would have replaced this one when it arrived (ownership-register.ts).
-  return replica.cluster.isKnownToAll(lastWriteDot) ? ownership(part, check) : part;
+  // No check for rivals is needed: an earlier application would have replaced this one on arrival, when
+  // `readOwnerships` merged the concurrent values.
+  return replica.cluster.isKnownToAll(lastWriteDot) ? stateAsOwner(part, check) : part;
 }
 
-/** The state with the holder as the owner. */
-function ownership(part: Ownership, check: PartCheck): Ownership {
+/** The state with the holder as the owner. The owner uses reserves, unless a recent crash forbids that. */
+function stateAsOwner(part: Ownership, check: PartCheck): Ownership {
   const owned = { ...part, version: part.version + 1, appliedAt: undefined };
   if (hasRecentCrash(part, check)) return { ...owned, usesReserve: false };
   return { ...owned, usesReserve: true, crashedAt: undefined };
 }
 
-/** Whether clients may still create counters again that were forgotten when an earlier owner crashed. */
+/** Whether an earlier owner crashed so recently that clients may still recreate the counters that were lost with it. */
 function hasRecentCrash({ crashedAt }: Ownership, { oldCrashes }: PartCheck): boolean {
   return crashedAt !== undefined && !oldCrashes.includes(crashedAt);
 }

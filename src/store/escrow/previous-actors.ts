@@ -27,6 +27,7 @@ export class PreviousActors {
   #nextToExamine = 0;
   /** The actor of this node at the last update. */
   #self: number;
+  /** Whether the writes of `#actors` are known to be final. */
   #areFinal = false;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
@@ -57,7 +58,11 @@ export class PreviousActors {
     return found;
   }
 
-  /** Returns whether the writes have just become final. @param now milliseconds of a monotonic clock */
+  /**
+   * Looks for earlier actors, and checks whether their writes are final. rights.ts calls this in each step. Returns
+   * true only in the call in which the writes become final.
+   * @param now milliseconds of a monotonic clock
+   */
   update(now: number): boolean {
     this.#findActors();
     if (!this.isPending || now - this.#checkedAt < CHECK_MS) return false;

@@ -76,6 +76,7 @@ export class Rebalancer {
    */
   rebalance(cell: number, demands: Demands, declared: Bounds | undefined, now: number): RebalanceOutcome {
     const { cells, slots, overlay } = this.#replica;
+    // If a large frame is still being merged, merge its writes to this counter first.
     overlay?.resolve(cell);
     for (const side of SIDES) demands[side].update(now);
     const head = cells.head(cell);
@@ -104,7 +105,7 @@ export class Rebalancer {
       const account = this.#accountView(change, side, demands[side]);
       change.publishLimit(side, limitToPublish(account));
       change.request(side, totalToRequest(account));
-      // When an active demand has passed, a later call must lower the limit and withdraw the request.
+      // Stay unsettled while there is demand: once it ends, a later call must lower the limit and withdraw the request.
       if (!areRequestsAnswered || demands[side].isActive) hasOpenWork = true;
     }
     const hasWritten = change.commit(this.#writer);
@@ -142,12 +143,15 @@ export class Rebalancer {
     return publishedLimits(this.#replica.slots, head)?.areBackedUp === false;
   }
 
-  /** Whether this node has a reason to write a row. Other nodes leave the counter alone, so that it stays small. */
+  /**
+   * Whether this node has a reason to write a row. Without a reason it writes none, so that the counter stays small.
+   */
   #isInvolved(head: number, bounds: Bounds, demands: Demands): boolean {
     const { slots, self } = this.#replica;
     if (rowsOf(slots, head).has(self)) return true;
     const lacksRights = SIDES.some((side) => demands[side].hasRefused);
     const hasReceived = SIDES.some((side) => receivedRights(slots, head, self, side) > 0);
+    // Another node needs rights, and some initial rights are not taken yet. This node may own them, and give them.
     const mayProvideParts = hasFreeParts(slots, head, bounds) && this.#hasOpenRequest(head);
     return lacksRights || hasReceived || mayProvideParts || this.#hasRightsToTakeOver(head);
   }

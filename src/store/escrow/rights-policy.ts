@@ -1,6 +1,6 @@
 /**
- * Decides how many rights of a bounded counter a node publishes, requests and gives away. It publishes and gives only
- * unused rights, so these amounts affect only how often an operation must wait for rights, and not the bounds.
+ * Decides how many rights of a bounded counter a node publishes, requests and gives away. These are heuristics: a bad
+ * choice makes operations wait for rights more often, but cannot violate a bound, because only unused rights move.
  *
  * A right is the permission to change the counter by one. The *position* of a node is how far it has moved the value
  * towards the bound. Its *published limit* is the position that it promises not to pass (crdt/escrow.ts).
@@ -28,7 +28,7 @@ export const USE_MS = 5_000;
  * keep moving for a minute after heavy use.
  */
 export const IDLE_MS: number = 2 * USE_MS;
-/** A refused operation causes requests for this time, in milliseconds. */
+/** After a refused operation, the node keeps requesting rights for this many milliseconds. */
 export const REFUSED_MS = 5_000;
 /**
  * The node with the second most rights answers a request after this delay in milliseconds, the third after twice the
@@ -38,12 +38,13 @@ export const GIVING_DELAY_MS = 300;
 /** Maximum interval between checks of a counter with unanswered requests, in milliseconds. */
 export const MAX_CHECK_MS = 2_000;
 /**
- * Milliseconds after the last operation until no node moves rights any more, if round trips take less than half a
- * second: the use drops to zero, one check notices that, and another one reacts to the reactions of the other nodes.
+ * How long after the last operation all nodes have stopped moving rights, in milliseconds. Use drops to zero after
+ * IDLE_MS. Each node notices that in its next check, and needs one more check to react to the writes of the others.
+ * This assumes round trips of less than half a second.
  */
 export const QUIET_AFTER_MS: number = IDLE_MS + 2 * MAX_CHECK_MS;
 
-/** A gift that does not fulfil a request is at least this share of the giver's unused rights. */
+/** A gift that covers only part of a request is made only if it is at least this share of the giver's unused rights. */
 const MIN_GIFT_SHARE = 1 / 8;
 
 /** What this node has recently needed (demand.ts). */
@@ -72,7 +73,7 @@ export function unusedRights({ totalRights, position }: Pick<AccountView, 'total
   return Math.max(0, totalRights - position);
 }
 
-/** The rights that a node lacks for twice its recent use and its refused operation; negative if it has a surplus. */
+/** How many rights a node lacks; negative for a surplus. Its target is twice its recent use plus the refused amount. */
 function shortfall({ recentUse, refusedAmount }: Need, unused: number): number {
   return Math.ceil(2 * recentUse + refusedAmount - unused);
 }
@@ -81,6 +82,7 @@ function shortfall({ recentUse, refusedAmount }: Need, unused: number): number {
 export function limitToPublish(account: AccountView): number {
   const { position, publishedLimit, isLimitPending, refusedAmount } = account;
   if (isLimitPending) return publishedLimit;
+  // The *lead* is the amount that the node can still spend under its present limit.
   const lead = publishedLimit - position;
   const bestLead = bestLeadOf(account);
   const isTooShort = lead < refusedAmount || lead < bestLead / 2;
@@ -104,7 +106,8 @@ export function totalToRequest(account: AccountView): number {
   const ownShortfall = shortfall(account, unused);
   const isRunningOut = unused < Math.max(recentUse, refusedAmount);
   if (isRunningOut && ownShortfall > outstanding) return Math.min(received + ownShortfall, Number.MAX_SAFE_INTEGER);
-  // A node that kept requesting while it gives would pass the same rights back and forth.
+  // Withdraw a request that is no longer needed, by lowering it to the total already received. Otherwise the node would
+  // request and give at the same time, and the same rights would travel back and forth.
   const shouldWithdraw = outstanding > 0 && ownShortfall <= 0;
   return shouldWithdraw ? received : requestedTotal;
 }
@@ -122,7 +125,8 @@ export interface Requester {
 /** The number of rights to give. `unused` and `need` are those of the giver. */
 export function rightsToGive(requester: Requester, unused: number, need: Need): number {
   const gift = Math.min(requester.outstanding, Math.ceil(rightsToShare(requester, unused, need) / 2));
-  // While the use decays, the surplus grows a little with each check, which would cause many tiny gifts.
+  // Suppress tiny gifts. While the giver's use decays, its surplus grows a little with each check, and each gift costs
+  // a write.
   const isWorthAWrite = gift === requester.outstanding || gift >= MIN_GIFT_SHARE * unused;
   return isWorthAWrite ? gift : 0;
 }
@@ -132,6 +136,7 @@ function rightsToShare(requester: Requester, unused: number, need: Need): number
   const giverShortfall = shortfall(need, unused);
   const surplus = Math.max(0, -giverShortfall);
   if (giverShortfall <= 0) return surplus;
+  // The giver lacks rights itself. It still shares if the requester needs far fewer, or wins the tie-break by name.
   const isRequesterModest = requester.outstanding < giverShortfall / 2 && requester.unused <= unused / 2;
   const hasRequesterPriority = requester.precedesGiver && requester.outstanding <= unused;
   return isRequesterModest || hasRequesterPriority ? unused : 0;

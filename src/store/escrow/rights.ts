@@ -45,12 +45,12 @@ import { MAX_CHECK_MS } from './rights-policy.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
-/** Maximum number of cells in which a step searches for counters. */
+/** Maximum number of cells per step in a scan for counters (`#continueScan`). */
 const CELLS_PER_STEP = 100_000;
 const FIRST_CELL = 1;
 /** A counter that is not settled is checked again after this time, and then after twice the previous interval. */
 const MIN_CHECK_MS = 50;
-/** How long a refusal because of a joining member counts as a problem, if the join lasts. */
+/** After an operation was refused because a member is still joining, `problem` reports that for at most this long. */
 const JOIN_PROBLEM_MS = 60_000;
 
 /** A counter that needs attention: this node has used it recently, or a request for its rights is open. */
@@ -74,7 +74,7 @@ export class Rights {
   readonly #initialRights: InitialRights;
   readonly #rebalancer: Rebalancer;
   readonly #handover: Handover;
-  /** By cell. */
+  /** The unsettled counters, by cell. */
   readonly #active = new Map<number, ActiveCounter>();
   /** The time of the last call of `run`. The store has no monotonic clock, so handles use this time too. */
   #now = 0;
@@ -82,8 +82,8 @@ export class Rights {
   #searchedAt = Number.NEGATIVE_INFINITY;
   /** The actor of this node at the last call of `run`. */
   #self: number;
-  /** The cell with which the search for all counters continues; undefined if there is no search. */
-  #nextToSearch: number | undefined;
+  /** The next cell in the scan that queues all counters after a restart; undefined if no scan is running. */
+  #nextToScan: number | undefined;
   /** When an operation was last refused because of a joining member. */
   #refusedForJoinAt = Number.NEGATIVE_INFINITY;
 
@@ -123,7 +123,10 @@ export class Rights {
     this.#replica.changes.requestStep();
   }
 
-  /** For a refused operation: if joining members are the cause, records that for `problem`, and returns the remedy. */
+  /**
+   * Called for a refused operation. Initial rights get their owners only when all members agree, so a member that is
+   * still joining can be the cause. If so, records that for `problem`, and returns advice for the error message.
+   */
   noteWaitForJoin(): string | undefined {
     const remedy = this.#describeWaitForJoin();
     if (remedy !== undefined) this.#refusedForJoinAt = this.#now;
@@ -136,7 +139,7 @@ export class Rights {
     return `bounded counters and take wait for ${nodes.join(', ')} to join; if a join is stuck, stop that node and evict it (merganser evict NODE)`;
   }
 
-  /** Rebalances a counter at once. For an operation that lacks rights which this node can get locally. */
+  /** Rebalances a counter at once. Used if an operation lacks rights that this node can get without another node. */
   rebalanceNow(cell: number): void {
     this.#rebalance(cell, this.#activate(cell));
   }
@@ -158,7 +161,10 @@ export class Rights {
     this.#rebalanceQueuedCounters();
   }
 
-  /** This node can gain rights without any change of a counter: from before its restart, or from the initial rights. */
+  /**
+   * Queues the counters in which this node may have gained rights although the counter has not changed. That happens
+   * when it regains its rights from before a restart, or becomes the owner of more initial rights.
+   */
   #queueCountersWithNewRights(): void {
     // `replica.self` changes when a restarted node reuses an earlier actor. The node then has that actor's rights.
     const continuesAsEarlierActor = this.#self !== this.#replica.self;
@@ -167,24 +173,27 @@ export class Rights {
       this.#active.clear();
     }
     const mayTakeOverOldRights = this.#previousActors.update(this.#now);
-    if (continuesAsEarlierActor || mayTakeOverOldRights) this.#nextToSearch = FIRST_CELL;
-    this.#continueSearch();
+    if (continuesAsEarlierActor || mayTakeOverOldRights) this.#nextToScan = FIRST_CELL;
+    this.#continueScan();
     // The rights with which a counter begins are divided into 30 *parts*, each with an owner (initial-rights.ts).
     const hasGainedParts = this.#initialRights.update(this.#now);
     if (hasGainedParts) for (const cell of this.#active.keys()) this.rebalanceSoon(cell);
   }
 
-  /** Queues the counters among the next cells. Waits for the merge of a large frame, which follows most restarts. */
-  #continueSearch(): void {
+  /**
+   * Scans the next CELLS_PER_STEP cells, and queues each bounded counter. The scan pauses while a large frame is being
+   * merged (`overlay`), as is usual after a restart.
+   */
+  #continueScan(): void {
     const { cells, changes, overlay } = this.#replica;
-    const from = this.#nextToSearch;
+    const from = this.#nextToScan;
     if (from === undefined || overlay !== undefined) return;
     const to = from + CELLS_PER_STEP;
     const queueCounter = (cell: number): void => {
       if (cells.tag(cell) === bounded.tag) this.rebalanceSoon(cell);
     };
     cells.forEach(queueCounter, from, to);
-    this.#nextToSearch = to < cells.end ? to : undefined;
+    this.#nextToScan = to < cells.end ? to : undefined;
     if (to < cells.end) changes.requestStep();
   }
 
@@ -229,7 +238,7 @@ export class Rights {
       nextCheckAt: this.#now,
       intervalMs: MIN_CHECK_MS,
     };
-    // `#queueDueCounters` follows the order of the map. A counter that was created again goes last, like any new one.
+    // Delete first, so that a recreated counter moves to the end of the map, and is queued last like any new one.
     this.#active.delete(cell);
     this.#active.set(cell, counter);
     return counter;
@@ -250,10 +259,14 @@ export class Rights {
    * which node hands out a document (collections/homes.ts).
    */
   owns(part: number): boolean {
+    // Test the cached `recentParts` first, because `ownParts` reads the list of owners.
     return hasPart(this.#initialRights.recentParts, part) && hasPart(this.#initialRights.ownParts, part);
   }
 
-  /** The parts in which new documents of this node belong (collections/key-parts.ts); none if any part will do. */
+  /**
+   * The parts to which the ids of new documents should hash, so that this node may hand the documents out
+   * (collections/key-parts.ts). NO_PARTS means that any id will do, because this node owns all parts or none.
+   */
   get partsForNewIds(): PartSet {
     const parts = this.#initialRights.recentParts;
     return parts === ALL_PARTS ? NO_PARTS : parts;
@@ -294,7 +307,7 @@ export class Rights {
     for (const [cell, { declaredBounds, demands }] of this.#active) {
       const lacksRights = demands.down.hasRefused || demands.up.hasRefused;
       if (!lacksRights || declaredBounds === undefined) continue;
-      // Parts of the initial rights that no node has taken yet belong to other members.
+      // This node has already taken its own parts of the initial rights, so any untaken part is not its own.
       if (hasFreeParts(slots, cells.head(cell), declaredBounds)) count++;
     }
     if (count === 0) return undefined;

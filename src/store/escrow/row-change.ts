@@ -27,7 +27,10 @@ export class RowChange {
   readonly #bounds: Bounds;
   /** The rights of this node on each side, after the change. */
   readonly #rights: Record<Side, number>;
-  /** If this is the first row of this node: how far the node may go until a peer has received the row. */
+  /**
+   * How much this node may spend before any peer has received its row: the *reserve* of initial-rights.ts. `takeParts`
+   * sets it. It applies only if this change writes the node's first row in the counter.
+   */
   readonly #firstLimits: Record<Side, number> = { down: 0, up: 0 };
   #row: Row;
 
@@ -62,6 +65,7 @@ export class RowChange {
     return this.#row;
   }
 
+  /** The total rights of this node after the change, including the spent ones. */
   rights(side: Side): number {
     return this.#rights[side];
   }
@@ -85,7 +89,8 @@ export class RowChange {
     for (const actor of actors) {
       for (const side of this.sides) {
         const { unspent } = rightsOfEnded(this.#replica.slots, this.head, actor, side);
-        // The total in the row must stay a safe integer.
+        // The row keeps a running total of the rights taken over from each actor. Cap `n`, so that it stays a safe
+        // integer.
         const n = Math.min(unspent, Number.MAX_SAFE_INTEGER - (this.#row[side].takenOver.get(actor) ?? 0));
         if (n === 0) continue;
         this.#row = escrow.withTakeover(this.#row, side, actor, n);
@@ -102,7 +107,8 @@ export class RowChange {
     this.#row = escrow.withParts(this.#row, parts);
     for (const side of SIDES) {
       const total = escrow.initialRights(this.#bounds, side);
-      // An earlier owner of the parts may have spent rights and crashed before any other node knew the counter.
+      // An earlier owner of the parts may have spent rights and crashed before any other node knew the counter. Count
+      // those rights as lost, so that they are not spent twice.
       const lost = initialRights.lostIn(key, parts, total);
       this.#row = escrow.withLoss(this.#row, side, lost);
       this.#gain(side, rightsIn(parts, total) - lost);
@@ -110,6 +116,7 @@ export class RowChange {
     }
   }
 
+  /** Adds `n` rights. The total saturates at the largest safe integer. */
   #gain(side: Side, n: number): void {
     this.#rights[side] = clamp(addExactly(this.#rights[side], n));
   }
@@ -134,6 +141,7 @@ export class RowChange {
   commit(writer: CellWriter): boolean {
     const { slots, self } = this.#replica;
     const row = this.#row;
+    // Rows are immutable, so the same object means that nothing has changed.
     if (row === rowOf(slots, this.head, self)) return false;
     writer.mutate(this.#cell, (head, dot) =>
       updateRow(slots, head, self, dot, this.#bounds, () => row, this.#firstLimits),

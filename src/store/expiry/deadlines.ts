@@ -6,8 +6,12 @@
  * Example: a cell is due in eight minutes. Its bucket is at most one minute wide, so the wheel returns the cell up to a
  * minute early. The caller schedules it again, and its next bucket is narrower.
  *
- * Invariant: a cell is scheduled in one bucket, which `#units` names. Its older entries are *stale*, and are ignored.
- * A bucket with mostly stale entries is dissolved bit by bit, because it may be due only in a year.
+ * Time is counted in *units* of UNIT_MS. A bucket is identified by the unit at which it is due.
+ *
+ * Rescheduling a cell leaves its entry in the old bucket. `#units` names the one bucket in which the cell is really
+ * scheduled; entries elsewhere are *stale*, and are skipped. A bucket may be due only in a year, and would hold their
+ * memory until then. So a bucket with mostly stale entries is *dissolved*: it is emptied a few entries at a time.
+ *
  * Cost: 8 bytes per cell. Half of that is allocated in segments of 16 kB, for 4,096 consecutive cell numbers each.
  */
 import { NO_CELL } from '../cells.js';
@@ -16,6 +20,7 @@ import { NO_CELL } from '../cells.js';
 const UNIT_MS = 64;
 /** The width of a bucket, relative to its distance. */
 const PRECISION = 1 / 8;
+/** `#units` is split into segments. The high bits of a cell number select the segment, and MASK the entry in it. */
 const SEGMENT_BITS = 12;
 const MASK = (1 << SEGMENT_BITS) - 1;
 /** A `CellStack` grows in chunks, each twice as long as the one before, within these limits. */
@@ -23,7 +28,7 @@ const FIRST_CHUNK_LENGTH = 8;
 const MAX_CHUNK_LENGTH = 1024;
 /** A bucket is dissolved once its stale entries exceed the others by this number. */
 const TOLERATED_STALE = 1024;
-/** It then loses this many entries for each entry of the wheel that becomes stale. */
+/** Each time any entry becomes stale, this many entries are removed from a bucket that is being dissolved. */
 const DISSOLVED_AT_ONCE = 8;
 /** Units are numbered from 1. */
 const NO_UNIT = 0;
@@ -79,11 +84,11 @@ export class Deadlines {
   readonly #units: (Uint32Array | undefined)[] = [];
   /** The units of the buckets that are being dissolved. */
   readonly #dissolving = new Set<number>();
-  /** The unit whose bucket is being emptied, or NO_UNIT. */
+  /** The unit of the *open* bucket, which `take` is emptying; NO_UNIT if there is none. */
   #openUnit = NO_UNIT;
   /** No bucket is due before this unit. */
   #earliestUnit = LAST_UNIT;
-  /** The start of FIRST_UNIT. */
+  /** The time from which units are counted, in milliseconds. The bucket of unit n is due n × UNIT_MS later. */
   #start: number;
 
   /** @param start no time is before this one, in milliseconds */
@@ -96,8 +101,10 @@ export class Deadlines {
     // The width of the bucket is a power of two, at most PRECISION of the distance.
     const distance = (time - now) / UNIT_MS;
     const width = 2 ** Math.floor(Math.log2(Math.max(1, distance * PRECISION)));
+    // Round the time down to a multiple of the width, so that nearby times share a bucket.
     const start = Math.floor((time - this.#start) / UNIT_MS / width) * width;
-    // The bucket of the present unit may be open, and must not grow while the caller empties it.
+    // Schedule for the next unit at the earliest. The bucket of the present unit may be open, and must not grow while
+    // the caller empties it.
     const unit = Math.min(LAST_UNIT, Math.max(start, this.#unitAt(now)) + 1);
     const segment = this.#segmentOf(cell);
     const scheduledUnit = segment[cell & MASK] as number;
@@ -106,7 +113,7 @@ export class Deadlines {
     this.#add(unit, cell);
   }
 
-  /** Schedules a cell, also if it is scheduled for an earlier time. */
+  /** Like `schedule`, but also replaces an earlier time. */
   postpone(cell: number, time: number, now: number): void {
     this.#unschedule(cell);
     this.schedule(cell, time, now);
@@ -124,7 +131,7 @@ export class Deadlines {
   }
 
   /**
-   * The clock was set: makes all cells due, so that the caller schedules them again.
+   * Makes all cells due at once, so that the caller schedules them again. Called after the clock has jumped.
    * @param now the new time of the clock, in milliseconds
    */
   restart(now: number): void {
@@ -146,7 +153,7 @@ export class Deadlines {
     return this.#buckets.size === 0;
   }
 
-  /** No scheduled time comes before this one. */
+  /** A lower bound for all scheduled times, in milliseconds. It is 0 while a bucket is open, because cells are due. */
   get earliest(): number {
     return this.#openUnit === NO_UNIT ? this.#start + (this.#earliestUnit - FIRST_UNIT) * UNIT_MS : 0;
   }
@@ -187,14 +194,19 @@ export class Deadlines {
     segment[cell & MASK] = NO_UNIT;
     const bucket = this.#buckets.get(unit) as Bucket;
     bucket.scheduled--;
-    if (bucket.length > 2 * bucket.scheduled + TOLERATED_STALE) this.#dissolving.add(unit);
+    const staleCount = bucket.length - bucket.scheduled;
+    if (staleCount > bucket.scheduled + TOLERATED_STALE) this.#dissolving.add(unit);
+    // Continue with the bucket that has been dissolving the longest.
     if (this.#dissolving.size > 0) this.#dissolve(this.#dissolving.values().next().value as number);
   }
 
-  /** Removes a few entries of a bucket. Those that are not stale move to the unit before, and so are due earlier. */
+  /**
+   * Removes a few entries of a bucket, and deletes the bucket once only stale ones are left. Valid entries move to the
+   * preceding unit. That is safe, because the wheel may return a cell early.
+   */
   #dissolve(unit: number): void {
     const bucket = this.#buckets.get(unit);
-    // The open bucket must neither grow nor disappear. It and the next one are emptied soon anyway.
+    // Give up if this would delete the open bucket, or move entries into it. Both buckets are emptied soon anyway.
     if (bucket === undefined || unit - 1 <= this.#openUnit) return void this.#dissolving.delete(unit);
     for (let left = DISSOLVED_AT_ONCE; left > 0 && bucket.scheduled > 0; left--) {
       const cell = bucket.pop() as number;
@@ -207,11 +219,11 @@ export class Deadlines {
     this.#dissolving.delete(unit);
   }
 
-  /** Opens the first bucket if it is due. */
+  /** Opens the earliest bucket if it is due. Returns whether it has opened one. */
   #openNext(now: number): boolean {
     const currentUnit = this.#unitAt(now);
     if (currentUnit < this.#earliestUnit) return false;
-    // `#earliestUnit` is only a lower limit, so the real first bucket is searched now.
+    // `#earliestUnit` is only a lower bound, because deleting a bucket does not update it. Recompute it.
     this.#earliestUnit = LAST_UNIT;
     for (const unit of this.#buckets.keys()) this.#earliestUnit = Math.min(this.#earliestUnit, unit);
     if (currentUnit < this.#earliestUnit || this.#buckets.size === 0) return false;

@@ -15,9 +15,12 @@ export class DefaultExpiry {
     this.#ttls = Object.entries(ttls).sort(([a], [b]) => b.length - a.length);
   }
 
-  /** When a key that is created now expires, in milliseconds since 1970, or NEVER; undefined if there is no default. */
+  /**
+   * The expiry time of a key that is created at `now`, in milliseconds since 1970. Returns NEVER if the matching ttl is
+   * infinite, and undefined if no prefix matches.
+   */
   timeFor(key: string, now: number): number | undefined {
-    // Reserved keys hold data of Merganser itself, and must not expire by a user's setting.
+    // Keys that begin with NUL are reserved for Merganser's own data, which a user's setting must not expire.
     if (key.startsWith('\u0000')) return undefined;
     const [, ttl] = this.#ttls.find(([prefix]) => key.startsWith(prefix)) ?? [];
     return ttl === undefined ? undefined : timeAfter(ttl, now);

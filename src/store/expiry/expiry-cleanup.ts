@@ -5,9 +5,9 @@
  *
  * The *expiry cell* of a key holds its expiry time. A register is its own expiry cell; other keys have a separate one.
  *
- * A key is removed once its time has passed on the clocks of all members and everything that they wrote before is here
- * (`ClusterView.horizon`). Until then another member may have extended the expiry, and a single wrong clock must not
- * delete data.
+ * A key is removed once the *horizon* has passed its expiry time: that time has passed on the clocks of all members,
+ * and all their earlier writes have arrived here. Until then another member may have extended the expiry, and a single
+ * wrong clock must not delete data.
  *
  * Example: just before a map ends, `eu` extends its expiry by an hour. `us` has not received that yet and hides the
  * map, but does not remove it before it has everything that `eu` wrote until then. So it learns of the extension, and
@@ -17,8 +17,8 @@
  * concurrent write, and survives the removal. Other types keep the expiry in a separate cell. A concurrent extension
  * would keep that cell, but not the removed content, so these types wait for all members.
  *
- * The key is removed by the node that set the expiry or, if that node is down, by its heir. If neither removes it, any
- * other node does after ten seconds. Duplicate removals are harmless.
+ * The key is removed by the node that set the expiry or, if that node is down, by the member that takes over its work
+ * (its heir). If neither removes it, any other node does after ten seconds. Duplicate removals are harmless.
  *
  * A removal begins in one of three ways. The last two do not wait for other members, and so override an extension.
  * Only a write that creates the key anew may use them:
@@ -47,9 +47,15 @@ import { ContainerHandle } from '../handles/container.js';
 import { removeExpiry } from './key-expiry.js';
 import type { Replica } from '../replica.js';
 
-/** A call ends after so many keys or removed cells. The removal of a large key may take as many again. */
+/**
+ * The budget of one call of `removeDueKeys`, in examined keys or removed cells. The removal of a large key has a
+ * separate budget of the same size.
+ */
 const CELLS_PER_CALL = 1000;
-/** Due keys are a backlog only if a key was removed within this time. Otherwise they wait for other members. */
+/**
+ * Due keys count as a backlog only if a key was removed within this time. Otherwise they are waiting for other members,
+ * and more calls would not help.
+ */
 const PROGRESS_MS = 1000;
 /** A write removes expired keys with up to this many cells itself, in one step. */
 const CELLS_AT_ONCE = 500;
@@ -68,15 +74,18 @@ const OTHERS_AFTER_MS = 10_000;
 const UNREACHABLE_AFTER_MS = 5000;
 
 export class ExpiryCleanup {
-  /** Whether the last call of `removeDueKeys` has left keys that can probably be removed now. */
+  /**
+   * Whether the last call of `removeDueKeys` has left keys that can probably be removed now. If so, the node makes
+   * additional calls.
+   */
   hasBacklog = false;
   readonly #replica: Replica;
   readonly #access: Access;
   /** The monotonic time of the current call of `removeDueKeys`. */
   #now = 0;
   /**
-   * When this node last found any key that waited for an unreachable member. All keys share this time: OTHERS_AFTER_MS
-   * counts from it.
+   * When this node last found a key that was blocked by an unreachable member. For OTHERS_AFTER_MS after that, it
+   * leaves all keys to their responsible nodes (`#isResponsible`).
    */
   #lastUnreachableAt = Number.NEGATIVE_INFINITY;
   /** Number of keys in the current call that wait for an unreachable member. */
@@ -86,10 +95,10 @@ export class ExpiryCleanup {
   /** The removal that is in progress. A large container takes several calls of `removeDueKeys`. */
   #removal: { readonly key: string; readonly steps: Steps<void> } | undefined;
   /**
-   * The expiry cells that were due during that removal, up to CELLS_PER_CALL. They follow as soon as it ends. If they
-   * waited for their next attempt, only one large key would be removed in each FIRST_RETRY_MS.
+   * Up to CELLS_PER_CALL expiry cells that became due while `#removal` was in progress. They are examined as soon as it
+   * ends. If they waited for their regular retry, only one large key would be removed per FIRST_RETRY_MS.
    */
-  readonly #next = new Set<number>();
+  readonly #postponed = new Set<number>();
 
   constructor(access: Access) {
     this.#access = access;
@@ -108,7 +117,7 @@ export class ExpiryCleanup {
     this.#blockedCount = 0;
     const { changes, expiryIndex, overlay } = this.#replica;
     expiryIndex.updateClock(now);
-    // The removals wait until large frames are merged. Readers see no expired key meanwhile, as they check the time.
+    // Wait until large frames are merged. Expired keys stay invisible meanwhile, because each read checks the time.
     if (overlay !== undefined) return;
     if (this.#removal !== undefined) this.#continueInBackground();
     const hasMoreKeys = this.#examineDueKeys();
@@ -122,7 +131,7 @@ export class ExpiryCleanup {
     const { cluster, self, vv } = this.#replica;
     /** Computed once, and only if a key is due, because the computation visits all members. */
     let horizons: { readonly ofAll: Horizon | undefined; readonly ofLinked: Horizon | undefined } | undefined;
-    // The removal of each cell takes a dot.
+    // Each removed cell advances this node's entry in the version vector by one, so that entry measures the work.
     const lastDot = vv.get(self) + CELLS_PER_CALL;
     for (let left = CELLS_PER_CALL; left > 0 && vv.get(self) < lastDot; left--) {
       const expiryCell = this.#takeDue();
@@ -139,17 +148,21 @@ export class ExpiryCleanup {
     return true;
   }
 
-  /** The next expiry cell to examine, or NO_CELL. It may have been dropped, or belong to another key by now. */
+  /**
+   * The next expiry cell to examine, or NO_CELL. Postponed cells come first, once no removal is in progress. The cell
+   * may have been dropped or reused since it was scheduled, so the caller must check it.
+   */
   #takeDue(): number {
-    if (this.#removal !== undefined || this.#next.size === 0) return this.#replica.expiryIndex.takeDue();
-    const expiryCell = this.#next.values().next().value as number;
-    this.#next.delete(expiryCell);
+    if (this.#removal !== undefined || this.#postponed.size === 0) return this.#replica.expiryIndex.takeDue();
+    const expiryCell = this.#postponed.values().next().value as number;
+    this.#postponed.delete(expiryCell);
     return expiryCell;
   }
 
+  /** Defers a due key until the current removal ends. The regular retry covers the case that `#postponed` is full. */
   #postpone(expiryCell: number): void {
     this.#replica.expiryIndex.retryAfter(expiryCell, FIRST_RETRY_MS);
-    if (this.#next.size < CELLS_PER_CALL) this.#next.add(expiryCell);
+    if (this.#postponed.size < CELLS_PER_CALL) this.#postponed.add(expiryCell);
   }
 
   /** Whether an expiry cell is the key itself. */
@@ -167,7 +180,7 @@ export class ExpiryCleanup {
   }
 
   /**
-   * Removes the time NEVER of a key that no longer exists, as a deletion would have done. This needs no horizon.
+   * Clears the leftover expiry cell of a permanent key that no longer exists (see the header). This needs no horizon.
    * Side effect: if another region has set an expiry concurrently, that expiry now applies instead of NEVER.
    */
   #removeIfKeyIsGone(expiryCell: number): void {
@@ -222,19 +235,21 @@ export class ExpiryCleanup {
     return isSetterOrHeir || isOverdue;
   }
 
+  /** Runs the next steps of `#removal`, about CELLS_PER_CALL cells, and clears `#removal` when it has ended. */
   #continueInBackground(): void {
     const { key, steps } = this.#removal as { key: string; steps: Steps<void> };
     this.#removedAt = this.#now;
     this.#withExpiredVisible(() => {
       for (let left = CELLS_PER_CALL / ITEMS_PER_STEP; left > 0; left--) {
-        if (this.#runOneStep(key, steps)) continue;
+        const hasMoreSteps = this.#runOneStep(key, steps);
+        if (hasMoreSteps) continue;
         this.#removal = undefined;
         return;
       }
     });
   }
 
-  /** Removes an expired key in steps, so that it can be written again; undefined if there is none with this name. */
+  /** Returns the steps that remove an expired key, so that it can be created anew; undefined if it has not expired. */
   removeInSteps(key: string): Steps<void> | undefined {
     return this.#hideKeyIfDue(this.#access.expiryCell(key)) ? this.#removeForWriter(key) : undefined;
   }
@@ -243,6 +258,7 @@ export class ExpiryCleanup {
   removeInStepsIfLarge(keys: readonly string[]): Steps<void> | undefined {
     const { cells, containers } = this.#replica;
     const expired = keys.filter((key) => this.#hideKeyIfDue(this.#access.expiryCell(key)));
+    // Count the cells of these keys and all their descendants, but stop as soon as there are too many.
     const unvisited = expired.flatMap((key) => cells.cellsOfKey(key));
     let count = unvisited.length;
     for (let cell = unvisited.pop(); cell !== undefined; cell = unvisited.pop()) {
@@ -279,7 +295,7 @@ export class ExpiryCleanup {
     try {
       const isStillExpired = this.#hideKeyIfDue(expiryCell);
       if (isStillExpired) return steps.next().done !== true;
-      // The key was written again, or another region kept it from expiring.
+      // Abort the removal: the key was written again, or another region has extended its expiry.
       steps.return();
       return false;
     } catch (error) {
@@ -315,7 +331,7 @@ export class ExpiryCleanup {
       if (handle instanceof ContainerHandle) yield* handle.clearInSteps();
     }
     removeExpiry(this.#access, key);
-    // Containers are empty now, and have no state of their own.
+    // An emptied container no longer exists, so only the other types still need to be deleted.
     for (const type of types) if (!type.hasChildren) dataTypeOf(type.name).remove(open(type));
   }
 }

@@ -56,7 +56,7 @@ interface ReplicaParts {
   type(cell: number): Crdt;
   /** Merges pending large frames into the cell. */
   resolveTree(cell: number): void;
-  /** Updates what is derived from the cell's state. For an expiry cell, this includes a call of `update`. */
+  /** Updates the indexes and flags that derive from the cell's state. For an expiry cell, this calls `update`. */
   reindex(cell: number): void;
 }
 
@@ -102,17 +102,21 @@ export class ExpiryIndex {
     return this.#deadlines.bytes;
   }
 
-  /** Whether there may be a key that has expired but is not removed yet. Registers do not count. */
+  /** Whether a key may have expired without being removed yet. Expired registers may be missed. */
   get mayHideKeys(): boolean {
-    // Each write of a client checks this, and reading the clock takes longer than an increment.
+    // Read the clock last. Every client write checks this, and a clock reading costs more than a counter increment.
     return this.#hidden > 0 || (!this.#deadlines.isEmpty && this.clock.now() >= this.#deadlines.earliest);
   }
 
-  /** Schedules a changed expiry cell, and sets the flags of its key. @param time the expiry time, or NEVER */
+  /**
+   * Schedules a changed expiry cell, and sets the flags of its key.
+   * @param time the expiry time, or NEVER
+   */
   update(expiryCell: number, time: number): void {
     if (time === NEVER) {
       const { cells, slots } = this.#replica;
       if (cells.tag(expiryCell) === expiry.tag && isPermanent(slots, cells.head(expiryCell))) {
+        // The key was made permanent. Check it now and then, so that its expiry cell is removed once the key is gone.
         const now = this.clock.now();
         this.#deadlines.schedule(expiryCell, now + PERMANENT_CHECK_MS, now);
       }
@@ -120,12 +124,14 @@ export class ExpiryIndex {
     }
     const now = this.clock.now();
     const ttl = time - this.timeToCompareWith(expiryCell, now);
-    // Deadlines are by the steady clock. `now + ttl` differs from `time` only for an expiry that follows the new time.
+    // `#deadlines` runs on the steady clock, so convert the time. This matters only if it follows the new time.
     this.#deadlines.schedule(expiryCell, now + ttl, now);
     this.#setFlagsOfKey(expiryCell, ttl > 0 ? EXPIRES : EXPIRES | EXPIRED);
   }
 
-  /** Marks a key as expiring, and hides it if its expiry cell has expired. Called after one of the two was created. */
+  /**
+   * Sets EXPIRES on a key's cell, and copies EXPIRED from its expiry cell. Called when either cell was just created.
+   */
   link(cell: number, expiryCell: number): void {
     const { cells } = this.#replica;
     if (usesExpiryCell(this.#replica.type(cell))) this.#setFlags(cell, EXPIRES | (cells.flags(expiryCell) & EXPIRED));
@@ -161,7 +167,7 @@ export class ExpiryIndex {
     // The wall clock has jumped, and the steady clock still has the old time.
     if (this.unadoptedTime === undefined) {
       const { cluster, self, vv } = this.#replica;
-      // Another node has the old time too, so the new time is probably wrong.
+      // If another node still shows the old time, the new time is probably wrong, so keep using the old one.
       if (this.clock.isContradicted || cluster.confirmsTime(now)) return now;
       this.unadoptedTime = { actor: self, dot: vv.get(self), offset, since: now + offset };
     }
@@ -170,7 +176,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * The present time by the clock that this cell's expiry follows: usually `now`, or else the new time after a jump.
+   * The present time by the clock that this cell's expiry follows. That is the steady clock (`now`), unless this node
+   * has set the expiry after a jump that is not adopted yet.
    */
   timeToCompareWith(expiryCell: number, now: number = this.clock.now()): number {
     if (this.unadoptedTime === undefined) return now;
@@ -182,8 +189,9 @@ export class ExpiryIndex {
   }
 
   /**
-   * Whether an expiry time has passed only by a new time that may still prove wrong. False for a time that this node
-   * may have set by the new time, because such a key does expire.
+   * Whether an expiry time has passed by the new time but not by the old one, so that the key is still valid if the
+   * jump proves wrong. Times from `unadoptedTime.since` on are not in doubt: this node may have set them by the new
+   * time, and then they do expire by it.
    */
   isInDoubt(time: number): boolean {
     const { offset } = this.clock;
@@ -191,7 +199,11 @@ export class ExpiryIndex {
     return now < time && time <= now + offset && time < (this.unadoptedTime?.since ?? NEVER);
   }
 
-  /** Must be called several times per second. @param now milliseconds of a monotonic clock */
+  /**
+   * Advances the steady clock, and reschedules all keys when a jump is adopted or reverted. Must be called several
+   * times per second.
+   * @param now milliseconds of a monotonic clock
+   */
   updateClock(now: number): void {
     let mustReschedule = this.clock.update(now, (time, since) => this.#replica.cluster.confirmsTime(time, since));
     if (this.unadoptedTime !== undefined) {
@@ -232,8 +244,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * Dequeues an expiry cell that is due. The deadline of a cell is its expiry time, PERMANENT_CHECK_MS, or the delay of
-   * `retryAfter`. Returns NO_CELL if there is none.
+   * Dequeues an expiry cell that needs to be examined; NO_CELL if there is none. Its key need not have expired:
+   * `#deadlines` can return a cell early, and also schedules retries and the checks of permanent keys.
    */
   takeDue(): number {
     return this.#deadlines.take(this.clock.now());
@@ -245,7 +257,10 @@ export class ExpiryIndex {
     this.#deadlines.postpone(expiryCell, now + ms, now);
   }
 
-  /** Sets EXPIRES and EXPIRED of an expiry cell and its key. @param flags these two flags */
+  /**
+   * Sets the flags of an expiry cell and of its key, and updates the counters.
+   * @param flags NO_EXPIRY, EXPIRES, or EXPIRES | EXPIRED
+   */
   #setFlagsOfKey(expiryCell: number, flags: number): void {
     const { cells } = this.#replica;
     const previousFlags = cells.flags(expiryCell) & (EXPIRES | EXPIRED);
@@ -273,7 +288,8 @@ export class ExpiryIndex {
     const previousFlags = cells.flags(cell);
     cells.setFlag(cell, EXPIRES, (flags & EXPIRES) !== 0);
     cells.setFlag(cell, EXPIRED, (flags & EXPIRED) !== 0);
-    // Watchers learn of changes from the changes feed. So do the indexes of collections, because documents are maps.
+    // Hiding a key is not a write, so add the cell to the changes feed here. Two readers of the feed need that:
+    // watchers, and the indexes of collections, for which any map may be a document.
     const isFollowed = (previousFlags & WATCHED) !== 0 || cells.tag(cell) === map.tag;
     const hasVisibilityChanged = (previousFlags & EXPIRED) !== (flags & EXPIRED);
     if (isFollowed && hasVisibilityChanged) changes.touch(cell);

@@ -28,8 +28,8 @@ export function requestedExpiry(access: Access, options: ExpiryOptions): number 
 }
 
 /**
- * Runs a write and gives its key an expiry, or neither if one of them fails. Errors: those of `write` and of
- * `setExpiry`; OUT_OF_MEMORY.
+ * Runs `write` and sets the expiry of its key atomically: if either fails, neither takes effect. Errors: those of
+ * `write` and of `setExpiry`; OUT_OF_MEMORY.
  * @param tag the key's type
  */
 export function writeExpiring(access: Access, key: string, tag: number, time: number, write: () => void): void {
@@ -40,7 +40,7 @@ export function writeExpiring(access: Access, key: string, tag: number, time: nu
   });
 }
 
-/** Sets the expiry of a key, unless the write before has removed the key. */
+/** Sets the expiry of a key after a write, unless that write has removed the key. */
 export function expireIfLive(access: Access, key: string, tag: number, time: number): void {
   const cell = access.readableCell(tag, key);
   if (access.replica.cells.hasFlag(cell, LIVE)) setExpiry(access, key, tag, time);
@@ -70,20 +70,21 @@ export function setExpiry(access: Access, key: string, tag: number, time: number
 
 /**
  * Checks that the expiry of a key fits into the memory. Call it before the write that the expiry belongs to, so that a
- * refusal changes nothing. A first expiry takes as much memory as a small key. It is refused later than other writes,
- * because a key without it would stay for ever. Errors: OUT_OF_MEMORY.
+ * refusal changes nothing. A new expiry cell takes as much memory as a small key. It may use the last of the memory,
+ * which ordinary writes may not, because a key without its expiry would stay forever. Errors: OUT_OF_MEMORY.
  * @param tag the key's type
  */
 export function checkMemoryForExpiry(access: Access, key: string, tag: number): void {
   const type = typeOfTag(tag);
   if (type === undefined || !usesExpiryCell(type)) return;
   const { guard } = access;
-  // Until the guard measures again, `checkMemory` only counts the write.
+  // The guard admits a batch of writes after each measurement. Within the batch, `checkMemory` only counts the write
+  // and cannot fail. Otherwise, check only if the key needs a new expiry cell.
   if (!guard.mayLackMemory) guard.checkMemory();
   else if (access.expiryCell(key) === NO_CELL) guard.withLastMemory(() => guard.checkMemory());
 }
 
-/** Identifies the write that has set the present expiry of a key which is not a register; empty if there is none. */
+/** The actor and dot of the write that set a key's expiry, as a string; empty without an expiry. Not for registers. */
 export function expiryVersion(access: Access, key: string): string {
   const { cells, slots } = access.replica;
   const cell = access.expiryCell(key);
@@ -100,8 +101,8 @@ export function removeExpiry(access: Access, key: string): void {
 }
 
 /**
- * Marks a key of which an import has written only a part (export/key-import.ts). The mark is stored in the expiry cell,
- * so it replicates, and ends when the expiry is set or removed, or the key is deleted.
+ * Marks a key as partly imported (export/key-import.ts). The mark is stored in the expiry cell, so it replicates. It
+ * disappears when the expiry is set or removed, or when the key is deleted.
  */
 export function markIncomplete(access: Access, key: string): void {
   const { slots, self } = access.replica;
@@ -122,10 +123,11 @@ export function timeLeft(access: Access, key: string): number | undefined {
   const { expiryIndex: index } = access.replica;
   const expiryCell = expiryCellOf(access, type, key);
   const time = expiryCell === NO_CELL ? NEVER : index.timeOf(expiryCell);
+  // The key was visible just above, so report at least 1 ms even if its time has passed since.
   return time === NEVER ? Number.POSITIVE_INFINITY : Math.max(1, time - index.timeToCompareWith(expiryCell));
 }
 
-/** Whether the time of a key that is not a register has come, and the key was not removed yet. */
+/** Whether a key has expired, but is not removed yet. Not for registers. */
 export function isPastExpiry(access: Access, key: string): boolean {
   const { expiryIndex: index } = access.replica;
   const cell = access.expiryCell(key);

@@ -15,7 +15,7 @@
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../base/limits.js';
 
-/** The wall clock was set if it differs by more than this from the expected time. */
+/** The wall clock has *jumped* if it differs from the expected time by more than this. */
 const JUMP_MS: number = DEFAULT_MAX_SKEW_MS;
 /** A time that no other node confirms or contradicts is adopted after this long. */
 const ADOPTED_AFTER_MS = 600_000;
@@ -26,11 +26,14 @@ export class SteadyClock {
   #time: number | undefined;
   /** The monotonic clock at the last update. */
   #monotonic = 0;
-  /** The monotonic time at which the wall clock was set, or at which another node last contradicted it. */
+  /**
+   * The monotonic time from which ADOPTED_AFTER_MS counts: when the jump was noticed, or when another node last
+   * contradicted the new time. Undefined while the wall clock runs normally.
+   */
   #jumpedAt: number | undefined;
-  /** Whether another node still had the earlier time after the wall clock was set. */
+  /** Whether another node has reported the old time since the jump, which suggests that the jump is a mistake. */
   isContradicted = false;
-  /** The last result of `now`. */
+  /** The last result of `now`, which keeps this clock from running backwards. */
   #latest = 0;
   /** The wall clock when this clock was created. */
   readonly createdAt: number;
@@ -50,7 +53,7 @@ export class SteadyClock {
     return this.#latest;
   }
 
-  /** The wall clock, unless it has jumped and another node still has the earlier time. */
+  /** The best guess of the real time: the wall clock, unless another node contradicts its jump. */
   likelyTime(): number {
     return this.isContradicted ? this.now() : this.#wall();
   }
@@ -67,11 +70,11 @@ export class SteadyClock {
   }
 
   /**
-   * Compares the two clocks. Must be called several times per second. Returns whether a new time was adopted.
+   * Detects jumps, by comparing the progress of the wall clock with that of the monotonic clock. Must be called several
+   * times per second. Returns whether a new time was adopted, so that the caller must reschedule its keys.
    * @param now milliseconds of a monotonic clock
-   * @param isConfirmed whether another node has about this time, in milliseconds since 1970, and has reported it since
-   *   the given time of the monotonic clock. While a machine sleeps, its monotonic clock stands still; an earlier
-   *   report would then contradict the correct time.
+   * @param isConfirmed tests whether another node's clock shows about `time`, in milliseconds since 1970. It ignores
+   *   reports from before the monotonic time `since`
    */
   update(now: number, isConfirmed: (time: number, since?: number) => boolean): boolean {
     const wall = this.#wall();
@@ -79,7 +82,7 @@ export class SteadyClock {
     this.#monotonic = now;
     this.#time = wall;
     if (expected === undefined) {
-      // A slow start looks like a jump too, which only makes the caller schedule its keys again.
+      // This is the first update. A slow start looks like a jump too, but that only causes needless rescheduling.
       const mayHaveJumped = !isNear(wall, this.createdAt) || this.#latest > wall + JUMP_MS;
       if (mayHaveJumped) this.#latest = wall;
       return mayHaveJumped;
@@ -90,7 +93,8 @@ export class SteadyClock {
       return false;
     }
     this.#jumpedAt ??= now;
-    // Another node still has the earlier time.
+    // If another node still shows the old time, restart the wait. Only reports since the jump count: the monotonic
+    // clock stands still while a machine sleeps, so after waking up, an older report would contradict the correct time.
     if (isConfirmed(expected, this.#jumpedAt)) {
       this.#jumpedAt = now;
       this.isContradicted = true;

@@ -1,10 +1,12 @@
 /**
- * Checks the conditions between the elements of a key that an import writes in several parts. A trial writes each part
- * alone (key-import.ts), so it cannot find these errors, and a replacement would meet them after it has deleted the old
- * content.
+ * Checks the constraints that span several elements of an imported key, such as ascending ids in a stream.
  *
- * Each function returns a check that receives all elements of one key, in order. It ignores elements of a wrong form,
- * which the write refuses.
+ * A large key is imported in parts. key-import.ts validates each part alone, by a trial write that it rolls back, and
+ * so cannot see conflicts between parts. Without these checks, an import that replaces a key would hit such a conflict
+ * only after it has deleted the old content.
+ *
+ * Each function returns a stateful check, which must receive all elements of one key in order. The check ignores
+ * malformed elements, because the write refuses them. formats.ts describes the elements of each type.
  */
 import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
@@ -16,21 +18,23 @@ import { checkId, laterOf } from '../handles/stream-cells.js';
 import { fromJson } from './json-value.js';
 import type { ElementCheck } from './key-format.js';
 
-/** Errors of the check: BAD_ARGUMENT unless the identifiers of a stream's entries ascend. */
+/** Checks that the identifiers of a stream's entries ascend. The check throws BAD_ARGUMENT. */
 export function ascendingIds(key: string): ElementCheck {
-  let [lastEntry, lastOfTrace] = [FIRST_ID, FIRST_ID];
+  let [lastEntry, lastOfHistory] = [FIRST_ID, FIRST_ID];
   return (element) => {
+    // An entry is a pair `[id, value]`. The element `{ last, … }` is the stream's history, with the largest identifier
+    // ever used. An entry must exceed both that identifier and the previous entry.
     if (isPlainObject(element) && element['group'] === undefined && 'last' in element)
-      lastOfTrace = checkId(element['last'] as string);
+      lastOfHistory = checkId(element['last'] as string);
     if (!Array.isArray(element)) return;
-    const last = laterOf(lastEntry, lastOfTrace);
+    const last = laterOf(lastEntry, lastOfHistory);
     lastEntry = checkId(element[0] as string);
     if (!isAfter(lastEntry, last))
       throw new MerganserError('BAD_ARGUMENT', `${describeValue(key)} already has the identifier ${last}`);
   };
 }
 
-/** Errors of the check: COUNTER_OVERFLOW if the sums for one bucket of a window exceed the safe integers together. */
+/** Checks that a window's pairs `[bucket, sum]` add up to a safe integer per bucket. Throws COUNTER_OVERFLOW. */
 export function safeBuckets(): ElementCheck {
   const sums = new Map<unknown, number>();
   return (element) => {
@@ -39,8 +43,10 @@ export function safeBuckets(): ElementCheck {
 }
 
 /**
- * Errors of the check: TYPE_CONFLICT if a field of a map occurs with two types; COUNTER_OVERFLOW.
- * @param ownSumOf the sum that this node has added to a counter field so far. A deletion does not restart it
+ * Checks the fields of a map, which can occur several times. The check throws TYPE_CONFLICT if a field occurs with two
+ * types, and COUNTER_OVERFLOW if the amounts for a counter field do not add up to a safe integer.
+ * @param ownSumOf the total that this node has ever added to a counter field. The imported amounts come on top of it,
+ *   because deleting the field does not reset that total
  */
 export function compatibleFields(ownSumOf: (field: string) => number): ElementCheck {
   const types = new Map<string, string>();
@@ -67,7 +73,7 @@ function addTo(sums: Map<unknown, number>, name: unknown, n: unknown): void {
   sums.set(name, sum);
 }
 
-/** Errors of the check: VALUE_TOO_LARGE if the first `cap` entries of a log exceed the size limit of a key together. */
+/** Checks that the first `cap` entries of a log fit into `maxBytes` together. The check throws VALUE_TOO_LARGE. */
 export function withinSize(key: string, cap: number, maxBytes: number): ElementCheck {
   let [entries, bytes] = [0, 0];
   return (element) => {
@@ -80,8 +86,8 @@ export function withinSize(key: string, cap: number, maxBytes: number): ElementC
 }
 
 /**
- * For lines without `cap`: the log would drop the entries beyond its stored cap, or beyond the default if it has none.
- * Errors of the check: BAD_ARGUMENT.
+ * Checks that a log imported without `cap` has no more entries than its stored cap, or than the default cap if it has
+ * none. The log would silently drop the excess. The check throws BAD_ARGUMENT.
  */
 export function withinCap(key: string, storedCap: number | undefined): ElementCheck {
   let entries = 0;

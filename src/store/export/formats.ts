@@ -77,7 +77,7 @@ function anyHeadOf({ replica: { cells } }: Access, tag: number, key: string): nu
   return cells.head(cells.findKey(tag, key));
 }
 
-/** The head of a key's state; 0 if there is none. */
+/** The first slot of a key's state, as the functions in crdt/ expect it; NO_SLOT if there is none. */
 function headOf(access: Access, tag: number, key: string): number {
   return access.replica.cells.head(access.readableCell(tag, key));
 }
@@ -85,14 +85,16 @@ function headOf(access: Access, tag: number, key: string): number {
 /** The elements of a set, or of a field that is a set, in order. */
 function sortedElements({ replica }: Access, set: number): Batches<string> {
   return convertBatches(sortedNames(replica, set), (name) => {
+    // `listedBytes` lets the node measure the memory that a large read takes.
     replica.listedBytes += listedBytesOf(name);
     return name;
   });
 }
 
 /**
- * The size limit for an imported log or top. Each node applies the usual limit only to what it has seen, so several
- * together can exceed it. This one is a quarter of the memory, which leaves room for work on the whole key.
+ * The size limit for an imported log or top. It is higher than the usual `maxCellBytes`, because an exported key can
+ * exceed that: each node enforces it only for the writes that it has seen. The higher limit is a quarter of the memory,
+ * which still leaves room for work on the whole key.
  */
 function importLimit({ replica }: Access): number {
   return 4 * replica.maxCellBytes;
@@ -110,10 +112,12 @@ class ImportedTop extends Top {
   }
 }
 
+/** Whether an imported setting conflicts with the stored one. An absent setting conflicts with nothing. */
 function differ(given: number | undefined, stored: number | undefined): boolean {
   return given !== undefined && stored !== undefined && given !== stored;
 }
 
+/** A decimal number. The counter stores whole units; a separate register (`scaleName`) has its decimal places. */
 export const counterFormat: KeyFormat<Counter> = {
   setting: 'scale',
   hasOtherSetting: ({ key, scale = 0 }, access) => differ(scale, new Register<number>(access, scaleName(key)).get()),
@@ -151,7 +155,8 @@ export const listFormat: KeyFormat<List> = {
  * A list with these kinds of elements:
  *
  *   [id, value]                  an entry
- *   { last, deleted, removed }   what the stream remembers of removed entries
+ *   { last, deleted, removed }   the history: the largest identifier ever used, the largest one that was deleted, and
+ *                                the number of removed entries
  *   { group, after, read }       a consumer group, which has delivered all entries up to the identifier `after`; `read`
  *                                is their number, which Redis clients show
  *   { group, consumer, … }       a consumer of the group, with the times `seenAt` and `activeAt` if they are known
@@ -173,12 +178,15 @@ function* streamElements(stream: Stream): Batches<unknown> {
   yield* convertBatches(stream.rangeInSteps(0, stream.size()), ({ id, value }) => [id, toLazyJson(value)]);
   const { last, deleted, removed } = stream.history();
   const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
-  // Without any element, an import would not create the stream.
+  // Omit the history if the entries imply it. But an empty stream needs it, because an import without any element would
+  // not create the stream.
   if (!isImplied || stream.size() + stream.groups().length === 0) yield [{ last, deleted, removed }];
   for (const name of stream.groups()) {
     const group = stream.group(name);
     const after = yield* group.settledInSteps();
     const progress = group.progress() as Progress;
+    // If the group has delivered nothing yet, keep the count that it was created with. Otherwise count the entries up
+    // to and including `after`, plus the removed ones.
     const read = progress.last === progress.start ? progress.read : removed + stream.rankOf(after, true);
     yield [{ group: name, after, ...(read !== undefined && { read }) }];
     yield* convertBatches(group.consumersInSteps(), ({ name: consumer, seenAt, activeAt }) => ({
@@ -191,7 +199,7 @@ function* streamElements(stream: Stream): Batches<unknown> {
   }
 }
 
-/** Writes entries while `Stream.add` refuses those of clients. `ascendingIds` has checked their order. */
+/** Writes entries directly, because `Stream.add` refuses them during an import. `ascendingIds` checks their order. */
 class ImportedEntries extends StreamCells {
   insert(id: string, value: unknown): void {
     this.writeValue(sortKeyOf(checkId(id)), toStorable(value));
@@ -204,6 +212,7 @@ const STREAM_FIELDS = Object.fromEntries(
     .map((name) => [name, true]),
 );
 
+/** Imports an element that is not an entry. Its fields show which kind it is: see the table at `streamFormat`. */
 function writeStreamMetadata(stream: Stream, element: unknown): void {
   if (!isPlainObject(element)) throw wrongArgument('an element of a stream must be a pair or an object', element);
   const { group: name, after, ...rest } = checkKnown(element, STREAM_FIELDS, 'field');
@@ -257,7 +266,7 @@ export const windowFormat: KeyFormat<Window> = {
   setting: 'keep',
   hasOtherSetting: ({ key, keep }, access) => differ(keep, presentKeep(key, access)),
   presentSetting: presentKeep,
-  // `write` uses only the key of this handle. A bucket as wide as `keep` is valid for every retention.
+  // `write` uses only the handle's key, but the handle needs valid options. A bucket as wide as `keep` is always valid.
   optionsFor: ({ keep }) => ({ keep, bucket: keep }),
   elements: { ...LIST, newCheck: (_, isReplacement) => (isReplacement ? safeBuckets() : undefined) },
   *read({ key }, access) {
@@ -268,7 +277,7 @@ export const windowFormat: KeyFormat<Window> = {
     const keep = windows.keepOf(slots, head);
     return keep === undefined ? { value } : { keep, value };
   },
-  // Adds the sums without the handle, which would move them to its own buckets.
+  // Bypasses the handle, which would round each start to its own bucket width.
   write({ key }, { value, keep: given }, access) {
     const { slots, self, clock } = access.replica;
     const keep = given ?? presentKeep(key, access);
@@ -278,7 +287,7 @@ export const windowFormat: KeyFormat<Window> = {
       checkSafeInteger('a sum', n);
       checkAhead(start, clock.wall);
       access.guard.checkMemory();
-      // Only the last sum drops expired buckets, because the search visits all of them.
+      // Drop expired buckets only with the last sum, because finding them visits all buckets.
       const isLast = i === sums.length - 1;
       access.mutate(access.writableCell(windows.window.tag, key), (head, dot) => {
         const limits = isLast ? windows.expiryLimits(slots, head, self, start, clock.wall) : windows.NO_EXPIRY;
@@ -293,6 +302,7 @@ function presentKeep(key: string, access: Access): number | undefined {
   return windows.keepOf(access.replica.slots, headOf(access, windows.window.tag, key));
 }
 
+/** Yields at least one batch, even for an empty list, as `Batches` requires. */
 function* inBatches<T>(items: readonly T[]): Batches<T> {
   for (let i = 0; i === 0 || i < items.length; i += ITEMS_PER_STEP) yield items.slice(i, i + ITEMS_PER_STEP);
 }
@@ -305,7 +315,9 @@ export const sortedFormat: KeyFormat<Sorted> = {
   }),
   write(sorted, { value }, access) {
     const pairs = pairsIn<string, number>(value);
-    // These exist before this part is written, so they are no repetitions within it.
+    // Other writers may have created members during the import. A score that they have set wins. If they have only
+    // incremented, the imported score is added. Collect these members first, so that a member which is repeated within
+    // this part is simply overwritten.
     const existing = new Set(pairs.map(([member]) => member).filter((member) => sorted.has(member)));
     for (const [member, score] of pairs) {
       if (!existing.has(member)) sorted.set(member, score);
@@ -327,9 +339,11 @@ export const presenceFormat: KeyFormat<Presence> = wholeValue((presence) =>
 );
 
 /**
- * One update in base64url, or a list of two if operations wait for missing ones. If Yjs fails on the document, a list of
- * its stored updates, so that the export continues. These can keep invisible content (crdt/doc-blanking.ts), so lack of
- * memory is an error instead.
+ * One Yjs update in base64url. If some operations still wait for missing predecessors, the value is a list, with these
+ * operations in a second update.
+ *
+ * If Yjs fails on the document, the export falls back to the list of stored updates, with deleted content blanked out.
+ * Blanking can miss invisible content, so the fallback is not used if the failure is only a lack of memory.
  */
 export const docFormat: KeyFormat<Doc> = {
   *read(doc, access) {
@@ -353,14 +367,14 @@ function storedUpdates(access: Access, key: string): Uint8Array[] {
   return [...stored.values()].flat().map(({ bytes }) => bytes);
 }
 
-/** Gives a deleted doc the updates that it has in a snapshot. Needs no memory for a Yjs document. */
+/** Restores a deleted doc by copying its stored updates from a snapshot. Needs no memory for a Yjs document. */
 export function restoreDoc(snapshot: Access, access: Access, key: string): void {
   const { slots, self } = access.replica;
   for (const update of storedUpdates(snapshot, key))
     access.mutate(access.writableCell(docs.doc.tag, key), (head, dot) => docs.append(slots, head, self, dot, update));
 }
 
-/** Whether the node has refused the memory, or V8, whose error has no code. */
+/** Whether the node's memory limit or V8 has refused an allocation. V8's error has no code, so match its message. */
 function isLackOfMemory(error: unknown): boolean {
   if (error instanceof MerganserError && error.code === 'OUT_OF_MEMORY') return true;
   return error instanceof Error && error.message.includes('allocation failed');
@@ -425,6 +439,7 @@ function ownSumOf(access: Access, key: string, field: string): number {
 function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
   const mapCell = access.readableCell(maps.map.tag, map.key);
   for (const names of sortedNames(access.replica, mapCell)) {
+    // Anything but a batch of names is a pause, which is passed on.
     if (typeof names !== 'object') yield names;
     else
       for (const name of names) {
@@ -440,7 +455,7 @@ function* sortedFields(map: MapHandle, access: Access): Batches<Field> {
   }
 }
 
-/** A field that is a set, divided as by `withSmallSets`. */
+/** Yields a set field in pieces of at most MAX_TRANSACTION_WRITES elements, each under the same name. */
 function* setField(name: string, elements: Batches<string>): Batches<Field> {
   const set: string[] = [];
   for (const batch of elements) {
@@ -477,10 +492,14 @@ function writesForField([, { set }]: Field): number {
   return Array.isArray(set) ? set.length : 1;
 }
 
-/** A field that another writer has created stays. If it is a counter or set, the imported content is added to it. */
+/**
+ * Imports one field. Another writer may have created the field during the import, and that write must survive: an
+ * existing register, or a field of another type, is left alone. A counter or set gets the imported content added.
+ */
 function writeField(map: MapHandle, name: string, type: string, content: unknown): void {
   const existing = map.type(name);
   if (existing === 'counter' && type === 'register') {
+    // Exception: an imported register that holds an integer is added to the other writer's counter.
     if (isInteger(content as Value) && Number.isSafeInteger(Number(content))) map.increment(name, Number(content));
   } else if (existing === 'register' || (existing !== undefined && existing !== type)) return;
   else if (type === 'register') map.set(name, fromJson(content));

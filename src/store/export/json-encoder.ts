@@ -20,29 +20,31 @@ import { BYTES, bytesIn, OBJECT } from './json-value.js';
 
 /** Characters that the first pass reads before it may pause. */
 const STEP_CHARACTERS = 2 << 10;
-/** Integers that JavaScript cannot represent have at least so many digits. */
+/** An integer with fewer digits is always exact as a JavaScript number. */
 const LONG_DIGITS = 16;
 const LONG_INTEGER = /^-?\d{16,}$/;
+/** A quick pre-check for a whole text. It can also match within a string. */
 const HAS_LONG_INTEGER = /(?:^|[\s,:[-])\d{16}/;
 const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
+/** How much of the text an error message quotes. */
 const SHOWN_CHARACTERS = 20;
-/** Codes of characters. An array begins and ends with the same codes as an object, except for one bit. */
+/** Character codes. `[` and `{` differ only in BRACE_BIT, as do `]` and `}`, so one comparison can test for both. */
 const [QUOTE, BACKSLASH, COMMA, COLON, SPACE] = [0x22, 0x5c, 0x2c, 0x3a, 0x20];
 const [OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE, BRACE_BIT] = [0x5b, 0x5d, 0x7b, 0x7d, 0x20];
 
 /**
- * Returns a value that can be stored. Errors: MALFORMED_MESSAGE with the place if the text is not JSON; BAD_VALUE or
+ * Encodes a JSON text for storage. Errors: MALFORMED_MESSAGE, with the position, if the text is not JSON; BAD_VALUE or
  * BAD_ARGUMENT if a part of it cannot be stored.
  */
 export function encodeJson(text: string): Steps<EncodedValue> {
   return new JsonEncoder(text).encode();
 }
 
-/** An array or object that has begun. */
+/** An array or object that is open: its closing character has not been read yet. */
 interface Container {
   /** The code of the character that closes it. */
   readonly end: number;
-  /** Items that have not begun. */
+  /** The number of items that the parser has not reached yet. */
   left: number;
   /** Whether the next item is the first, which has no comma before it. */
   isFirst: boolean;
@@ -51,10 +53,11 @@ interface Container {
 class JsonEncoder {
   readonly #text: string;
   readonly #writer = new Writer();
+  /** The stack of open containers, the innermost last. It replaces recursion, so that `encode` can pause. */
   readonly #open: Container[] = [];
   /** The commas of each array and object, in the order in which they begin. */
   #commas: readonly number[] = [];
-  /** Number of arrays and objects that have begun. */
+  /** The number of arrays and objects opened so far, and so the index of the next one in `#commas`. */
   #begun = 0;
   /** Position in the text. */
   #at = 0;
@@ -67,6 +70,7 @@ class JsonEncoder {
     this.#commas = yield* countCommas(this.#text);
     for (let count = 1; ; count++) {
       this.#encodeNext();
+      // Close all containers that this value completes. The text must end when the outermost one is closed.
       let container = this.#open.at(-1);
       for (; container?.left === 0; container = this.#open.at(-1)) {
         this.#expect(container.end);
@@ -94,11 +98,11 @@ class JsonEncoder {
     const start = this.#at;
     const name = count === 1 && this.#peek() === QUOTE ? this.#string() : undefined;
     if (name !== BYTES && name !== OBJECT) {
-      // An ordinary object: its first name is read again.
+      // An ordinary object. Rewind, so that `#beginItem` reads its first name again.
       this.#at = start;
       return this.#writer.object(count);
     }
-    // The only item of the special form is consumed here.
+    // The wrapper is not written. Its only field is consumed below, so `encode` must expect just its closing brace.
     (this.#open.at(-1) as Container).left = 0;
     this.#expect(COLON);
     const code = this.#peek();
@@ -116,6 +120,7 @@ class JsonEncoder {
     return left;
   }
 
+  /** Consumes the text before an item's value: the comma and, in an object, the name and colon. Writes the name. */
   #beginItem(container: Container): void {
     if (!container.isFirst) this.#expect(COMMA);
     container.isFirst = false;
@@ -136,7 +141,7 @@ class JsonEncoder {
     } catch {
       throw this.#syntaxError();
     }
-    // The encoding would replace a lone surrogate, and the text may be a name: different names would become one.
+    // Refuse lone surrogates. UTF-8 would replace them, so two different field names could become the same.
     if (!isWellFormed(string))
       throw new MerganserError('BAD_VALUE', `the text at position ${this.#at} must not contain a lone surrogate`);
     this.#at = end;
@@ -180,6 +185,7 @@ class JsonEncoder {
  */
 function* countCommas(text: string): Steps<number[]> {
   const commas: number[] = [];
+  // The stack of open containers, as indexes into `commas`.
   const open: number[] = [];
   let pauseAt = STEP_CHARACTERS;
   for (let at = 0; at < text.length; at++) {
@@ -187,7 +193,8 @@ function* countCommas(text: string): Steps<number[]> {
     if (code === QUOTE) at = endOfString(text, at) - 1;
     else if (code === COMMA) commas[open.at(-1) as number]!++;
     else if ((code | BRACE_BIT) === OPENING_BRACE) {
-      if (open.push(commas.length) > MAX_VALUE_DEPTH)
+      open.push(commas.length);
+      if (open.length > MAX_VALUE_DEPTH)
         throw new MerganserError('BAD_VALUE', `the value is nested deeper than ${MAX_VALUE_DEPTH} levels`);
       commas.push(0);
     } else if ((code | BRACE_BIT) === CLOSING_BRACE) open.pop();
@@ -203,6 +210,7 @@ export function checkIntegers(text: string): void {
   if (!HAS_LONG_INTEGER.test(text)) return;
   const tokens = /"|-?\d[\d.eE+-]*/g;
   for (let token = tokens.exec(text); token !== null; token = tokens.exec(text)) {
+    // Skip strings. For a number, `numberOf` is called only for its error.
     if (token[0] === '"') tokens.lastIndex = endOfString(text, token.index);
     else numberOf(token[0]);
   }

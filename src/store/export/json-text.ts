@@ -1,9 +1,9 @@
 /**
- * Translates an encoded value (base/encoded-value.ts) to a JSON text, piece by piece and without creating its arrays and
+ * Translates an encoded value (base/encoded-value.ts) to JSON, piece by piece and without creating its arrays and
  * objects: the reverse of json-encoder.ts. Bytes get the form that json-value.ts describes. Fields keep the order in
  * which they were written. `stringify` writes plain data, which can contain such values.
  *
- * Cost: 5 to 30 ms for a megabyte, most for fractions. Through JavaScript objects it would take up to 300 ms.
+ * Cost: 5 to 30 ms per megabyte; fractional numbers are the slowest. Decoding to objects would take up to 300 ms.
  */
 import { withoutUndefined } from '../../base/argument.js';
 import { toBase64url } from '../../base/base64url.js';
@@ -16,12 +16,12 @@ import { BYTES, EncodedJson, isAmbiguous, OBJECT } from './json-value.js';
 /** Encoded bytes that are translated to one piece. A multiple of three, because base64 encodes three bytes together. */
 const STEP_BYTES = 3 << 10;
 const [QUOTE, BACKSLASH, COMMA, SPACE, DOLLAR] = [0x22, 0x5c, 0x2c, 0x20, 0x24];
-/** By the code of a character. */
+/** The JSON escape sequences by character code. The backslash is the highest character that needs one. */
 const ESCAPES = Array.from({ length: BACKSLASH + 1 }, (_, code) =>
   JSON.stringify(String.fromCharCode(code)).slice(1, -1),
 );
 
-/** The JSON of a value in UTF-8. A piece takes about 0.1 ms, and may end within a character. */
+/** Yields the JSON of a value as pieces of UTF-8. A piece takes about 0.1 ms, and may end within a character. */
 export function* jsonPieces({ encoded }: EncodedValue): Generator<Uint8Array, void> {
   const text = new JsonText(encoded);
   while (!text.isDone) yield text.nextPiece();
@@ -29,10 +29,11 @@ export function* jsonPieces({ encoded }: EncodedValue): Generator<Uint8Array, vo
 
 /** Writes a result of `toJson` or `toLazyJson` as text. Unlike `JSON.stringify`, it keeps the sign of −0. */
 export function stringify(json: unknown): string {
-  // The arrays and objects of a value can take a hundred times the memory of its text.
+  // Translate a nested value without decoding it: as objects, it can take a hundred times the memory of its text.
   if (json instanceof EncodedJson)
     return json.value.isNested ? fromUtf8(joinBytes([...jsonPieces(json.value)])) : stringify(json.toJSON());
   if (!needsOwnEncoding(json)) return JSON.stringify(json);
+  // The only number that gets here is −0.
   if (typeof json === 'number') return '-0';
   if (Array.isArray(json)) return `[${json.map((item) => stringify(item ?? null)).join(',')}]`;
   const fields = Object.entries(withoutUndefined(json as object));
@@ -45,10 +46,11 @@ function needsOwnEncoding(json: unknown): boolean {
   return json instanceof EncodedJson || (Array.isArray(json) ? json : Object.values(json)).some(needsOwnEncoding);
 }
 
-/** An array, an object, a text or a byte array that has begun. */
+/** An array, object, string or byte array that is partly written. */
 interface Open {
+  /** Its type byte in the encoding: ANY_ARRAY, ANY_OBJECT, ANY_STRING or ANY_BYTES. */
   readonly kind: number;
-  /** Items, fields or bytes that have not begun. */
+  /** The number of items, fields or bytes that are still to be read. */
   left: number;
   /** Whether the next item is the first, which has no comma before it. */
   isFirst: boolean;
@@ -59,6 +61,7 @@ interface Open {
 class JsonText {
   readonly #reader: Reader;
   readonly #writer = new Writer();
+  /** The stack of partly written values, the innermost last. It replaces recursion, so that the work can pause. */
   readonly #open: Open[] = [];
 
   constructor(encoded: Uint8Array) {
@@ -80,27 +83,28 @@ class JsonText {
 
   /** Writes the next item, field or some bytes of a value, or its end. */
   #continue(open: Open): void {
-    const r = this.#reader;
+    const reader = this.#reader;
     if (open.left === 0) {
       this.#open.pop();
       return this.#ascii(open.end);
     }
     if (open.kind === ANY_STRING || open.kind === ANY_BYTES) {
-      const start = r.position;
-      r.position += Math.min(open.left, STEP_BYTES);
-      open.left -= r.position - start;
-      if (open.kind === ANY_STRING) return this.#escaped(start, r.position);
-      return this.#ascii(toBase64url(r.source.subarray(start, r.position)));
+      const start = reader.position;
+      reader.position += Math.min(open.left, STEP_BYTES);
+      open.left -= reader.position - start;
+      if (open.kind === ANY_STRING) return this.#escaped(start, reader.position);
+      return this.#ascii(toBase64url(reader.source.subarray(start, reader.position)));
     }
     open.left--;
-    const nameStart = open.kind === ANY_OBJECT ? r.skipBytes(r.left) : undefined;
+    // In an object, a name precedes each value. After `skipBytes`, the name lies between `nameStart` and the position.
+    const nameStart = open.kind === ANY_OBJECT ? reader.skipBytes(reader.left) : undefined;
     // As in `JSON.stringify`, a field without a value is left out.
-    if (nameStart !== undefined && r.source[r.position] === ANY_UNDEFINED) return void r.byte();
+    if (nameStart !== undefined && reader.source[reader.position] === ANY_UNDEFINED) return void reader.byte();
     if (!open.isFirst) this.#writer.byte(COMMA);
     open.isFirst = false;
     if (nameStart !== undefined) {
       this.#writer.byte(QUOTE);
-      this.#escaped(nameStart, r.position);
+      this.#escaped(nameStart, reader.position);
       this.#ascii('":');
     }
     return this.#beginValue();
@@ -117,15 +121,16 @@ class JsonText {
     else this.#begin('{', '}');
   }
 
+  /** Writes the opening characters of a value, and consumes its header: the type byte and the length. */
   #begin(start: string, end: string): void {
     this.#ascii(start);
     this.#open.push({ kind: this.#reader.byte(), left: this.#reader.uint(), isFirst: true, end });
   }
 
-  /** Whether the next value, an object, has one field with the name of a special form. */
+  /** Whether the next value, an object, must be escaped because its only field is `$bytes` or `$object`. Only peeks. */
   #isAmbiguous(): boolean {
     const { source, position } = this.#reader;
-    // The kind is followed by the number of fields, the length of the first name, and that name.
+    // A quick test on the bytes: type (+0), number of fields (+1), length of the first name (+2), and that name (+3).
     if (source[position + 1] !== 1 || source[position + 3] !== DOLLAR) return false;
     this.#reader.position += 2;
     const name = this.#reader.string(this.#reader.left);

@@ -14,6 +14,7 @@ import { objectWith } from '../../base/numbered-fields.js';
 export const BYTES = '$bytes';
 export const OBJECT = '$object';
 
+/** Converts a stored value to data that JSON can represent, using the special forms. The result is not yet text. */
 export function toJson(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (EncodedValue.is(value)) return toJson(value.decode());
@@ -24,8 +25,8 @@ export function toJson(value: unknown): unknown {
 }
 
 /**
- * Wraps a large encoded value in an export, which json-text.ts translates to text. Copying a key exports and imports its
- * values, and so never decodes them.
+ * A large value in an export, still in its stored encoding. json-text.ts translates it directly to text. `fromJson`
+ * simply unwraps it, so copying a key, which exports and imports it, never decodes the value.
  */
 export class EncodedJson {
   readonly value: EncodedValue;

@@ -23,7 +23,10 @@ export interface PlainKey {
   readonly more?: boolean;
 }
 
-/** The value of a key, and its setting. The value of a type with elements is a list of them, as `Batches`. */
+/**
+ * The value of a key and its setting, as `read` returns them. If the format has `elements`, the value is a generator
+ * that yields the elements in batches (`Batches`).
+ */
 export type Content = Omit<PlainKey, 'key' | 'type'>;
 
 export interface KeyFormat<Handle = unknown> {
@@ -33,16 +36,20 @@ export interface KeyFormat<Handle = unknown> {
    * Whether the key has a setting that differs from that of `plain`. An import cannot change a setting.
    */
   hasOtherSetting?(plain: PlainKey, access: Access): boolean;
-  /** For a setting that ends with its key: the present value, which a replacement without the setting takes over. */
+  /**
+   * The key's current setting, for types that lose it on deletion. A replacement that omits the setting inherits it.
+   */
   presentSetting?(key: string, access: Access): number | undefined;
   /** The options with which the handle for `write` is opened; none by default. */
   optionsFor?(plain: PlainKey): object;
   /** How a large value is split into several objects. Absent if the value is never split. */
   readonly elements?: ElementFormat;
+  /** Reads a key for an export, at once or in steps. */
   read(handle: Handle, access: Access): Content | Steps<Content>;
   /**
-   * Adds the value to a key. Others can write between the parts of a large key, so a field or member that exists is not
-   * overwritten. Absent: the type cannot be imported. Errors: BAD_ARGUMENT; those of writes.
+   * Adds an imported value, or one part of it, to a key. Other writers can change a large key between its parts, so an
+   * existing field or member must not be overwritten. A type without this method cannot be imported.
+   * Errors: BAD_ARGUMENT; those of writes.
    */
   write?(handle: Handle, plain: PlainKey, access: Access): void;
 }
@@ -51,15 +58,15 @@ export interface KeyFormat<Handle = unknown> {
 export interface ElementFormat {
   /** Validates an imported value, and returns its elements. Errors: BAD_ARGUMENT. */
   parse(value: unknown): readonly unknown[];
-  /** The value with these elements, as users see it. */
+  /** The inverse of `parse`: builds the exported value from elements. */
   show(elements: readonly unknown[]): unknown;
-  /** Number of writes that an element takes. */
+  /** The number of writes needed to import an element. It decides how many elements fit into one part. */
   writesFor(element: unknown): number;
   /**
-   * Returns a check of the conditions between the elements of a key (element-checks.ts); undefined if none is needed.
+   * Creates a check of the constraints that span several elements (element-checks.ts); undefined if none is needed.
    * @param first the first object of the key
-   * @param isReplacement whether the key exists. A new key needs fewer checks, because no old content is lost: a write
-   *   fails instead, or treats an earlier element like one of another writer (`KeyFormat.write`)
+   * @param isReplacement whether the import replaces an existing key. A replacement must find errors before it deletes
+   *   the old content. A new key needs fewer checks, because a write that fails later destroys nothing
    */
   newCheck?(first: PlainKey, isReplacement: boolean, access: Access): ElementCheck | undefined;
 }

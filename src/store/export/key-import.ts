@@ -8,10 +8,13 @@
  *                     nodes and the disk have the old content. If a write fails after all, the old content is written
  *                     again
  *
- * Invariant: each key is created completely, or not at all, or is marked as incomplete. A later import writes a marked
- * key anew. A new key is marked from its first write to its last, because the process may end in between. After a
- * failure, a marked part remains if others have written to the new content, because its removal would take their
- * writes with it. It also remains if both a replacement and the old content fail.
+ * Invariant: each key is created completely, or not at all, or carries a replicated *incomplete mark*. A later import
+ * treats a marked key as missing, and writes it anew. A new key is marked from its first write to its last, because the
+ * process may crash in between. A failed import leaves a marked key behind in two cases. Either *others* (clients or
+ * other regions) have written to the new content, so that deleting it would lose their writes. Or a replacement has
+ * failed, and restoring the old content has failed too.
+ *
+ * Call `add` for each object, and `finish` at the end. After an error, call `abandon`.
  */
 import { asMerganserError, MerganserError } from '../../base/error.js';
 import { describeValue } from '../../base/argument.js';
@@ -50,6 +53,7 @@ export type ImportSummary = Readonly<Record<Outcome, number>>;
 
 interface StoreWithSteps extends WatchedStore {
   deleteInSteps(key: string): Steps<void>;
+  /** Removes large expired keys with these names in steps. Returns undefined if there are none. */
   removeBeforeCreation(keys: readonly string[]): Steps<void> | undefined;
 }
 
@@ -62,15 +66,15 @@ export class KeyImport {
   readonly #access: Access;
   readonly #replaces: boolean;
   readonly #isTrial: boolean;
-  /** The last key, while more of it follows. */
+  /** The current key, if its last object had `more`; undefined between keys. */
   #continued: { readonly key: string; readonly type: string; readonly outcome: Outcome } | undefined;
-  /** The objects of a key that will replace an existing one, while more of it follows. */
+  /** The buffered objects of the current key, if it replaces an existing one. */
   #replacement: PlainKey[] | undefined;
-  /** Checks that an object of the last key fits the earlier ones. */
+  /** Checks that an object of the current key is consistent with its earlier objects. */
   #checkPart: ReturnType<typeof newCheckOfParts> | undefined;
-  /** Watches the new key that this import has written in part, and that `abandon` must remove. */
+  /** Set while a new key is partly written. It detects writes of others to the key, which `abandon` must not delete. */
   #incomplete: OtherWrites | undefined;
-  /** The keys that this and other imports have written in part. */
+  /** The keys that any import at this node is writing. It acts as a lock: another import of such a key waits. */
   readonly #keysInImport: Set<string>;
 
   /**
@@ -86,8 +90,8 @@ export class KeyImport {
   }
 
   /**
-   * Imports an object. No pause follows the write of a single value, such as a counter. Errors: BAD_ARGUMENT for data in
-   * another form; those of writes. Then call `abandon`.
+   * Imports one object. For a type without elements, such as a counter, it returns in the same step as it writes.
+   * Errors: BAD_ARGUMENT for malformed data; those of writes. After an error, the caller must call `abandon`.
    */
   *add(plain: PlainKey): Steps<void> {
     const { key, type, more } = plain;
@@ -102,7 +106,7 @@ export class KeyImport {
     if (more !== true) this.summary[outcome]++;
   }
 
-  /** Whether objects of a key are kept until the rest arrives. */
+  /** Whether the objects of a replacement are being buffered in memory until its last one arrives. */
   get isHolding(): boolean {
     return this.#replacement !== undefined;
   }
@@ -114,7 +118,7 @@ export class KeyImport {
     throw new MerganserError('BAD_ARGUMENT', message);
   }
 
-  /** Removes a key of which only a part arrived, as long as no others write to it. */
+  /** Deletes a partly written new key. If others have written to the key, it stays, marked as incomplete. */
   *abandon(): Steps<void> {
     const others = this.#incomplete;
     if (others === undefined) return;
@@ -123,8 +127,9 @@ export class KeyImport {
     } finally {
       this.#keysInImport.delete(others.key);
       try {
-        // Others may have replaced the mark with an expiry. `exist` also remembers their writes for another `abandon`.
-        if (others.exist()) this.#markPart(others);
+        // Mark the key again: the mark is stored as a special expiry, so others may have overwritten it with a real
+        // one. `exist` caches a positive result, so a repeated `abandon` keeps the key too.
+        if (others.exist()) this.#markAsIncomplete(others);
       } finally {
         others.end();
       }
@@ -132,7 +137,7 @@ export class KeyImport {
   }
 
   /** Marks a key as incomplete, if it exists, has elements, and still has the type that the import gave it. */
-  #markPart(others: OtherWrites): void {
+  #markAsIncomplete(others: OtherWrites): void {
     if (others.haveTakenName()) return;
     const { key } = others;
     const type = this.#store.type(key);
@@ -140,7 +145,9 @@ export class KeyImport {
     if (hasParts && !isIncomplete(this.#access, key)) markIncomplete(this.#access, key);
   }
 
-  /** Decides what happens to a key, and checks its first object. A new key is still free when this method returns. */
+  /**
+   * Decides the outcome for a key, and checks its first object. If the key is new, its name is still free on return.
+   */
   *#begin(plain: PlainKey): Steps<Outcome> {
     const { key } = plain;
     for (;;) {
@@ -154,7 +161,7 @@ export class KeyImport {
       this.#checkPart = newCheckOfParts(this.#access, plain, isReplacement);
       yield* this.#check(plain);
       if (!isReplacement && !this.#isTrial) yield* this.#store.removeBeforeCreation([key]) ?? [];
-      // A client or another import may have created the key during a pause.
+      // If a client or another import has created the key during a pause, decide again.
       if (isReplacement || !isTaken()) return outcome;
     }
   }
@@ -177,6 +184,7 @@ export class KeyImport {
     yield* this.#checkPart?.(plain) ?? [];
   }
 
+  /** Writes an object of a new key at once. Validates and buffers those of a replacement until the last one arrives. */
   *#write(plain: PlainKey): Steps<void> {
     const replacement = this.#replacement;
     if (this.#isTrial || replacement !== undefined) yield* this.#tryWriting(plain);
@@ -187,7 +195,7 @@ export class KeyImport {
     else if (plain.more !== true) yield* this.#replace(replacement);
   }
 
-  /** Checks an object: writes it to a key that does not exist, and undoes that. */
+  /** Validates an object by writing it under an unused name, in transactions that are rolled back. */
   *#tryWriting(plain: PlainKey): Steps<void> {
     let key = 'trial';
     while (this.#isUsed(key)) key += '.';
@@ -207,7 +215,7 @@ export class KeyImport {
   /** Whether a key exists, or a deleted or expired one has left state under its name, such as a `cap`. */
   #isUsed(key: string): boolean {
     const { cells } = this.#access.replica;
-    // Earlier trials leave cells without state.
+    // Test for state and not just for cells, because earlier trials leave empty cells behind.
     const hasState = (name: string): boolean => cells.cellsOfKey(name).some((cell) => cells.head(cell) !== NO_SLOT);
     return this.#store.type(key) !== undefined || hasState(key) || hasState(scaleName(key));
   }
@@ -218,6 +226,7 @@ export class KeyImport {
     const writes = plainWrites(this.#store, this.#access, plain);
     for (let current = writes.next(); current.done !== true;) {
       const write = current.value;
+      // Look ahead, because the last write must complete the key in the same transaction.
       const next = writes.next();
       const isLast = next.done === true && more !== true;
       const writePart = (): void =>
@@ -226,6 +235,7 @@ export class KeyImport {
           if (isLast) this.#complete(plain);
           else markIncomplete(this.#access, key);
         });
+      // `watchAfter` suspends the watch during this import's own write, so that it does not count as a foreign one.
       if (this.#incomplete === undefined) writePart();
       else this.#incomplete.watchAfter(writePart);
       if (isLast) this.#noteComplete(key);
@@ -238,9 +248,10 @@ export class KeyImport {
   /** Replaces an existing key, in one transaction if it is small. @param objects all objects of the new content */
   *#replace(objects: readonly PlainKey[]): Steps<void> {
     const last = objects.at(-1) as PlainKey;
-    // The old key may have expired while the objects arrived.
+    // The old key may have expired while the objects arrived. If it is large, remove it in steps first.
     yield* this.#store.removeBeforeCreation([last.key]) ?? [];
     yield* this.#waitForOthers(last.key);
+    // Objects that omit a setting, such as a log's `cap`, inherit it from the old key.
     const writes = this.#writesOf(objects.map((plain) => withPresentSetting(this.#access, plain)));
     if (writes.length > 1 || this.#isLarge(last.key)) yield* this.#replaceInSteps(last, writes);
     else this.#writePart(last, writes, 0);
@@ -250,14 +261,16 @@ export class KeyImport {
     return objects.flatMap((plain) => [...plainWrites(this.#store, this.#access, plain)]);
   }
 
-  /** Replaces a key whose old or new content is large. The parts were checked alone, and against each other. */
+  /** Replaces a key in several transactions, because its old or new content is large. The content is validated. */
   *#replaceInSteps(last: PlainKey, writes: readonly (() => void)[]): Steps<void> {
     const { guard, replica } = this.#access;
+    // Check the resources before anything is deleted. The writes themselves then skip the memory check.
     checkCapacity(replica.cells, writes.length * MAX_TRANSACTION_CHANGES);
     guard.checkWritable();
     guard.checkMemory();
     this.#keysInImport.add(last.key);
-    // The error must reach this caller, also if another one runs the remaining steps (`finishReplacements`).
+    // While the steps are in `replica.replacements`, no frame is encoded, and `Replica.finishReplacements` may run them
+    // to their end. So they collect their error instead of throwing it, and it is thrown below to the right caller.
     const errors: unknown[] = [];
     const steps = this.#rewriteOrRestore(last, writes, errors);
     replica.replacements.add(steps);
@@ -275,11 +288,12 @@ export class KeyImport {
   }
 
   /**
-   * Writes the old content again if the new one fails. The checks cannot foresee every error, because other writers
-   * continue. Adds the error to `errors` instead of throwing it.
+   * Writes the new content, and restores the old content from a snapshot if that fails. Validation cannot foresee every
+   * error, because other writers continue. Adds the error to `errors` instead of throwing it.
    */
   *#rewriteOrRestore(last: PlainKey, writes: readonly (() => void)[], errors: unknown[]): Steps<void> {
     const before = new SnapshotView(this.#access);
+    // Keep the snapshot open even if memory runs short, because it will have the only local copy of the old content.
     before.pin();
     const others = new OtherWrites(this.#store, last.key);
     let hasChanged = false;
@@ -289,7 +303,7 @@ export class KeyImport {
         yield step;
       }
     } catch (error) {
-      // Without a pause, only the first transaction has run, and it was undone.
+      // An error before the first pause needs no restore: only the first transaction has run, and it was rolled back.
       errors.push(hasChanged ? yield* this.#restoreAfter(error, before, others) : error);
     } finally {
       others.end();
@@ -297,21 +311,23 @@ export class KeyImport {
     }
   }
 
-  /** Calls `#restore`. Returns the error of the replacement, which says so if the old content has not returned. */
+  /**
+   * Tries to restore the old content. Returns the error to report: `error`, with a warning if the restore has failed.
+   */
   *#restoreAfter(error: unknown, before: SnapshotView, others: OtherWrites): Steps<unknown> {
     let cause = 'others have already written to the new content';
     try {
       if (yield* this.#restore(before, others)) return error;
-    } catch (ofOld) {
-      cause = `the old content could not be written again either (${asMerganserError(ofOld).code})`;
+    } catch (restoreError) {
+      cause = `the old content could not be written again either (${asMerganserError(restoreError).code})`;
     }
     const { code, message } = asMerganserError(error);
     return new MerganserError(code, `${message}; ${cause}, so the key is now incomplete or missing`);
   }
 
   /**
-   * Gives a key the content and expiry that it has in a snapshot. Returns false instead if others have written to its
-   * new content. Marks the key if only a part of a content results.
+   * Restores the content and expiry of a key from the snapshot `before`. Gives up and returns false if others have
+   * written to the new content. If the key ends up with partial content, old or new, it is marked as incomplete.
    */
   *#restore(before: SnapshotView, others: OtherWrites): Steps<boolean> {
     const { guard } = this.#access;
@@ -320,34 +336,36 @@ export class KeyImport {
     try {
       const snapshot = yield* before.accessInSteps(key);
       const old = yield* this.#contentIn(snapshot, key);
-      if (!(yield* deleteUnlessWritten(this.#delete(key), others))) return false;
+      const isDeleted = yield* deleteUnlessWritten(this.#delete(key), others);
+      if (!isDeleted) return false;
       if (old !== undefined) {
         const { last, writes } = old;
         yield* this.#rewrite(last, writes, others);
-        // The key was created anew, so it may have got the default expiry.
+        // The old key had no expiry, so remove the default expiry that recreating it may have applied.
         if (last.expireAt === undefined) guard.withReservedMemory(() => this.#store.persist(key));
       }
       isComplete = !isIncomplete(snapshot, key);
       return true;
     } finally {
-      if (!isComplete) this.#markPart(others);
+      if (!isComplete) this.#markAsIncomplete(others);
     }
   }
 
-  /** What `#rewrite` needs for a key of a snapshot. Undefined if it is missing, or cannot be imported. */
+  /** The arguments of `#rewrite` that recreate a key from a snapshot. Undefined if it is missing or not importable. */
   *#contentIn(snapshot: Access, key: string): Steps<{ last: PlainKey; writes: (() => void)[] } | undefined> {
     const type = snapshot.typeOf(key);
     if (type === undefined || !isImportable(type)) return undefined;
     if (type === 'doc') {
       const time = expiryTime(snapshot, type, key);
       const last = { key, type, value: [], ...(time !== NEVER && { expireAt: time }) };
-      // In one transaction, so that no reader sees an earlier state of the doc.
+      // Restore all updates in one transaction, so that no reader sees an earlier state of the doc.
       return { last, writes: [() => restoreDoc(snapshot, this.#access, key)] };
     }
     const objects = yield* listInSteps(readPlainKey(snapshot, key));
     return { last: objects.at(-1) as PlainKey, writes: this.#writesOf(objects) };
   }
 
+  /** Deletes a key and runs the `writes`, one per step. `last` is the key's last object, which provides its expiry. */
   *#rewrite(last: PlainKey, writes: readonly (() => void)[], others: OtherWrites): Steps<void> {
     if (this.#isLarge(last.key)) yield* this.#delete(last.key);
     for (let i = 0; i < writes.length; i++) {
@@ -357,8 +375,9 @@ export class KeyImport {
   }
 
   /**
-   * Runs one of the writes that replace a key, in a transaction. The first one deletes the old key, or the part of it
-   * that others have written during its deletion. Later ones delete a key of another type that has arrived meanwhile.
+   * Runs `writes[i]` of a replacement in a transaction. The first transaction also deletes the old key. If a large key
+   * was already deleted in steps, it deletes anything that others have written meanwhile. Later transactions delete
+   * only a key of another type that has appeared under the same name.
    */
   #writePart(last: PlainKey, writes: readonly (() => void)[], i: number): void {
     this.#store.transaction(() => {
@@ -370,12 +389,12 @@ export class KeyImport {
 
   /**
    * Deletes a key. If regions have created it as several types at the same time, deletes all of them.
-   * @param spared ends the deletion once readers see this type
+   * @param spared a type to keep: the deletion stops as soon as this is the visible type of the key
    */
   *#delete(key: string, spared?: string): Steps<void> {
     const store = this.#store;
     let previous: TypeName | undefined;
-    // A type can remain, such as a gauge with shares of other nodes.
+    // Each deletion uncovers the next type. Stop if a type survives, as a gauge with shares of other nodes does.
     for (let type = store.type(key); type !== undefined && type !== previous; type = store.type(key)) {
       if (type === spared) return;
       previous = type;
@@ -383,6 +402,9 @@ export class KeyImport {
     }
   }
 
+  /**
+   * After the first part of a new key: starts to watch for writes of others, and locks the key against other imports.
+   */
   #noteIncomplete(key: string): void {
     if (this.#incomplete !== undefined) return;
     this.#incomplete = new OtherWrites(this.#store, key);
@@ -396,7 +418,10 @@ export class KeyImport {
     this.#keysInImport.delete(key);
   }
 
-  /** Removes the mark of a key that was incomplete, and sets its expiry. */
+  /**
+   * Removes the incomplete mark, and sets the imported expiry. The mark has taken the place of the key's default
+   * expiry, so without an imported expiry, the default is applied again.
+   */
   #complete({ key, expireAt }: PlainKey): void {
     const access = this.#access;
     const time = expireAt ?? (isIncomplete(access, key) ? access.defaultTime(key) : undefined);
@@ -406,8 +431,8 @@ export class KeyImport {
   }
 
   /**
-   * Whether deleting the key takes too long for one step. A presence never counts as large: only a transaction can undo
-   * its deletion.
+   * Whether deleting the key takes too long for one step. A presence never counts as large, because it cannot be
+   * imported, and so cannot be restored: only the rollback of a transaction can undo its deletion.
    */
   #isLarge(key: string): boolean {
     const type: TypeName | undefined = this.#store.type(key);

@@ -1,8 +1,9 @@
 /**
- * Notices whether clients or other regions write a key between the steps of its import (key-import.ts). An import that
- * fails must not take such writes back together with its own.
+ * Detects whether *others* (clients or other regions) write a key between the steps of its import (key-import.ts). A
+ * failed import undoes its own writes, and must not undo the writes of others with them.
  *
- * Cost: a watch (key-watches.ts) for each step.
+ * A watch (key-watches.ts) reports any change of a key, regardless of the writer. So the key is watched only during the
+ * pauses of the import: the watch ends before each step, and a new one begins after the step.
  */
 import type { KeyWatch, KeyWatches } from '../key-watches.js';
 import type { Store } from '../store.js';
@@ -14,8 +15,10 @@ export interface WatchedStore extends Store {
 export class OtherWrites {
   readonly key: string;
   readonly #store: WatchedStore;
+  /** Undefined before the first successful step, during each step, and after `end`. */
   #watch: KeyWatch | undefined;
-  #exist = false;
+  /** Once true, it stays true. It preserves the result of the watches that have ended. */
+  #wasWrittenByOthers = false;
   /** The type of the key after the last successful step of the import. */
   #ownType: string | undefined;
 
@@ -26,13 +29,15 @@ export class OtherWrites {
 
   /** Whether others have written the key while it was watched. */
   exist(): boolean {
-    if (this.#exist || this.#watch === undefined) return this.#exist;
-    // A watch notices the writes in a large frame only when they are merged, which reading the type causes.
+    if (this.#wasWrittenByOthers || this.#watch === undefined) return this.#wasWrittenByOthers;
+    // A large frame from a peer is merged lazily, and the watch sees its writes only after the merge. Reading the type
+    // forces the merge for this key.
     this.#store.type(this.key);
-    return (this.#exist = this.#watch.hasChanged());
+    this.#wasWrittenByOthers = this.#watch.hasChanged();
+    return this.#wasWrittenByOthers;
   }
 
-  /** Whether others have removed the import's part, and have created a key of another type under its name. */
+  /** Whether others have deleted the partly imported key, or replaced it with a key of another type. */
   haveTakenName(): boolean {
     return this.exist() && this.#store.type(this.key) !== this.#ownType;
   }
@@ -43,9 +48,10 @@ export class OtherWrites {
     this.#watch ??= this.#store.keyWatches.add(this.key);
   }
 
-  /** Runs a step of the import, and then watches the key, unless the first step has failed. */
+  /** Runs a step of the import with the watch suspended, so that the import's own writes do not count. */
   watchAfter<T>(step: () => T): T {
-    const hasContent = this.#watch !== undefined;
+    const wasWatching = this.#watch !== undefined;
+    // Save the result of the current watch before ending it.
     this.exist();
     this.end();
     try {
@@ -53,10 +59,12 @@ export class OtherWrites {
       this.watch();
       return result;
     } finally {
-      if (hasContent) this.#watch ??= this.#store.keyWatches.add(this.key);
+      // If the step has thrown, the content of earlier steps is still there, so resume watching.
+      if (wasWatching) this.#watch ??= this.#store.keyWatches.add(this.key);
     }
   }
 
+  /** Stops watching. Must be called when the import has finished with the key. */
   end(): void {
     this.#watch?.end();
     this.#watch = undefined;

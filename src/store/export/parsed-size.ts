@@ -10,10 +10,11 @@
 import type { Replica } from '../replica.js';
 import { endOfString } from './json-encoder.js';
 
-/** Less memory needs no check. No text up to `SHORT_CHARACTERS` takes more. */
+/** An estimate up to this size is accepted without checking the free memory. */
 const UNCHECKED_BYTES = 1 << 20;
+/** A text up to this length cannot need more than UNCHECKED_BYTES, so it is not scanned. */
 const SHORT_CHARACTERS = 4096;
-/** Each value is copied before it is written (`fromJson`), so a text needs up to twice the memory of its parsed form. */
+/** `fromJson` copies each value before it is written, so a text needs up to twice the memory of its parsed form. */
 const COPIES = 2;
 
 // Measured with Node.js 20, including the memory that the parser needs only while it runs.
@@ -22,25 +23,31 @@ const ITEM_BYTES = 24;
 const STRING_BYTES = 24;
 /** For a field that needs a new shape, or an entry in a hash table. */
 const FIELD_BYTES = 200;
-/** V8 shares only a limited number of shapes, and uses a hash table for an object with more fields. */
+/** V8 shares only a limited number of shapes. Further shapes count as unshared. */
 const MAX_SHAPES = 1000;
+/** V8 gives an object with more fields its own hash table instead of a shape. */
 const MAX_SHARED_FIELDS = 127;
-/** Deeper levels are not examined, and count as expensive. No value with so many can be stored. */
+/** Objects nested this deeply count as unshared without being examined. Such values cannot be stored anyway. */
 const MAX_DEPTH = 128;
 
 const [QUOTE, COMMA, COLON, ZERO, NINE, BACKSLASH] = [0x22, 0x2c, 0x3a, 0x30, 0x39, 0x5c];
-/** An array begins and ends with the same codes as an object, except for one bit. */
+/** `code | BRACE_BIT` turns `[` into `{` and `]` into `}`, so one comparison matches arrays and objects. */
 const [OPENING_BRACE, CLOSING_BRACE, BRACE_BIT] = [0x7b, 0x7d, 0x20];
 /** A string with such a character takes two bytes for each of its characters. */
 const WIDE_CHARACTER = /[\u0100-\uffff]|\\u(?!00)/;
+/** The multiplier of the FNV-1a hash. */
+const FNV_PRIME = 0x01000193;
 
-/** Must be called before a text of any length is parsed and written to the store. Errors: OUT_OF_MEMORY. */
+/**
+ * Ensures that the heap has room to parse `text` and write it to the store. Must be called before parsing a text of
+ * unbounded length. Errors: OUT_OF_MEMORY.
+ */
 export function makeRoomForJson(replica: Replica, text: string): void {
   const bytes = text.length > SHORT_CHARACTERS ? parsedBytesOf(text) : 0;
   if (bytes > UNCHECKED_BYTES) replica.makeRoomFor(COPIES * bytes);
 }
 
-/** The estimate in bytes. The text need not be valid. */
+/** Estimates the memory of the parsed text, in bytes. The text need not be valid JSON. */
 export function parsedBytesOf(text: string): number {
   const characterBytes = WIDE_CHARACTER.test(text) ? 2 : 1;
   const shapes = new Shapes();
@@ -56,20 +63,24 @@ export function parsedBytesOf(text: string): number {
       bytes += STRING_BYTES + characterBytes * (end - start);
     } else if (code === COMMA) bytes += ITEM_BYTES;
     else if (code === COLON) {
-      // A shared name takes no memory.
-      if (end > start && shapes.isShared(text, start, end)) bytes -= STRING_BYTES + characterBytes * (end - start);
+      // The name was just counted as a string. Subtract it again if it is part of a shared shape.
+      const isShared = end > start && shapes.addField(text, start, end);
+      if (isShared) bytes -= STRING_BYTES + characterBytes * (end - start);
       else bytes += FIELD_BYTES;
       start = end;
-    } else if ((code | BRACE_BIT) === OPENING_BRACE) bytes += CONTAINER_BYTES + (shapes.open() ? 0 : FIELD_BYTES);
-    else if ((code | BRACE_BIT) === CLOSING_BRACE) shapes.close();
+    } else if ((code | BRACE_BIT) === OPENING_BRACE) {
+      const isTooDeep = !shapes.open();
+      bytes += CONTAINER_BYTES + (isTooDeep ? FIELD_BYTES : 0);
+    } else if ((code | BRACE_BIT) === CLOSING_BRACE) shapes.close();
   }
   return bytes;
 }
 
 /** Recognizes objects that begin with the same names as an earlier one. */
 class Shapes {
+  /** The hashes of the shapes seen so far. Each prefix of an object's field names is a shape. */
   readonly #known = new Set<number>();
-  /** For each level that is open: a hash of the names so far, and their number. */
+  /** By nesting depth: the hash of the open object's field names so far, and the number of these names. */
   readonly #hashes = new Int32Array(MAX_DEPTH);
   readonly #counts = new Int32Array(MAX_DEPTH);
   #depth = 0;
@@ -85,15 +96,20 @@ class Shapes {
     if (this.#depth > 0) this.#depth--;
   }
 
-  /** Adds a field to the open object. Returns whether an earlier object had its shape. */
-  isShared(text: string, start: number, end: number): boolean {
+  /**
+   * Adds a field to the open object; [start, end) is its quoted name in `text`. Returns whether an earlier object began
+   * with the same sequence of names, so that the shape is shared.
+   */
+  addField(text: string, start: number, end: number): boolean {
     const depth = this.#depth;
     const first = text.charCodeAt(start + 1);
-    // V8 keeps fields whose names are numbers in a table for each object. An escape can hide a digit.
+    // Numeric names are never shared: V8 keeps them in a table per object. An escape sequence may stand for a digit.
     const mayBeNumber = (first >= ZERO && first <= NINE) || first === BACKSLASH;
-    if (mayBeNumber || depth >= MAX_DEPTH || ++this.#counts[depth]! > MAX_SHARED_FIELDS) return false;
+    if (mayBeNumber || depth >= MAX_DEPTH) return false;
+    const fieldCount = ++this.#counts[depth]!;
+    if (fieldCount > MAX_SHARED_FIELDS) return false;
     let hash = this.#hashes[depth] as number;
-    for (let at = start; at < end; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+    for (let at = start; at < end; at++) hash = Math.imul(hash ^ text.charCodeAt(at), FNV_PRIME);
     this.#hashes[depth] = hash;
     if (this.#known.has(hash)) return true;
     if (this.#known.size < MAX_SHAPES) this.#known.add(hash);

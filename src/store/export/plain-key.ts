@@ -7,7 +7,7 @@
  * how each type defines the form of its value.
  *
  * A key with many elements takes several objects, each of which is encoded or written in one step of some milliseconds.
- * All but the last have `more`.
+ * These objects are the *parts* of the key. All parts but the last have `more: true`.
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
@@ -26,9 +26,9 @@ import type { ElementFormat, KeyFormat, PlainKey } from './key-format.js';
 const COMMON_FIELDS = { key: true, type: true, value: true, expireAt: true, more: true };
 
 /**
- * The key as plain data, in several objects if it is large; none if it does not exist, or its type has no format. Only
- * the elements of one object are decoded at a time, because those of a whole key may not fit into the heap.
- * @param access of a snapshot, so that the key does not change during the pauses
+ * Exports a key. Yields one object, or several parts if the key is large, or an empty batch if the key does not exist
+ * or its type cannot be exported. Decodes one part at a time, because a whole key may not fit into the heap.
+ * @param access must belong to a snapshot, so that the key does not change during the pauses
  */
 export function* readPlainKey(access: Access, key: string): Batches<PlainKey> {
   const type = access.typeOf(key);
@@ -41,14 +41,16 @@ export function* readPlainKey(access: Access, key: string): Batches<PlainKey> {
   const content = isSteps(read) ? yield* read : read;
   const plain = { key, type, ...content, ...(time !== NEVER && { expireAt: time }) };
   const { elements } = format;
+  // Only a type with elements, such as a set, can be split. Its `content.value` yields the elements in batches.
   if (elements === undefined) return yield [plain];
   const splitter = new KeySplitter(plain, elements);
-  const shown = (part: PlainKey): PlainKey => ({ ...part, value: elements.show(part.value as unknown[]) });
+  const toExported = (part: PlainKey): PlainKey => ({ ...part, value: elements.show(part.value as unknown[]) });
   for (const batch of content.value as Batches<unknown>) {
-    if (typeof batch === 'object') for (const part of splitter.add(batch)) yield [shown(part)];
+    // `batch` is either an array of elements or a pause. A LATER pause (waiting for other work) is passed on as such.
+    if (typeof batch === 'object') for (const part of splitter.add(batch)) yield [toExported(part)];
     yield batch === LATER ? LATER : undefined;
   }
-  return yield [shown(splitter.lastPart)];
+  return yield [toExported(splitter.lastPart)];
 }
 
 /** Whether keys of the type can be imported. Errors: BAD_ARGUMENT for an unknown type. */
@@ -64,7 +66,10 @@ export function checkSetting(access: Access, plain: PlainKey): void {
   throw new MerganserError('CONFIG_CONFLICT', `${cause}; use another name`);
 }
 
-/** An object of a replacement, with the setting of the present key if it names none and a deletion would lose it. */
+/**
+ * For an import that replaces an existing key: returns `plain` with the setting of that key as the default. The
+ * replacement first deletes the key, which would lose a setting such as the `cap` of a log.
+ */
 export function withPresentSetting(access: Access, plain: PlainKey): PlainKey {
   const format = dataTypeOf(plain.type).format as KeyFormat;
   const present = format.presentSetting?.(plain.key, access);
@@ -72,8 +77,9 @@ export function withPresentSetting(access: Access, plain: PlainKey): PlainKey {
 }
 
 /**
- * Returns a function that receives each object of a key, beginning with `first`, and checks that it fits the earlier
- * ones. Its errors: BAD_ARGUMENT; those in element-checks.ts.
+ * Returns a validator for the parts of one imported key. Call it with each part in order, beginning with `first`. It
+ * throws if a part contradicts the earlier parts. Its errors: BAD_ARGUMENT; those in element-checks.ts.
+ * @param isReplacement whether the import replaces an existing key, which requires stricter checks
  */
 export function newCheckOfParts(
   access: Access,
@@ -94,8 +100,8 @@ export function newCheckOfParts(
 }
 
 /**
- * Returns functions that each write a part of the key, in a transaction of the caller. Errors: BAD_ARGUMENT for data in
- * another form, also when a part is written; those of the writes.
+ * Yields functions that each write one part of an imported key. The caller runs each function in a transaction. Errors:
+ * BAD_ARGUMENT for malformed data. The functions can also throw BAD_ARGUMENT, and the errors of any write.
  */
 export function* plainWrites(store: Store, access: Access, plain: PlainKey): Generator<() => void, void> {
   const { type, key } = plain;
@@ -106,7 +112,7 @@ export function* plainWrites(store: Store, access: Access, plain: PlainKey): Gen
     yield () => format.write?.(store.open(type, key, format.optionsFor?.(part)), part, access);
 }
 
-/** The parts of an imported object. Errors: BAD_ARGUMENT. */
+/** Splits an imported object into parts that fit into one transaction each. Errors: BAD_ARGUMENT. */
 function* splitKey(plain: PlainKey, elements: ElementFormat | undefined): Generator<PlainKey, void> {
   if (elements === undefined) return yield plain;
   const splitter = new KeySplitter(plain, elements);
@@ -114,7 +120,10 @@ function* splitKey(plain: PlainKey, elements: ElementFormat | undefined): Genera
   return yield splitter.lastPart;
 }
 
-/** A longer element counts as several, so that a part has about a megabyte of JSON unless a single value is larger. */
+/**
+ * An element counts as at least one write per this many characters. That limits a part to about a megabyte of JSON,
+ * unless a single value is larger.
+ */
 const CHARACTERS_PER_WRITE = 1024;
 /** The assumed length of a number, a boolean or null in JSON. */
 const NUMBER_CHARACTERS = 8;
@@ -125,6 +134,7 @@ const CONTAINER_CHARACTERS = 32;
 class KeySplitter {
   readonly #plain: PlainKey;
   readonly #format: ElementFormat;
+  /** The elements of the part that is being filled. */
   #elements: unknown[] = [];
   /** The size of `#elements`, in writes. */
   #size = 0;
@@ -134,7 +144,7 @@ class KeySplitter {
     this.#format = format;
   }
 
-  /** The part with the elements that `add` has not returned. */
+  /** The part that is being filled. After the last call of `add`, it is the final part of the key. */
   get lastPart(): PlainKey {
     return { ...this.#plain, value: this.#elements };
   }

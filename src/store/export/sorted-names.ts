@@ -11,20 +11,26 @@ import { type Cells, LIVE } from '../cells.js';
 import type { CellNumbers } from '../indexes/containers.js';
 import type { Replica } from '../replica.js';
 
-/** A run ends after so many cells, or so many bytes of their names. */
+/** The maximum size of a run: its number of cells, and the total bytes of their names. */
 const RUN_CELLS = 8192;
 const RUN_BYTES = 1 << 20;
 
-/** Sorted cells. The merge has reached the one at the position `at`, which has this name. */
+/** A list of cells, sorted by name. */
 interface Run {
   readonly cells: Int32Array;
+  /** The index of the next cell to merge; −1 before the first `advance`. */
   at: number;
+  /** The name of `cells[at]`. */
   name: string;
 }
 
-/** The names of the live children of a container, each once. The replica must not change, like that of a snapshot. */
+/**
+ * Yields the names of a container's live children in order, without duplicates. The replica must not change during the
+ * pauses, so it should belong to a snapshot.
+ */
 export function* sortedNames({ cells, containers }: Replica, container: number): Batches<string> {
   const children = containers.children(container);
+  // Phase 1: sort the children run by run. `runs` is a priority queue: the run with the smallest next name is last.
   const runs: Run[] = [];
   for (let from = 0, to = 0; from < children.length; from = to) {
     const end = Math.min(from + RUN_CELLS, children.length);
@@ -32,10 +38,11 @@ export function* sortedNames({ cells, containers }: Replica, container: number):
     const sorted = yield* sortedLiveCells(cells, children.slice(from, to));
     advance(cells, { cells: sorted, at: -1, name: '' }, runs);
   }
+  // Phase 2: merge the runs, by repeatedly taking the smallest name.
   let batch: string[] = [];
   let previous: string | undefined;
   for (let run = runs.pop(); run !== undefined; run = runs.pop()) {
-    // A field that regions have created as several types has a cell for each.
+    // Skip duplicates. If regions have created a field with different types, it has one cell per type.
     if (run.name !== previous) batch.push(run.name);
     previous = run.name;
     advance(cells, run, runs);
@@ -55,7 +62,7 @@ function* sortedLiveCells(cells: Cells, unsorted: CellNumbers): Steps<Int32Array
   return new Int32Array(named.map(({ cell }) => cell));
 }
 
-/** Moves a run to its next cell, if it has one, and inserts it into `runs`, which has the smallest name last. */
+/** Moves `run` to its next cell and inserts it into the queue `runs`. An exhausted run is not inserted. */
 function advance(cells: Cells, run: Run, runs: Run[]): void {
   const cell = run.cells[++run.at];
   if (cell === undefined) return;

@@ -1,7 +1,8 @@
 /**
- * Cleans up after large frames that have partly arrived and will not be applied, some cells at a time. The received
- * states wait in a staging area (staging-area.ts). Their values, which can be on disk, must be released, and the cells
- * that were created for the frame must be removed.
+ * A cleanup queue for *abandoned* frames: large frames from a peer that have partly arrived and will never be applied.
+ * The cell states received so far are buffered in a staging area (staging-area.ts). Their values, which can be on disk,
+ * must be released, and the cells that were created for the frame must be removed. A frame can have millions of cells,
+ * so `FrameMerger.advance` does this in the background, by calling `cleanUp` repeatedly.
  */
 import type { StagingArea } from './staging-area.js';
 
@@ -9,6 +10,7 @@ import type { StagingArea } from './staging-area.js';
 const MAX_ABANDONED = 8;
 
 export class AbandonedAreas {
+  /** Oldest first. */
   readonly #areas: StagingArea[] = [];
   readonly #onCell: (cell: number) => void;
   readonly #onEmpty: (area: StagingArea) => void;
@@ -32,11 +34,11 @@ export class AbandonedAreas {
     if (this.#areas.length > MAX_ABANDONED) this.cleanUp(Number.POSITIVE_INFINITY);
   }
 
-  /** Cleans up this many cells of the oldest staging area. */
-  cleanUp(cells: number): void {
+  /** Cleans up about `maxCells` cells of the oldest staging area, and dequeues the area once it is empty. */
+  cleanUp(maxCells: number): void {
     const [area] = this.#areas;
     if (area === undefined) return;
-    const isEmpty = area.releaseStates(cells, this.#onCell);
+    const isEmpty = area.releaseStates(maxCells, this.#onCell);
     if (!isEmpty) return;
     this.#areas.shift();
     this.#onEmpty(area);

@@ -14,14 +14,14 @@ import type { VersionVector } from '../../crdt/version-vector.js';
 /** Joins `top`, the version vector of a frame's sender, into the contexts of the cells that the frame contains. */
 export class RaisedContexts {
   readonly #top: VersionVector;
-  /** Context → the same context joined with `#top`. */
+  /** Caches the results of `raise` by the identity of the input vector, so that cells share one result. */
   readonly #raised = new Map<VersionVector, VersionVector>();
 
   constructor(top: VersionVector) {
     this.#top = top;
   }
 
-  /** Returns the joined vector. The same input vector always yields the same, immutable result. */
+  /** Returns `context` joined with `top`, without changing `context`. The result is shared and must not be modified. */
   raise(context: VersionVector): VersionVector {
     let raised = this.#raised.get(context);
     if (raised !== undefined) return raised;

@@ -11,24 +11,26 @@ export interface DecodedFrame {
   readonly area?: StagingArea;
   /** The storage of the received states, separate from the storage of the replica. */
   readonly slots: Slots;
-  /** Local cell numbers, each once. */
+  /** The cells of a small frame, by their numbers in this replica. No cell occurs twice. */
   readonly cells: readonly number[];
   /** For each of `cells`, the first slot of its state in `slots`. */
   readonly heads: readonly number[];
   /** The sender's version vector. */
   readonly top: VersionVector;
   /**
-   * Whether the receiver must also change the cells that the frame omits, and remove from them the writes that
-   * `ghostFloor` covers. True only for a full frame (one with all cells of its sender), and only if the sender has
-   * dropped ghosts that this replica has not seen, which is rare. Example: the receiver has the element `red`, added by
-   * us:3. The frame omits it, and the floor is us:7. So the sender has removed `red`, and has dropped its ghost since.
+   * Whether the frame also removes data from the cells that it omits: the writes that `ghostFloor` covers. This is
+   * rare. It is needed if the sender has dropped ghosts (tombstones) that this replica has not seen. The sender then
+   * sends a *full* frame, with all its cells, so that an omission stands for a removal.
+   *
+   * Example: the receiver has the element `red`, added by us:3. The frame omits it, and `ghostFloor` is us:7. So the
+   * sender has removed `red`, and has since dropped its ghost.
    */
   readonly removesOmitted: boolean;
-  /** Covers the removals of which the sender has dropped all traces (ghosts.ts). */
+  /** A version vector that covers all ghosts that the sender has dropped (ghosts.ts). */
   readonly ghostFloor: VersionVector;
 }
 
-/** Returns the frame whose cells are in a staging area. */
+/** Wraps the staging area of a large frame in a `DecodedFrame`. */
 export function frameOf(
   area: StagingArea,
   top: VersionVector,

@@ -42,14 +42,19 @@ interface ReplicaParts {
   readonly cells: Cells;
   readonly slots: Slots;
   readonly vv: VersionVector;
+  /** Covers all ghosts that were dropped. */
   readonly ghostFloor: VersionVector;
+  /** The feed of changed cells, for peers, watchers and the journal. `touch` adds a cell to it. */
   readonly changes: Changes;
   readonly containers: Containers;
+  /** Earlier states of cells, for open snapshots. `save` must be called before a cell changes. */
   readonly beforeImages: BeforeImages;
+  /** Bounded counters that have changed, so that their rights may have to be redistributed among the nodes. */
   readonly countersToRebalance: Set<number>;
   readonly disk: SpilledBytes | undefined;
   type(cell: number): Crdt;
   isContainer(cell: number): boolean;
+  /** Updates the flags and indexes of a cell. Lists an empty cell as a ghost, so that it is dropped later. */
   reindex(cell: number): void;
 }
 
@@ -71,7 +76,7 @@ export class FrameMerger implements MergeTarget {
 
   /**
    * Applies frames in one step.
-   * @param isLarge whether their cells are merged later; the frames keep their slots until then
+   * @param isLarge whether to merge the cells lazily. If so, the caller must not reuse the `slots` of the frames
    */
   apply(frames: readonly DecodedFrame[], isLarge: boolean = frames.some(({ area }) => area !== undefined)): void {
     if (isLarge) return this.#applyLater(frames);
@@ -117,9 +122,9 @@ export class FrameMerger implements MergeTarget {
    */
   #applyJointly(frames: readonly DecodedFrame[]): void {
     const { vv, beforeImages } = this.#replica;
-    /** The contexts of the cells that earlier frames of this call have contained. */
+    /** Cell → its context, for the cells that occurred in an earlier frame of this call. */
     const contexts = new Map<number, VersionVector>();
-    /** The context of cells that no frame has contained so far. */
+    /** The context of all other cells. */
     let defaultContext = vv;
     for (const frame of frames) {
       // `raised.raise(context)` is the context joined with `top`. Only later frames use the result.
@@ -154,8 +159,8 @@ export class FrameMerger implements MergeTarget {
       if (removesOmitted) ownFloor.join(ghostFloor);
       vv.join(top);
     }
-    // A handle remembers the number of its cell, and would read the unmerged state. This makes it look the cell up
-    // again, which merges the overlay into the cell.
+    // A handle caches the number of its cell, and would read the unmerged state. Invalidate these caches: the next
+    // lookup merges the overlay into the cell.
     cells.lookupVersion++;
   }
 
@@ -177,7 +182,7 @@ export class FrameMerger implements MergeTarget {
     return this.overlay !== undefined || this.#abandoned.hasAreas;
   }
 
-  /** Does a part of that work, for at most `maxCells` cells. */
+  /** Does one slice of background work, for about `maxCells` cells. Merging takes priority over cleanup. */
   advance(maxCells: number): void {
     if (this.overlay === undefined) return this.#abandoned.cleanUp(maxCells);
     this.overlay.advance(maxCells);
@@ -237,9 +242,9 @@ export class FrameMerger implements MergeTarget {
   /**
    * Merges one cell of a large frame.
    *
-   * `save` keeps the state from before a change for the open snapshots. But a snapshot that was opened after the frame
-   * was applied must show the frame, so it must not keep that state. `mergedOverlay` lets `save` recognise this case.
-   * This method and the next two set it for their whole duration, because `reindex` calls `save` too.
+   * `beforeImages.save` normally preserves the unmerged state for all open snapshots. But a snapshot that was opened
+   * after the frame was applied must show the merged state. While `mergedOverlay` is set, `save` skips those snapshots.
+   * This method, `adoptHomeSlot` and `removeOmitted` keep it set throughout, because `reindex` calls `save` too.
    */
   mergeFromOverlay(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void {
     const { beforeImages } = this.#replica;
@@ -267,6 +272,7 @@ export class FrameMerger implements MergeTarget {
     return true;
   }
 
+  /** Applies a large full frame to a cell that it omits. */
   removeOmitted(cell: number, frame: DecodedFrame): void {
     const { beforeImages } = this.#replica;
     beforeImages.mergedOverlay = this.overlay?.id;
@@ -276,7 +282,10 @@ export class FrameMerger implements MergeTarget {
 
   // Cells.
 
-  /** @param otherHead the first slot of the received state, in `frame.slots` */
+  /**
+   * Merges a received state into the local state of a cell. The caller must have called `beforeImages.save`.
+   * @param otherHead the first slot of the received state, in `frame.slots`
+   */
   #mergeCell(cell: number, context: VersionVector, frame: DecodedFrame, otherHead: number): void {
     const { slots, cells } = this.#replica;
     // Compaction moves stored values, so it is safe only between changes of cells, as here.
@@ -299,8 +308,8 @@ export class FrameMerger implements MergeTarget {
   #noteMerged(cell: number, type: Crdt, head: number, frame: DecodedFrame, hasNewDots: boolean): void {
     const { slots, changes, countersToRebalance } = this.#replica;
     if (hasNewDots && type.isRebalanced === true) countersToRebalance.add(cell);
-    // One flag for the whole replica: until the first key with an expiry arrives, `reindex` skips the expiry index.
-    // The flag is in `slots` because the data types, which see nothing else of the replica, set it for local writes.
+    // `reindex` skips the expiry index until the replica-wide flag `mayExpire` is set. So set it when the first key
+    // with an expiry arrives.
     if (!slots.mayExpire && type.expiry !== undefined)
       slots.mayExpire = head !== NO_SLOT && type.expiry.time(slots, head) !== NEVER;
     // A frame with `removesOmitted` can also remove entries without bringing new dots. Watchers must notice that.

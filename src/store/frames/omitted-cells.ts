@@ -1,9 +1,10 @@
 /**
- * Predicts whether a *full* frame, which has all cells of its sender, would remove content from a local cell that it
- * omits (`DecodedFrame.removesOmitted`). The ghost floor alone cannot tell: it also covers writes that were removed
- * here long ago, and writes that the sender still has.
+ * A dry run for a *full* frame, which has all cells of its sender. From each local cell that it omits, such a frame
+ * removes the writes that the sender's *ghost floor* covers: the version vector of the ghosts (tombstones) that the
+ * sender has dropped. This file predicts whether any content would really be lost. Comparing vectors is not enough,
+ * because the floor also covers writes that were removed here long ago, and writes that the sender still has.
  *
- * Cost: visits all cells in one step, until it finds such a cell.
+ * Cost: scans all cells in one step, up to the first cell that would lose content.
  */
 import { compareBytes } from '../../base/byte-array.js';
 import { hasDotsWithin } from '../../crdt/chain.js';
@@ -13,7 +14,7 @@ import { canonical } from '../repair-join.js';
 import type { Replica } from '../replica.js';
 import type { DecodedFrame } from './decoded-frame.js';
 
-/** Whether the frame would remove a write that `floor` covers. No earlier large frame may still be unmerged. */
+/** Whether the frame would remove a write that `floor` covers. All earlier large frames must be fully merged. */
 export function wouldRemoveOmitted(replica: Replica, frame: DecodedFrame, floor: VersionVector): boolean {
   const { cells } = replica;
   const listed = new Set(frame.cells);
@@ -24,15 +25,19 @@ export function wouldRemoveOmitted(replica: Replica, frame: DecodedFrame, floor:
   return false;
 }
 
+/** Whether removing the writes that `floor` covers would change the content of the cell. */
 function wouldLoseContent(replica: Replica, cell: number, floor: VersionVector): boolean {
   const { cells, slots } = replica;
   const head = cells.head(cell);
   if (!hasDotsWithin(slots, head, floor)) return false;
   const type = replica.type(cell);
-  // This type has no ghosts, so an honest sender that has seen the cell cannot omit it. The omission counts as a loss.
-  if (!type.causal && type.cumulative !== true && type.hasGhosts !== true) return true;
+  // A cell of a type without ghosts is never dropped, so a correct sender that has seen the cell cannot omit it. Count
+  // the omission as a loss.
+  const canBecomeGhost = type.causal || type.cumulative === true || type.hasGhosts === true;
+  if (!canBecomeGhost) return true;
   if (type.isGhost(slots, head)) return false;
-  // The covered dots may be traces of removals, so the removal is tried on a copy, outside the cell's record.
+  // The covered dots may belong to removals rather than to content. To find out, run `forget` on a copy and compare the
+  // encodings. Clear `home` first, so that the copy is not allocated in the inline slot of a cell's record.
   slots.home = NO_SLOT;
   const copy = type.forget(slots, type.clone(slots, head), floor);
   const hasChanged = compareBytes(canonical(type, slots, head), canonical(type, slots, copy)) !== 0;

@@ -27,11 +27,12 @@ export interface MergeTarget {
   /** Merges a frame's state of the cell under the given context. */
   mergeFromOverlay(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void;
   /**
-   * Makes the received slot, which waits in the cell's home slot, the state of the cell. Returns false if the slot must
-   * be merged instead: the cell has a state already, or the replica has seen the slot's write and removed it.
+   * The fast path for a state of one slot, which the staging area has already put into the cell's *home* slot (the
+   * inline slot of its record). Makes that slot the state of the cell. Returns false if a real merge is needed: the
+   * cell has a state already, or the replica has seen the write and removed it.
    */
   adoptHomeSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean;
-  /** Handles a cell that a full frame (one with all cells of its sender) omits: removes what the sender has removed. */
+  /** For a cell that a full frame (all cells of its sender) omits: removes the writes that the sender has removed. */
   removeOmitted(cell: number, frame: DecodedFrame): void;
   /** The child cells of a container. */
   children(cell: number): Iterable<number>;
@@ -40,7 +41,9 @@ export interface MergeTarget {
 /** One of the frames that were applied together. */
 interface Layer {
   readonly frame: DecodedFrame;
+  /** The received state of each cell that the frame *lists* (contains). */
   readonly area: StagingArea;
+  /** Joins the frame's version vector into a context. */
   readonly contexts: RaisedContexts;
 }
 
@@ -57,7 +60,7 @@ export class Overlay {
   readonly #end: number;
   /** Number of received states that are not merged yet. */
   #unmerged = 0;
-  /** All cells below this one are resolved. */
+  /** The next cell number for the background merge (`advance`). All lower numbers are resolved. */
   #cursor = 0;
   /** Containers whose children are all resolved. */
   readonly #resolvedContainers = new Set<number>();
@@ -102,16 +105,19 @@ export class Overlay {
     for (const child of this.#target.children(parent)) this.resolve(child);
   }
 
-  /** Resolves this many cells. */
-  advance(cells: number): void {
-    for (let budget = cells; budget > 0 && this.pending > 0;) {
+  /** Merges about `maxCells` cells in the background. Skipping a cell uses only a fraction of the budget of a merge. */
+  advance(maxCells: number): void {
+    for (let budget = maxCells; budget > 0 && this.pending > 0;) {
       if (this.#cursor % SEGMENT_CELLS === 0) this.#skipEmptySegments();
       const hasMerged = this.#merge(this.#cursor++);
       budget -= hasMerged ? 1 : UNLISTED_COST;
     }
   }
 
-  /** Releases the finished segment of each staging area, and moves the cursor past segments without received cells. */
+  /**
+   * Staging areas store their entries in segments of consecutive cell numbers. Called at each segment boundary: frees
+   * the finished segment, and moves the cursor past the segments without received cells.
+   */
   #skipEmptySegments(): void {
     let next = this.#end;
     for (const { area } of this.#layers) {
@@ -134,13 +140,13 @@ export class Overlay {
         this.#mergeListed(cell, context, frame, area);
         hasMerged = true;
       } else if (frame.removesOmitted && !area.refersTo(cell)) {
-        // The pin marks the cell as done, so that a second `resolve` does not apply the frame to it again.
+        // `pin` makes `refersTo` true, so that a second `resolve` does not apply the frame to the cell again.
         area.pin(cell);
         this.#target.removeOmitted(cell, frame);
         hasMerged = true;
       }
       if (this.#layers.length === 1) break;
-      // The next frame meets a state that includes this frame, so the context must include it too.
+      // The cell's state now includes this frame, so the context for merging the next frame must include it too.
       const raisesContext = frame.removesOmitted || (isListed && this.#target.isCausal(cell));
       if (raisesContext) context = contexts.raise(context);
     }

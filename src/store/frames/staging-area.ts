@@ -20,7 +20,7 @@
  * *pinned*: it has the entry MERGED from the start, which protects it from being dropped.
  *
  * Invariants: a cell that is listed or pinned in an open staging area is not dropped, so its number keeps its meaning;
- * a later state of a cell replaces the earlier one, or is merged with it if its type can arrive in parts (`Crdt.divide`);
+ * a later state of a cell replaces the earlier one, or is merged with it if its type arrives in parts (`Crdt.divide`);
  * if the frame is abandoned, cells that were created for it are removed.
  * Cost: 4 bytes per cell, in segments of 4,096 cells that are allocated on demand, and 20 bytes per slot outside the
  * records.
@@ -46,7 +46,11 @@ const IN_HOME_WHOLE = -3;
 /** Cost of skipping an unlisted cell, relative to processing a listed one. */
 export const UNLISTED_COST: number = 1 / 64;
 
-/** Parts merge without a context: their types are not `causal`, and the sender drops no ghost during its transfer. */
+/**
+ * The empty causal context, for merging the parts of one state. A context serves only to recognise removals that left
+ * no tombstone. There are none here: types that arrive in parts are not `causal`, so they record their removals, and
+ * the sender drops no tombstone during its transfer.
+ */
 const NO_CONTEXT = new VersionVector();
 
 /** The replica for which a frame arrives. */
@@ -95,6 +99,7 @@ export class StagingArea {
     this.#setEntry(cell, this.#moveToHome(cell, head));
   }
 
+  /** Merges another part of a very large state into the parts received so far, which begin at `head`. */
   #addPart(cell: number, head: number, partHead: number): void {
     const { slots } = this;
     const merged = this.#replica.type(cell).merge(slots, head, NO_CONTEXT, slots, partHead, NO_CONTEXT);
@@ -102,7 +107,9 @@ export class StagingArea {
     this.#setEntry(cell, entryOfState(merged));
   }
 
-  /** Protects a cell that is not listed from being dropped, such as a parent of listed cells. */
+  /**
+   * Prevents a cell from being dropped although the frame has no state for it. Used for the parents of listed cells.
+   */
   pin(cell: number): void {
     if (this.#entryOf(cell) === UNLISTED) this.#setEntry(cell, MERGED);
   }
@@ -124,7 +131,10 @@ export class StagingArea {
     this.#setEntry(cell, MERGED);
   }
 
-  /** Returns the head of a cell's state, which is about to be merged. The caller releases it. */
+  /**
+   * Marks the cell as merged, and returns the head of its received state in `slots`. The caller must merge the state,
+   * and then call `releaseState`.
+   */
   takeState(cell: number): number {
     const entry = this.#entryOf(cell);
     const head = isInSlots(entry) ? headIn(entry) : this.#moveFromHome(cell, entry);
@@ -155,7 +165,7 @@ export class StagingArea {
     const value = slots.value(slot);
     // The slot can go to its final place only if a merge into an empty cell would keep it unchanged.
     if (this.#replica.type(cell).isSlotKept?.(value) !== true) return entryOfState(head);
-    // `push` uses the slot that `home` names.
+    // Setting `home` makes `push` allocate exactly that slot.
     replicaSlots.home = homeOf(cell);
     replicaSlots.push(NO_SLOT, slots.actor(slot), slots.dot(slot), value);
     slots.freeChain(head);
@@ -168,15 +178,17 @@ export class StagingArea {
     const home = homeOf(cell);
     const head = this.slots.push(NO_SLOT, replicaSlots.actor(home), replicaSlots.dot(home), replicaSlots.value(home));
     replicaSlots.freeChain(home);
+    // Restore the IS_WHOLE mark that `#moveToHome` stripped. It belongs to no actor, and has no dot.
     return entry === IN_HOME_WHOLE ? this.slots.push(head, CELL, 0, IS_WHOLE) : head;
   }
 
+  /** Frees a received state that will not be merged, wherever it is stored. */
   #free(cell: number, entry: number): void {
     if (isInSlots(entry)) this.releaseState(cell, headIn(entry));
     else this.#replica.slots.freeChain(homeOf(cell));
   }
 
-  /** The first cell number from `cell` on that may be listed; infinite if there is none. */
+  /** The first cell number from `cell` on that lies in an allocated segment; infinite if there is none. */
   nextListed(cell: number): number {
     for (let i = cell >>> SEGMENT_BITS; i < this.#segments.length; i++) {
       if (this.#segments[i] !== undefined) return Math.max(cell, i << SEGMENT_BITS);
@@ -184,7 +196,7 @@ export class StagingArea {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Releases the segment before this cell. Must be called for each segment in ascending order. */
+  /** Frees the segment that precedes the segment of `cell`. An ascending scan calls this at each segment boundary. */
   releaseSegmentBefore(cell: number): void {
     const i = (cell >>> SEGMENT_BITS) - 1;
     if (i >= 0) this.#segments[i] = undefined;
@@ -226,7 +238,7 @@ export class StagingArea {
   }
 }
 
-/** The entry of a cell whose state begins at `head` in the slots of the staging area. It may be NO_SLOT. */
+/** Encodes `head` as an entry. Adding 1 keeps an empty state (NO_SLOT, which is 0) distinct from UNLISTED. */
 function entryOfState(head: number): number {
   return head + 1;
 }
@@ -235,7 +247,7 @@ function headIn(entry: number): number {
   return entry - 1;
 }
 
-/** Whether an entry is that of a cell with a state that is not merged. */
+/** Whether the entry refers to a received state that is not merged yet. */
 function isState(entry: number): boolean {
   return isInSlots(entry) || isInHome(entry);
 }

@@ -56,7 +56,10 @@ export class Bounded extends Handle {
     this.#declared = boundsIn(options);
   }
 
-  /** Whether the value would stay within its bounds, so that the change can only lack rights which other nodes have. */
+  /**
+   * Whether the value would stay within its bounds after `change`. If so, a refusal does not mean that the bound is
+   * reached, but only that this node lacks the rights.
+   */
   static hasRoomFor(counter: Bounded, change: number): boolean {
     const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } =
       type.boundsOf(counter.access.replica.slots, counter.head) ?? counter.#declared ?? {};
@@ -164,7 +167,9 @@ export class Bounded extends Handle {
   }
 
   /**
-   * Returns if this node may spend `n` rights. Otherwise requests more from other nodes. Errors: INSUFFICIENT_RIGHTS.
+   * Ensures that this node may spend `n` rights. If it has too few, first tries a *rebalance*, which collects the
+   * rights that are obtainable without asking another node. If that is not enough, requests rights from other nodes for
+   * a later attempt, and throws INSUFFICIENT_RIGHTS.
    */
   #requireRights(cell: number, bounds: Bounds, side: Side, n: number): void {
     const { rights } = this.access;
@@ -179,6 +184,7 @@ export class Bounded extends Handle {
     throw this.#insufficientRights(cell, bounds, side, n);
   }
 
+  /** The rights that `#requireRights` would grant now, including those that it would collect by a rebalance. */
   #available(side: Side): number {
     const { head } = this;
     const bounds = type.boundsOf(this.access.replica.slots, head) ?? this.#declared;
@@ -188,6 +194,7 @@ export class Bounded extends Handle {
     return Math.max(0, own.spendable(head, bounds, side), own.spendableAfterRebalance(this.key, head, bounds, side));
   }
 
+  /** Gives `n` unspent rights to another node, by recording the gift in this node's row. */
   #transfer(side: Side, node: string, n: number): void {
     checkElement(node, 'node');
     checkAmount(n);
@@ -207,7 +214,7 @@ export class Bounded extends Handle {
     this.#updateRow(cell, bounds, (row) => withGift(withUse(row), side, receiver, n, ownRights));
   }
 
-  /** The actor of another node that runs. Errors: BAD_ARGUMENT if it has ended, or has not written anything. */
+  /** The actor (writer number) of another running node. Errors: BAD_ARGUMENT if it has ended or has never written. */
   #runningActor(node: string): number {
     const { actors, self, vv } = this.access.replica;
     const incarnation = actors.newestIncarnation(node);
@@ -225,7 +232,7 @@ export class Bounded extends Handle {
     const { rights } = this.access;
     const wasUsedBeforeRestart =
       rights.own.hasPreviousActors(this.#headOf(cell)) || type.isInherited(slots, this.#headOf(cell), self);
-    // A rebalance first takes over what this node had before the restart, and counts the lost rights.
+    // A rebalance first takes over this node's rights from before the restart, and counts the lost rights.
     if (wasUsedBeforeRestart) rights.rebalanceNow(cell);
     const head = this.#headOf(cell);
     const lost = rights.own.lost(head, side);
@@ -234,12 +241,13 @@ export class Bounded extends Handle {
     rights.rebalanceSoon(cell);
   }
 
+  /** Replaces this node's row with the result of `change`, as a replicated write. */
   #updateRow(cell: number, bounds: Bounds, change: (row: Row) => Row): void {
     const { slots, self } = this.access.replica;
     this.access.mutate(cell, (head, dot) => type.updateRow(slots, head, self, dot, bounds, change));
   }
 
-  /** The present state of the counter. Each write, including a rebalance, can change this number. */
+  /** The first slot of the counter's state. Read it again after each write or rebalance, because they can move it. */
   #headOf(cell: number): number {
     return this.access.replica.cells.head(cell);
   }
@@ -261,7 +269,7 @@ export class Bounded extends Handle {
   #checkRange(cell: number, bounds: Bounds, change: number): void {
     const { min = 0, max = 0, initial } = bounds;
     const next = type.value(this.access.replica.slots, this.#headOf(cell), initial) + change;
-    // The rights of both sides must be safe integers as well.
+    // The distances to the bounds are the total rights of each side, so they must be safe integers as well.
     if ([next, next - min, max - next].every(Number.isSafeInteger)) return;
     throw this.#refusal(cell, 'COUNTER_OVERFLOW', `changing it by ${change} would leave the safe integers`);
   }
@@ -287,11 +295,15 @@ export class Bounded extends Handle {
       const waitForJoin = this.access.rights.noteWaitForJoin();
       return waitForJoin === undefined ? '' : `; ${waitForJoin}`;
     }
+    // Mention the unreachable members only if some initial rights of the counter are still unclaimed.
     if (!hasFreeParts(slots, this.#headOf(cell), bounds)) return '';
     return `. Other nodes may have more: ${startOrEvict(unreachable)}`;
   }
 
-  /** The error of a refused operation. If the cell was created for this operation, it is listed to be dropped. */
+  /**
+   * Creates the error for a refused operation. `writableCell` may have created an empty cell for the operation, so this
+   * also calls `reindex`, which schedules an empty cell for removal.
+   */
   #refusal(
     cell: number,
     code: 'BAD_ARGUMENT' | 'CONFIG_CONFLICT' | 'COUNTER_OVERFLOW' | 'INSUFFICIENT_RIGHTS',

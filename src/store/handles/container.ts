@@ -3,7 +3,11 @@
  * cell of its own below the cell of the key, the *container*.
  *
  * Long operations run in steps, so that the node can do other work in between. Writes may remove cells between two
- * steps; the operations skip those cells.
+ * steps; the operations skip those cells. The number of a dropped cell can even be reused for another name, so
+ * `replica.watchDrops` collects these numbers. A large frame from a peer can also arrive during a pause. It is merged
+ * lazily, so `replica.resolveTree` must bring a cell up to date before it is used.
+ *
+ * The *candidates* of a container are its live children, plus some removed ones that callers must skip.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkElement } from '../../base/element.js';
@@ -14,7 +18,7 @@ import { LIVE, NO_CELL } from '../cells.js';
 import type { OrderTrees } from '../indexes/order-tree.js';
 import { Handle } from './handle.js';
 
-/** The memory of an item of a list besides its text, in bytes. */
+/** The estimated overhead of one item in the result of a listing, in bytes. */
 const ITEM_BYTES = 100;
 /** Drawing one random element takes about as long as copying this many cell numbers. */
 const CELLS_PER_DRAW = 256;
@@ -38,7 +42,7 @@ export abstract class ContainerHandle extends Handle {
     yield* this.removeElementsInSteps(this.mergedContainer());
   }
 
-  /** `clearInSteps`, except for some cells. */
+  /** Like `clearInSteps`, but keeps the cells for which `isKept` returns true. */
   *clearExceptInSteps(isKept: CellTest | undefined): Steps<void> {
     yield* this.removeElementsInSteps(this.mergedContainer(), isKept);
   }
@@ -52,9 +56,10 @@ export abstract class ContainerHandle extends Handle {
     const { cells, containers } = this.access.replica;
     const names: string[] = [];
     const excluded = new Set<string>();
+    // Up to `cheapDraws` single draws cost less than copying all cell numbers. For more, go straight to the copy.
     const cheapDraws = containers.candidateCount(this.mergedContainer()) / CELLS_PER_DRAW;
     const maxDraws = n <= cheapDraws ? cheapDraws : 0;
-    // Draws among the candidates, and again if the element is removed or was drawn before.
+    // Rejection sampling: draw a candidate, and retry if it is removed or is a forbidden repetition.
     for (let draws = 1; draws <= maxDraws && names.length < n; draws++) {
       if (draws % ITEMS_PER_STEP === 0) yield;
       const container = this.mergedContainer();
@@ -69,7 +74,7 @@ export abstract class ContainerHandle extends Handle {
     return names.concat(yield* this.#sampleFromCopy(n - names.length, mayRepeat, random, excluded));
   }
 
-  /** Source: Fisher and Yates, ended after `n` elements. Cost: a copy of the cell numbers; no other name is read. */
+  /** Draws `n` names that are not in `excluded`, by a partial Fisher-Yates shuffle of a copy of the cell numbers. */
   *#sampleFromCopy(
     n: number,
     mayRepeat: boolean,
@@ -79,8 +84,8 @@ export abstract class ContainerHandle extends Handle {
     const { replica } = this.access;
     const cells = new Int32Array(replica.containers.candidates(this.mergedContainer()));
     const dropped = replica.watchDrops();
-    /** Repetitions share one text. */
-    const known = new Map<number, string>();
+    /** Caches the names, so that a cell that is drawn repeatedly allocates only one string. */
+    const nameOfCell = new Map<number, string>();
     const names: string[] = [];
     try {
       for (let left = cells.length, draws = 1; left > 0 && names.length < n; draws++) {
@@ -89,9 +94,9 @@ export abstract class ContainerHandle extends Handle {
         const cell = cells[i] as number;
         if (!dropped.cells.has(cell)) replica.resolveTree(cell);
         const isThere = !dropped.cells.has(cell) && this.isLive(cell);
-        const name = isThere ? (known.get(cell) ?? replica.cells.name(cell)) : undefined;
+        const name = isThere ? (nameOfCell.get(cell) ?? replica.cells.name(cell)) : undefined;
         if (name !== undefined && !excluded.has(name)) names.push(name);
-        if (name !== undefined && mayRepeat) known.set(cell, name);
+        if (name !== undefined && mayRepeat) nameOfCell.set(cell, name);
         // Otherwise the cell must not be drawn again, and the last candidate takes its place.
         else cells[i] = cells[--left] as number;
       }
@@ -115,8 +120,8 @@ export abstract class ContainerHandle extends Handle {
   *#removeBelow(parent: number, dropped: ReadonlySet<number>, isKept: CellTest | undefined): Steps<void> {
     const { replica } = this.access;
     const cells = replica.containers.candidates(parent);
-    // A live cell comes last, so that the key exists until the last step. Otherwise a client that repeats an
-    // interrupted deletion would be told that there was no such key.
+    // Rotate the order so that a live cell is removed last, and the key exists until the final step. Otherwise a client
+    // that retries an interrupted deletion would get the answer that the key did not exist.
     const first = 1 + cells.findLastIndex((cell: number) => replica.cells.hasFlag(cell, LIVE));
     for (let i = 0; i < cells.length; i++) {
       const cell = cells[(first + i) % cells.length] as number;
@@ -129,11 +134,12 @@ export abstract class ContainerHandle extends Handle {
   }
 
   /**
-   * Lists the results of `show` for these cells, without `undefined`. Cells that are dropped in the meantime are
-   * omitted. That holds from the first step on, so the caller must not pause before it.
-   * @param show receives a cell and its position
+   * Maps cells to items, and yields the items in batches. Skips the cells that are dropped during a pause. Drops are
+   * tracked only from the first step on, so the caller must not pause between choosing `cells` and that step. Adds the
+   * size of each batch to `replica.listedBytes`, by which the node measures the memory of a command.
+   * @param toItem receives a cell and its index in `cells`; returns undefined to omit the cell
    */
-  protected *listInSteps<T>(cells: ArrayLike<number>, show: (cell: number, i: number) => T | undefined): Batches<T> {
+  protected *listInSteps<T>(cells: ArrayLike<number>, toItem: (cell: number, i: number) => T | undefined): Batches<T> {
     const { replica } = this.access;
     const dropped = replica.watchDrops();
     let batch: T[] = [];
@@ -143,13 +149,14 @@ export abstract class ContainerHandle extends Handle {
         const cell = cells[i] as number;
         if (!dropped.cells.has(cell)) {
           replica.resolveTree(cell);
-          const item = show(cell, i);
+          const item = toItem(cell, i);
           if (item !== undefined) {
             batch.push(item);
             bytes += listedBytesOf(item);
           }
         }
-        if (i % ITEMS_PER_STEP !== ITEMS_PER_STEP - 1 && bytes < MAX_VALUE_BYTES) continue;
+        const hasRoomInBatch = i % ITEMS_PER_STEP !== ITEMS_PER_STEP - 1 && bytes < MAX_VALUE_BYTES;
+        if (hasRoomInBatch) continue;
         replica.listedBytes += bytes;
         yield batch;
         batch = [];
@@ -162,7 +169,7 @@ export abstract class ContainerHandle extends Handle {
     }
   }
 
-  /** Removes what is visible of one element, if it exists. */
+  /** Removes one element, as far as this replica has seen its writes. Has no effect on an absent element. */
   protected abstract removeElement(cell: number): void;
 
   /** The key's cell, or NO_CELL. Large frames that are still pending are first merged into all of its elements. */
@@ -175,7 +182,7 @@ export abstract class ContainerHandle extends Handle {
   /** The elements in order; undefined if there are none. */
   protected sortedIndex(): ReturnType<OrderTrees['treeOf']> {
     const container = this.mergedContainer();
-    // The tree with the number 0 is the index of all keys (indexes/key-order.ts).
+    // NO_CELL is 0, and `treeOf(0)` would return the index of all keys (indexes/key-order.ts).
     return container === NO_CELL ? undefined : this.access.replica.orderTrees.treeOf(container);
   }
 
@@ -207,7 +214,8 @@ export function listedBytesOf(item: unknown): number {
 }
 
 /**
- * The length of a listed name or value, which can be part of an entry. Small values are decoded, and count as empty.
+ * The length of the string or encoded value in a listed item. An item is the content itself, or wraps it as `{ value
+ * }`, `{ member }` or `[name, value]`. Any other content counts as 0, because only small values are decoded.
  */
 function lengthOf(item: unknown): number {
   const entry = item as { readonly value?: unknown; readonly member?: unknown; readonly 1?: unknown } | null;

@@ -1,7 +1,7 @@
 /**
  * Counter: integers that all regions can add to concurrently without losing an increment (crdt/counter.ts). A counter
  * with a `scale` counts in units of 10^-scale, such as cents, so that sums of decimals are exact. The scale is stored
- * in a replicated register under a reserved name, which ends after the counter (scale-cleanup.ts).
+ * in a replicated register under a reserved name, which scale-cleanup.ts deletes once the counter is gone.
  *
  * A handle with a scale compares it with the stored scale before its first use, and again whenever a stored scale has
  * changed (scale-conflicts.ts). In between, the scale is *confirmed*. A handle without a scale never compares.
@@ -34,7 +34,10 @@ export interface CounterOptions {
 
 export class Counter extends Handle {
   readonly #scale: number;
-  /** The value of `scaleConflicts.changes` when `#scale` last matched the stored scale. */
+  /**
+   * The value of `scaleConflicts.changes` when `#scale` last matched the stored scale. That number rises whenever the
+   * stored scale of any counter may have changed, which invalidates the confirmation.
+   */
   #confirmedAt = UNCONFIRMED;
   #sessionSums: SessionSums | undefined;
 
@@ -64,7 +67,8 @@ export class Counter extends Handle {
     if (this.#isScaleConfirmed && this.access.incrementFast(this.lastCell, n)) return;
     checkCount(n);
     if (!this.#isScaleConfirmed) this.#confirmScale();
-    // While memory is short, `writableCell` may refuse the write. An increment that needs no memory avoids that check.
+    // While memory is short, `writableCell` may refuse the write. So first try to add to this node's existing sum,
+    // which needs no memory.
     const mustAvoidMemory = this.#isScaleConfirmed && this.access.guard.mayLackMemory;
     if (mustAvoidMemory && this.access.incrementInPlace(this.readableCell(), n)) return;
     // The scale is still unconfirmed only if none is stored yet.
@@ -92,10 +96,11 @@ export class Counter extends Handle {
     refuseOptions(options);
     const cell = this.readableCell();
     const { cells, scaleConflicts, slots, self } = this.access.replica;
+    // The scale is disputed if regions have stored different scales concurrently. A new write replaces all of them.
     if (this.#scale !== 0 && scaleConflicts.disputed.has(this.key)) this.#scaleRegister.set(this.#scale);
     if (cell === NO_CELL || !cells.hasFlag(cell, LIVE)) return;
     this.access.mutate(cell, (head, dot) => type.reset(slots, head, self, dot));
-    // `sessionSums` covers all counters. It is empty unless clients use `exactlyOnce`.
+    // Also reset the increments of `exactlyOnce` sessions. Skip the lookup if no counter of the replica has any.
     if (this.access.replica.sessionSums.size > 0) this.#sums.reset();
   }
 
@@ -145,7 +150,7 @@ export class Counter extends Handle {
     this.#confirmedAt = scaleConflicts.changes;
   }
 
-  /** Stores the scale after the first increment, so that a refused write leaves nothing behind. */
+  /** Stores the scale. Called only after the first increment has succeeded, so that a refused write stores nothing. */
   #storeScale(): void {
     this.#scaleRegister.set(this.#scale);
     this.#confirmedAt = this.access.replica.scaleConflicts.changes;

@@ -24,24 +24,28 @@ import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 
 /**
- * The memory of a document counts this much more when it grows. As one update, the same document takes more, because the
- * update also lists its deletions. Without this margin, the next node would refuse a document that small edits have filled.
+ * Before an insertion, the memory of the document is multiplied by this factor for the comparison with the limit. A
+ * document takes more memory when it arrives as a single update, because the update also lists its deletions. Without
+ * the margin, small edits could fill a document so far that another node would refuse it as a single update.
  */
 const GROWTH_MARGIN = 1.125;
 /**
- * The margin for growth by deletions, in bytes for each operation of the document. It is smaller, so that a document
- * that insertions have filled accepts some.
+ * The corresponding margin for deletions, in bytes per operation of the document. A deletion can enlarge a document,
+ * because it splits operations. This margin is smaller than GROWTH_MARGIN, so that a document that is too full for
+ * insertions still accepts some deletions.
  */
 const DELETION_MARGIN_BYTES = 44;
 
 export class Doc extends Handle {
+  /** The Yjs document in memory. It is *built* from the stored updates on first use. */
   readonly #live: LiveDoc;
 
   constructor(access: Access, key: string) {
     super(access, key, type.doc.tag);
     this.#live = new LiveDoc(
       () => access.nextYjsClient(),
-      // Hundreds of documents can grow at once, so none counts as too small to exhaust the memory.
+      // The memory check exempts small commands, but hundreds of small documents can grow at once. So report an
+      // infinite size, which forces the check.
       () => access.replica.checkRoomForCommand(Number.POSITIVE_INFINITY),
     );
   }
@@ -73,42 +77,58 @@ export class Doc extends Handle {
     finish(this.#apply(bytes, finish(this.#live.decodeNew(bytes))));
   }
 
-  /** @param update must not change until the last step */
+  /**
+   * Like `apply`, but pauses, and enforces the memory limit for documents.
+   * @param update must not change until the last step
+   */
   *applyInSteps(update: Uint8Array): Steps<void> {
     const bytes = yield* copyOf(update);
-    // The memory of the document is known only when it is built.
+    // Build the document first, because its memory is unknown until then.
     yield* this.#catchUp();
     try {
       yield* this.#applyWithinLimit(bytes);
     } catch (error) {
-      // The estimate includes the content that was replaced or deleted since its last measurement.
+      // The memory estimate may be too high: it includes content that was replaced or deleted since the last
+      // measurement. So measure again, and retry once if the estimate has fallen.
       const isTooLarge = error instanceof MerganserError && error.code === 'VALUE_TOO_LARGE';
       if (!isTooLarge || !(yield* this.#live.measureAgain())) throw error;
       yield* this.#applyWithinLimit(bytes);
     }
   }
 
+  /**
+   * Applies an update under `docMemory`, which provides the callback `reserve`. The callback throws VALUE_TOO_LARGE
+   * once the size of the document plus all reserved bytes exceeds the limit.
+   */
   #applyWithinLimit(update: Uint8Array): Steps<void> {
     // An update begins with the number of clients that have inserted something.
     const onlyDeletes = update[0] === 0;
-    // Only `LiveDoc.apply` can tell whether deletions shrink the document or enlarge it.
+    // Deletions may shrink a document that is over the limit, so ignore its size here. `LiveDoc.apply` checks
+    // afterwards whether they have enlarged it.
     const usedBytes = onlyDeletes ? 0 : this.#live.usedBytes * GROWTH_MARGIN;
-    // An update can repeat the content of the document. That must not count twice, but shows only after decoding.
+    // An update can repeat content that the document has already. Repeated content must not count twice, but is known
+    // only after decoding. So assume that the whole update is repeated, and deduct its length as a credit.
     const credit = Math.floor(Math.min(update.length, usedBytes));
     return this.access.replica.docMemory.run(usedBytes - credit, (reserve) =>
       this.#decodeAndApply(update, reserve, credit),
     );
   }
 
-  /** @param credit bytes of the document that are not counted yet */
+  /**
+   * Decodes an update, and applies it if the document stays within the memory limit.
+   * @param credit bytes that the caller has deducted from the size of the document, assuming repeated content
+   */
   *#decodeAndApply(bytes: Uint8Array, reserve: Reserve, credit: number): Steps<void> {
     const decoded = yield* sortUpdate(yield* decodeUpdateInSteps(bytes, reserve));
+    // Pay back the part of the credit that has turned out not to be repeated content.
     reserve(Math.max(0, credit - (yield* this.#live.repeatedBytes(decoded))));
+    // A deletion that begins or ends inside an operation splits it, which takes memory. `limitBytes` caps that growth.
     const splits = yield* this.#live.countSplits(decoded);
     const marginBytes = (this.#live.operationCount + splits) * DELETION_MARGIN_BYTES;
     const { limit } = this.access.replica.docMemory;
     const limitBytes = Math.max(limit - marginBytes, limit / GROWTH_MARGIN);
-    // A document beyond the limit may keep its size, so the estimate of that size must not include deleted content.
+    // For a document that is over the limit already, its current size serves as the limit. Measure that size again,
+    // because an estimate that includes deleted content would let the document grow.
     if (splits > 0 && this.#live.usedBytes > limitBytes) yield* this.#live.measureAgain();
     while (this.#live.isBusy) yield LATER;
     yield* this.#apply(bytes, decoded, limitBytes);
@@ -147,6 +167,7 @@ export class Doc extends Handle {
     return finish(this.#convertToJson());
   }
 
+  /** The Yjs document, after all stored updates were applied to it. */
   #current(): Y.Doc {
     finish(this.#applyNewUpdates());
     return this.#live.doc;
@@ -161,6 +182,7 @@ export class Doc extends Handle {
     return this.#withBackoff('json', this.#catchUpAndConvert());
   }
 
+  /** Runs `read`, but fails fast if the same kind of read has recently run out of memory several times. */
   *#withBackoff<T>(kind: 'build' | 'json', read: Steps<T>): Steps<T> {
     const { slots, docBackoff } = this.access.replica;
     return yield* docBackoff.run(`${kind} ${this.key}`, () => type.size(slots, this.head), read);
@@ -174,14 +196,15 @@ export class Doc extends Handle {
   *#convertToJson(): Steps<Record<string, unknown>> {
     const { replica } = this.access;
     const contentBytes = Math.min(this.#live.usedBytes, type.size(replica.slots, this.head));
-    // V8 joins a text in one allocation, with up to two bytes per letter. That of a larger node may not fit.
+    // V8 joins a text in one allocation, with up to two bytes per character. A document that was written at a node with
+    // a higher limit may be too large for that, so make room first.
     if (contentBytes > replica.docMemory.limit) replica.makeRoomFor(2 * contentBytes);
     return yield* this.#live.whileRoomIsLeft(docToJsonInSteps(this.#live.doc));
   }
 
   /**
-   * The operations that a Yjs client with this state vector lacks, as one update; all operations without one. Errors:
-   * BAD_ARGUMENT.
+   * Returns, as one update, the operations that a Yjs client with this state vector lacks. Without a state vector,
+   * returns all operations. Errors: BAD_ARGUMENT.
    */
   update(stateVector?: Uint8Array, options?: NoOptions): Uint8Array {
     refuseOptions(options);
@@ -205,7 +228,7 @@ export class Doc extends Handle {
     return yield* since instanceof Map ? encodeSince(doc, since) : encodeInSteps(doc, since as Uint8Array | undefined);
   }
 
-  /** What `update` omits: the operations that wait for missing ones. Undefined if there are none. */
+  /** Encodes the operations that `update` omits because their dependencies have not arrived; undefined if none. */
   *waitingUpdateInSteps(): Steps<Uint8Array | undefined> {
     yield* this.#catchUp();
     return yield* this.#live.waitingUpdate();
@@ -243,6 +266,7 @@ export class Doc extends Handle {
     this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));
   }
 
+  /** Applies the stored updates that the Yjs document lacks. `type.logs` returns the stored updates by actor. */
   *#applyNewUpdates(): Steps<void> {
     const { slots } = this.access.replica;
     const { head } = this;
@@ -252,17 +276,19 @@ export class Doc extends Handle {
   /** Waits for other work on the document, and then applies the new updates of the cell. */
   *#catchUp(): Steps<void> {
     while (this.#live.isBusy) yield LATER;
-    // A transaction cannot wait for the builds of other documents.
+    // A build takes much memory, so it waits in the queue `docBuilds`. A transaction cannot wait, and skips the queue.
     if (!this.#live.isUnbuilt || this.access.guard.isInTransaction) return yield* this.#applyNewUpdates();
     const { slots, docBuilds } = this.access.replica;
     yield* docBuilds.run(type.size(slots, this.head), this.#applyWhenIdle());
   }
 
+  /** The queued build. It checks `isBusy` again, because other work may have begun while it was waiting. */
   *#applyWhenIdle(): Steps<void> {
     while (this.#live.isBusy) yield LATER;
     yield* this.#withBackoff('build', this.#applyNewUpdates());
   }
 
+  /** Applies a client's update to the Yjs document, and stores it in the cell if it contains anything new. */
   *#apply(bytes: Uint8Array, decoded: SortedUpdate, limitBytes?: number): Steps<void> {
     yield* this.#applyNewUpdates();
     const newPart = yield* this.#live.apply(bytes, decoded, limitBytes);
@@ -281,7 +307,7 @@ export class Doc extends Handle {
         return type.append(slots, head, self, dot, bytes);
       });
     } catch (error) {
-      // The Yjs document already contains the update that could not be stored.
+      // The Yjs document already contains the update that could not be stored. Rebuild it to discard the update.
       this.#live.rebuild();
       throw error;
     }

@@ -11,7 +11,10 @@ export class Flag extends Handle {
     super(access, key, type.flag.tag);
   }
 
-  /** Enabling a flag that is already on protects it against concurrent disables. Errors: TYPE_CONFLICT. */
+  /**
+   * Switches the flag on. This is a write even if the flag is on already, so that it wins over a concurrent disable.
+   * Errors: TYPE_CONFLICT.
+   */
   enable(options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.enable());
     const { slots, self } = this.access.replica;

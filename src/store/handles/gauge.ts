@@ -1,7 +1,7 @@
 /**
  * Gauge: a current number, such as open connections. Each node contributes a *share*, and the value is the sum of the
  * shares of all running nodes (crdt/gauge.ts). The share of a node is its own part plus the shares of its client
- * sessions. `add`, `set` and a deletion change only the own part, because each session subtracts its share when it ends.
+ * sessions. `add`, `set` and a deletion change only the own part, because a session subtracts its share when it ends.
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
 import { checkSafeInteger } from '../../base/argument.js';
@@ -23,7 +23,7 @@ export class Gauge extends Handle {
   /** Sets this node's own part to `n`. The shares of its client sessions stay. */
   set(n: number, options?: NoOptions): void {
     refuseOptions(options);
-    this.#write(this.#ofSessions() + checkSafeInteger('n', n));
+    this.#write(this.#sumOfSessionShares() + checkSafeInteger('n', n));
   }
 
   /** This node's share, including those of its client sessions. */
@@ -43,13 +43,14 @@ export class Gauge extends Handle {
     return type.value(this.access.replica.slots, this.head);
   }
 
-  #ofSessions(): number {
+  #sumOfSessionShares(): number {
     return this.access.replica.sessionShares.get(this.key) ?? 0;
   }
 
+  /** Adds to this node's share, and records in `sessionShares` that the amount belongs to client sessions. */
   #addForSession(n: number): void {
     const { sessionShares } = this.access.replica;
-    const sum = this.#ofSessions() + n;
+    const sum = this.#sumOfSessionShares() + n;
     this.add(n);
     if (sum === 0) sessionShares.delete(this.key);
     else sessionShares.set(this.key, sum);
@@ -57,7 +58,8 @@ export class Gauge extends Handle {
 
   #write(share: number): void {
     const { slots, self } = this.access.replica;
-    // An existing share needs no new memory. It skips the check in `writableCell`, so it can end while memory is short.
+    // `writableCell` refuses writes while memory is short. Bypass it for an existing share, which needs no new memory,
+    // so that a session can still subtract its share when it ends.
     const cell = this.share() === 0 ? this.writableCell() : this.readableCell();
     this.access.mutate(cell, (head, dot) => type.setShare(slots, head, self, dot, share));
   }
@@ -87,7 +89,7 @@ export class GaugeShare {
     return this.#share === 0;
   }
 
-  /** Removes the share. Errors: TYPE_CONFLICT; then it is still there. */
+  /** Removes the share. Errors: TYPE_CONFLICT; the share then remains. */
   end(): void {
     this.set(0);
   }

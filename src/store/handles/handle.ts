@@ -19,12 +19,16 @@ import { requestedExpiry, writeExpiring } from '../expiry/key-expiry.js';
 const NOT_LOOKED_UP = -1;
 
 export class Handle {
-  // Only declared, because V8 takes a slow path to define a public field for objects of many subclasses.
+  // These fields use `declare` and are assigned in the constructor. Real class fields would be slower, because V8 takes
+  // a slow path to define them on objects of many different subclasses.
   declare readonly key: string;
+  /** Finds the cells of keys, and changes their states. */
   declare protected readonly access: Access;
+  /** The number of the data type. */
   declare protected readonly tag: number;
+  /** The cached result of the last lookup. */
   #cell = NO_CELL;
-  /** Value of `cells.lookupVersion` at the last lookup. */
+  /** `cells.lookupVersion` at the last lookup. `#cell` is valid only while the two versions are equal. */
   #lookupVersion = NOT_LOOKED_UP;
 
   constructor(access: Access, key: string, tag: number) {
@@ -33,16 +37,18 @@ export class Handle {
     this.tag = tag;
   }
 
-  /** The last known cell if it still belongs to the key, even if other types use the name too; otherwise NO_CELL. */
+  /**
+   * The cached cell, or NO_CELL if the cache is stale. Does no lookup, and checks neither type conflicts nor expiry.
+   */
   protected get lastCell(): number {
     return this.#lookupVersion === this.access.replica.cells.lookupVersion ? this.#cell : NO_CELL;
   }
 
-  /** The cell for a write that needs memory, which is created if necessary. Errors: OUT_OF_MEMORY. */
+  /** Finds or creates the key's cell, for a write that needs memory. Errors: OUT_OF_MEMORY, TYPE_CONFLICT. */
   protected writableCell(): number {
     const { cells } = this.access.replica;
-    // Reserved keys are written even if memory is short. For example, the record of a
-    // client's session is needed to acknowledge the removals that free memory.
+    // Reserved keys (Merganser's own data) are written even if memory is short. For example, the record of a client's
+    // session is needed to acknowledge the removals that free memory.
     if (!isReservedName(this.key)) this.access.guard.checkMemory();
     if (this.#lookupVersion === cells.lookupVersion && this.access.isUsable(this.#cell)) return this.#cell;
     this.#cell = this.access.writableCell(this.tag, this.key);
@@ -51,8 +57,8 @@ export class Handle {
   }
 
   /**
-   * Runs a write and gives the key the expiry in the options, or neither if one of them fails. Errors: those of the
-   * write; BAD_ARGUMENT.
+   * Runs `write` and sets the key's expiry from `options`, atomically. A write method that receives options passes a
+   * callback that calls the same method without options. Errors: those of the write; BAD_ARGUMENT.
    */
   protected expiring(options: ExpiryOptions, write: () => void): void {
     const time = requestedExpiry(this.access, options);
@@ -60,7 +66,7 @@ export class Handle {
     else writeExpiring(this.access, this.key, this.tag, time, write);
   }
 
-  /** The size limit of a log or top. */
+  /** The size limit for a key of the type `log` or `top`, in bytes. */
   protected get maxCellBytes(): number {
     return this.access.replica.maxCellBytes;
   }
@@ -77,17 +83,18 @@ export class Handle {
     const { cells } = this.access.replica;
     if (this.#lookupVersion === cells.lookupVersion && this.access.isUsable(this.#cell)) return this.#cell;
     this.#cell = this.access.readableCell(this.tag, this.key);
+    // Do not cache a miss, because creating the key does not change `lookupVersion`.
     this.#lookupVersion = this.#cell === NO_CELL ? NOT_LOOKED_UP : cells.lookupVersion;
     return this.#cell;
   }
 
-  /** The cell for a read of a visible value; NO_CELL if the key has none. */
+  /** Like `readableCell`, but also returns NO_CELL if the cell has no visible value, as after a deletion. */
   protected get liveCell(): number {
     const cell = this.readableCell();
     return this.access.replica.cells.hasFlag(cell, LIVE) ? cell : NO_CELL;
   }
 
-  /** The first slot of the key's state, by which the functions in crdt/ take a state; NO_SLOT if the key has none. */
+  /** The first slot of the key's state, or NO_SLOT. The functions in crdt/ identify a state by this slot. */
   protected get head(): number {
     const cell = this.readableCell();
     return cell === NO_CELL ? NO_SLOT : this.access.replica.cells.head(cell);

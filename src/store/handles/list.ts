@@ -113,9 +113,11 @@ export class List<T = unknown> extends OrderedValues {
     const cells = new Int32Array(before.length + after.length);
     cells.set(before);
     cells.set(after, before.length);
+    // The method `this.listInSteps` visits the cells in batches; the function `listInSteps` runs it to its end.
     yield* listInSteps(this.listInSteps(cells, (cell) => this.removeElement(cell)));
   }
 
+  /** Lists the elements in these cells, except those that are removed during a pause. */
   #elementsIn(listed: ArrayLike<number>): Batches<ListElement<LazyValue>> {
     const { cells } = this.access.replica;
     return this.listInSteps(listed, (cell) => {
@@ -137,7 +139,10 @@ export class List<T = unknown> extends OrderedValues {
     return this.sortedIndex()?.rank(cell) as number;
   }
 
-  /** Adds an element that gets this index. Its identifier is a name that sorts between the names of its neighbours. */
+  /**
+   * Inserts an element at `index`. The list is sorted by identifier, so the new identifier is chosen between those of
+   * the two neighbours. The unique number keeps concurrent insertions at the same index apart.
+   */
   #insert(index: number, value: Storable): void {
     this.writeValue(positionBetween(this.nameAt(index - 1), this.nameAt(index), this.newUniqueNumber()), value);
   }

@@ -1,4 +1,9 @@
-/** Capped log: the N entries with the latest times, identical on every replica (crdt/log.ts). */
+/**
+ * Capped log: the N entries with the latest times, identical on every replica (crdt/log.ts).
+ *
+ * Readers follow a log with a *cursor*. Each entry has a dot: its writer `actor` and a sequence number `n`. A cursor is
+ * an encoded version vector that covers the dots of the entries that the reader has received.
+ */
 import type { ActorTable } from '../../base/actor.js';
 import { checkAhead, checkWhole, describeValue } from '../../base/argument.js';
 import { checkName } from '../../base/element.js';
@@ -29,7 +34,7 @@ import { isReservedName, NO_CELL } from '../cells.js';
 import { readCursor, writeCursor } from '../tokens/log-cursor.js';
 import { Handle } from './handle.js';
 
-/** The size of the entries in a page for a client, well below the limit of an answer. */
+/** The maximum total size of the entries in one page for a client. Well below the size limit of a response. */
 const PAGE_BYTES = 16 << 20;
 
 export interface LogOptions {
@@ -55,8 +60,8 @@ export interface LogPage<T> {
   /** Entries in the order in which they became visible in this replica. */
   readonly entries: LogEntry<T>[];
   /**
-   * Whether the cap removed entries after the cursor before this call, also at another node before they could arrive
-   * here. Cleared entries do not count.
+   * Whether the reader has missed entries because the cap dropped them, either here or at another node before they were
+   * replicated. Entries removed by `clear` do not count.
    */
   readonly missed: boolean;
   /** The cursor for the next call, at this node or another one. */
@@ -100,9 +105,12 @@ export class Log<T = unknown> extends Handle {
       throw this.tooLarge('clear it, use several logs or a stream');
     const time = at ?? this.access.now();
     this.access.mutate(cell, (head, dot) => {
-      // The lift is an offset that crdt/log.ts adds to the stored time; `toLogEntry` subtracts it again.
-      // The hybrid clock follows other clocks up to MAX_LEAD_MS, so a later entry needs a lift. Lifting for a smaller
-      // lead would disorder the entries that bring their own times.
+      // An entry from a clock that was far ahead would remain the newest for years. So if the log's latest time is more
+      // than `maxAheadMs` ahead, new entries are stored with an offset, the *lift*, that places them after it.
+      // `toLogEntry` subtracts the lift again. The tolerated lead depends on the source of the time:
+      // - the hybrid clock catches up with a lead of up to MAX_LEAD_MS by itself;
+      // - an explicit `at` may be up to MAX_AHEAD_MS ahead, and lifting within that range would reorder entries;
+      // - a `ReservedLog` tolerates no lead, because each append must become its newest entry.
       const maxAheadMs = at === undefined ? MAX_LEAD_MS : MAX_AHEAD_MS;
       const lift = isReservedName(this.key)
         ? type.liftAt(slots, head, time, 0)
@@ -123,10 +131,10 @@ export class Log<T = unknown> extends Handle {
   }
 
   /**
-   * The entries that were not yet visible at the node that returned the cursor, when it did so. A reader that passes
+   * Returns the entries that are new since `cursor` was issued, or all entries without a cursor. A reader that passes
    * each cursor to the next call receives every entry once, however late it arrives, and learns if entries are missing.
-   * Returns all entries without a cursor. After concurrent appends, they can be more than the cap.
-   * Errors: BAD_CURSOR for a damaged cursor or one of another log.
+   * After concurrent appends, the result can have more entries than the cap.
+   * Errors: BAD_CURSOR if the cursor is damaged or belongs to another log.
    */
   since(cursor?: string, options?: NoOptions): LogPage<T> {
     refuseOptions(options);
@@ -156,8 +164,9 @@ export class Log<T = unknown> extends Handle {
 }
 
 /**
- * A log of Merganser itself. Each append is placed after the entries that its node shows, whatever the clock says. So
- * the *position* of an entry, its time with the lift (crdt/log.ts), can only decrease after the log was cleared.
+ * A log for Merganser's own data. Each append is placed after all entries that are visible at its node, regardless of
+ * the clock. The *position* of an entry is its stored time, including the lift (see `Log.append`). The positions of
+ * successive appends never decrease, unless the log is cleared in between.
  */
 export class ReservedLog<T = unknown> extends Log<T> {
   /** The position of the newest entry; 0 if there is none. */
@@ -184,7 +193,7 @@ export class ReservedLog<T = unknown> extends Log<T> {
 
 type PageInBatches<E> = Omit<LogPage<unknown>, 'entries'> & { readonly entries: Batches<E> };
 
-/** The entries of the log `key` that a cursor does not cover. */
+/** Returns one page of the entries that `cursor` does not cover, in order of arrival, and the next cursor. */
 function* pageSince<E>(
   access: Access,
   key: string,
@@ -196,10 +205,11 @@ function* pageSince<E>(
   const { slots, actors } = access.replica;
   // `foreign` is the part of the cursor about writers that this node does not know. It is passed on unchanged.
   const { covered: received, foreign, knownLoss } = readCursor(cursor, key, actors);
+  // `since` returns whole chunks of the log, which can include received entries. The loop below filters these out.
   const parts = type.since(slots, head, received);
   const dropped = type.lastDropped(slots, head);
   const hasLoss = cursor !== undefined && cursor !== '' && type.hasMissedEntries(slots, head, received);
-  // The next cursor covers what the reader had, and every write that this log has now.
+  // If everything fits into one page, the next cursor covers the old cursor and every write that the log has now.
   const covered = received.clone();
   joinDotsInto(slots, head, covered);
   const nextCursor = writeCursor({ covered, foreign }, key, actors);
@@ -214,8 +224,10 @@ function* pageSince<E>(
     yield;
   }
   yield* sortInSteps(entries, (a, b) => a.arrival - b.arrival);
+  // Report a loss only once: `knownLoss` identifies the loss that was already known on the previous page.
   const missed = hasLoss && knownLoss !== (yield* hashOfLoss(entries, received, dropped, actors));
   if (bytes <= maxBytes) return { entries: inBatches([entries], convert), missed, cursor: nextCursor };
+  // The entries exceed one page. Return the first ones, with a cursor that covers only these.
   const end = yield* endOfPage(entries, covered, maxBytes);
   const page: type.Entry[] = [];
   yield* forEachInSteps(entries, (entry) => entry.n <= end.get(entry.actor) && page.push(entry));
@@ -229,9 +241,15 @@ function* pageSince<E>(
 }
 
 /**
- * Identifies the dropped entries beyond `covered`, equally at all nodes; undefined if there are none. The cap drops by
- * time, so a page can end before the dot of an entry that was dropped long ago. The log knows only the last such dot of
- * each actor. A further loss either raises it, or removes one of the unread entries before it.
+ * A fingerprint of the *loss*: the entries beyond `covered` that the cap has dropped. Undefined if there are none. It
+ * hashes node names instead of local actor numbers, so it is the same at all nodes.
+ *
+ * The cap drops entries by time, not by dot. So the cursor of a partial page can lie before a dot that was dropped long
+ * ago, and each following page would report that loss again. An unchanged fingerprint shows that no loss is new.
+ *
+ * The log knows only the highest dropped dot of each actor. A new loss either raises that dot or removes an unread
+ * entry below it, so the hash includes both the dot and these entries.
+ * @param dropped by actor, the highest dot that the cap has dropped
  */
 function* hashOfLoss(
   entries: readonly type.Entry[],
@@ -249,14 +267,17 @@ function* hashOfLoss(
 }
 
 /**
- * The part of `covered` that one page delivers. A cursor has one dot for each actor, so a page must take the entries of
- * an actor in the order of their dots, even if they have arrived in another.
+ * Chooses about `maxBytes` of entries for a page, and returns the version vector at which the page ends. A cursor has
+ * only one dot per actor, so the page must take each actor's entries in dot order, even if they arrived out of order.
+ * @param entries the unread entries, in order of arrival
+ * @param covered the vector after all of `entries`
  */
 function* endOfPage(entries: readonly type.Entry[], covered: VersionVector, maxBytes: number): Steps<VersionVector> {
-  /** By actor: the entries that are not in the page, the next one last. */
+  /** By actor: a stack of the entries that are not in the page yet, with the lowest dot on top. */
   const rest: (type.Entry[] | undefined)[] = [];
   yield* forEachInSteps(entries, (entry) => (rest[entry.actor] ??= []).push(entry));
   for (const own of rest) if (own !== undefined) yield* sortInSteps(own.reverse(), (a, b) => b.n - a.n);
+  // The order of arrival decides which actor is next, and that actor contributes its lowest remaining dot.
   let bytes = 0;
   yield* forEachInSteps(entries, ({ actor }) => {
     if (bytes < maxBytes) bytes += rest[actor]?.pop()?.bytes ?? 0;
@@ -276,6 +297,7 @@ function* inBatches<E>(parts: readonly (readonly type.Entry[])[], convert: (entr
     for (let i = 0; i < part.length; i += ITEMS_PER_STEP) yield part.slice(i, i + ITEMS_PER_STEP).map(convert);
 }
 
+/** Converts a stored entry for a reader. A large value stays encoded; `decoded` decodes it for embedded callers. */
 function toLogEntry<T>(entry: type.Entry): LogEntry<T> {
   const { value } = entry;
   return { at: entry.time - entry.lift, value: (EncodedValue.is(value) ? value : copyForCaller(value)) as T };

@@ -43,10 +43,10 @@ const FLAG = flags.flag.tag;
 /** Fields that `assignInSteps` changes in one step of a few milliseconds. */
 const FIELDS_PER_STEP = 128;
 
-/** A change of one field by `assign`. Its value has been checked, so it cannot fail for that reason. */
+/** A prepared change of one field, for `assign`. Its value has already been validated. */
 interface FieldChange {
   readonly apply: () => void;
-  /** Only for a change that takes too long for one step. */
+  /** The same change with pauses. Present only for a set field with too many elements for one step. */
   readonly applyInSteps?: () => Steps<void>;
 }
 
@@ -98,7 +98,7 @@ export class MapHandle extends ContainerHandle {
   #integerRegisterCell(field: string): number {
     const mapCell = this.readableCell();
     const cell = mapCell === NO_CELL ? NO_CELL : this.access.elementCell(REGISTER, mapCell, field);
-    // An absent field becomes a counter.
+    // The register counts only if it is the cell that readers see for this field.
     if (cell === NO_CELL || !this.isLive(cell) || this.#liveCells(field)[0] !== cell) return NO_CELL;
     const { cells, slots } = this.access.replica;
     return registers.isNumber(slots, cells.head(cell)) ? cell : NO_CELL;
@@ -174,7 +174,8 @@ export class MapHandle extends ContainerHandle {
 
   *deleteInSteps(field: string): Steps<void> {
     const cells = this.#liveCells(field);
-    // The set comes last: during its pauses, other keys can get the numbers of the other cells.
+    // Remove the set last, because only its removal pauses. During a pause, the other cells could be dropped and their
+    // numbers reused for other keys.
     const setCell = cells.find((cell) => this.#tagOf(cell) === SET);
     for (const cell of cells) if (cell !== setCell) this.removeElement(cell);
     if (setCell !== undefined) yield* this.removeElementsInSteps(setCell);
@@ -217,12 +218,15 @@ export class MapHandle extends ContainerHandle {
     return this.#mayHaveConflicts(live) ? listAll(this.fieldsInSteps()).length : live;
   }
 
-  /** Whether a field may be live as several types. Examines no more conflicts than the map has fields. */
-  #mayHaveConflicts(fields: number): boolean {
+  /**
+   * Whether a field of this map may be live as several types. `conflicts` has all such fields of the replica, as
+   * `key[field]`. If it is larger than the map, returns true without searching, because listing the fields is cheaper.
+   */
+  #mayHaveConflicts(fieldCount: number): boolean {
     const { conflicts } = this.access.replica;
     if (conflicts.size === 0) return false;
     const prefix = `${this.key}[`;
-    return conflicts.size > fields || [...conflicts].some((name) => name.startsWith(prefix));
+    return conflicts.size > fieldCount || [...conflicts].some((name) => name.startsWith(prefix));
   }
 
   /**
@@ -235,7 +239,8 @@ export class MapHandle extends ContainerHandle {
     if (options !== undefined) return this.expiring(options, () => this.assign(fields));
     const { registerFields } = this.access;
     const mapCell = this.readableCell();
-    // The fast way, for maps that have only registers. `prepare` returns false for others.
+    // The fast path, for register fields only. `prepare` validates the values and buffers them for `write`. It returns
+    // false if the general path below is needed.
     const names = isPlainObject(fields) && !EncodedValue.is(fields) ? Object.keys(fields) : undefined;
     const values = names?.map((name) => fields[name]) ?? [];
     if (names !== undefined && registerFields.prepare(mapCell, names, values)) {
@@ -252,15 +257,16 @@ export class MapHandle extends ContainerHandle {
     access.guard.atomically(() => {
       const time = this.isLive(this.readableCell()) ? expiryTime(access, 'map', key) : undefined;
       for (const { apply } of changes) apply();
-      // The map was empty in between if its only field was replaced, so the next write took it for a new key.
+      // Replacing the only field empties the map for a moment, so the next write treats it as a new key, and the expiry
+      // is lost. Restore the expiry in that case.
       if (time !== undefined && expiryTime(access, 'map', key) !== time) expireIfLive(access, key, maps.map.tag, time);
     });
   }
 
   /**
-   * `assign` in steps. Changes up to `FIELDS_PER_STEP` fields per step, each portion completely or not at all. Set
-   * fields with more elements than that are changed last. A field that gets another type meanwhile can make a later
-   * portion fail.
+   * `assign` in steps. Validates all values first, and then applies the changes in atomic batches of `FIELDS_PER_STEP`
+   * fields. Large set fields are changed last, over several steps. If another writer changes the type of a field during
+   * a pause, a later batch can fail.
    */
   *assignInSteps(fields: Readonly<Record<string, unknown>> | EncodedValue): Steps<void> {
     const changes: FieldChange[] = [];
@@ -268,10 +274,10 @@ export class MapHandle extends ContainerHandle {
       changes.push(yield* this.#assignment(field, value));
       if (changes.length % ITEMS_PER_STEP === 0) yield;
     }
-    const short = changes.filter(({ applyInSteps }) => applyInSteps === undefined);
-    for (let from = 0; from < short.length; from += FIELDS_PER_STEP) {
+    const quickChanges = changes.filter(({ applyInSteps }) => applyInSteps === undefined);
+    for (let from = 0; from < quickChanges.length; from += FIELDS_PER_STEP) {
       if (from > 0) yield;
-      this.#applyTogether(short.slice(from, from + FIELDS_PER_STEP));
+      this.#applyTogether(quickChanges.slice(from, from + FIELDS_PER_STEP));
     }
     for (const { applyInSteps } of changes) if (applyInSteps !== undefined) yield* applyInSteps();
   }
@@ -280,14 +286,15 @@ export class MapHandle extends ContainerHandle {
   *#assignment(field: string, value: unknown): Steps<FieldChange> {
     const type = this.type(field);
     if (type === 'set') return yield* this.#changeOfSet(field, value);
-    // Only registers take encoded values.
-    const isEncodable = type === undefined || type === 'register';
-    const decoded = !isEncodable && EncodedValue.is(value) ? decodeLimited(value) : value;
+    // A register, which is also the type of a new field, stores an encoded value as it is. Other types need it decoded.
+    const isRegister = type === undefined || type === 'register';
+    const decoded = !isRegister && EncodedValue.is(value) ? decodeLimited(value) : value;
     return { apply: this.#setterFor(type, field, decoded) };
   }
 
   /** Checks the elements for a set field, and returns the change that gives the set exactly these elements. */
   *#changeOfSet(field: string, value: unknown): Steps<FieldChange> {
+    // `itemsOf` returns a generator over an encoded array. Any other encoded value is decoded for `listIn` to reject.
     const items = EncodedValue.is(value) ? (itemsOf(value) ?? decodeLimited(value)) : value;
     const elements = new Set<string>();
     let count = 0;
@@ -328,6 +335,7 @@ export class MapHandle extends ContainerHandle {
     this.access.mutate(cell, (head, dot) => registers.assign(slots, head, self, dot, clock.next(), value));
   }
 
+  /** A counter cannot be assigned, so this resets it and then adds `n`. */
   #setCounter(field: string, n: number): void {
     if (this.get(field) === n) return;
     this.delete(field);
@@ -352,8 +360,8 @@ export class MapHandle extends ContainerHandle {
   /** The cell of a field, created if necessary. */
   #writableFieldCell(tag: number, field: string): number {
     const mapCell = this.readableCell();
-    // `fieldCell` checks names too, with two gaps: it accepts '__proto__', and it runs only after a new map was
-    // created.
+    // `fieldCell` validates the name too, but that is not enough in two cases: it accepts '__proto__', and for a new
+    // map it would throw only after the map's cell was created.
     if (field === '__proto__' || mapCell === NO_CELL) checkField(field);
     return this.access.fieldCell(tag, mapCell === NO_CELL ? this.writableCell() : mapCell, field);
   }
@@ -369,14 +377,15 @@ export class MapHandle extends ContainerHandle {
     return [];
   }
 
-  /** Lists what `show` returns for the visible cell of each live field. */
-  #listFields<T>(show: (name: string, cell: number) => T): Batches<T> {
+  /** Calls `toItem` with the name and the visible cell of each live field, and lists the results. */
+  #listFields<T>(toItem: (name: string, cell: number) => T): Batches<T> {
     const { cells, containers } = this.access.replica;
     return this.listInSteps(containers.candidates(this.mergedContainer()), (cell) => {
       if (!this.isLive(cell)) return undefined;
       const name = cells.name(cell);
+      // CONTESTED: the field has cells of several types. Readers see only the first live one.
       const isHidden = cells.hasFlag(cell, CONTESTED) && this.#liveCells(name)[0] !== cell;
-      return isHidden ? undefined : show(name, cell);
+      return isHidden ? undefined : toItem(name, cell);
     });
   }
 
@@ -394,13 +403,13 @@ export class MapHandle extends ContainerHandle {
   }
 
   /** The elements of a set field, sorted. */
-  *#sortedElements(field: number): Steps<readonly string[]> {
-    return yield* sortInSteps(yield* listInSteps(this.#elementsOf(field)), compareText);
+  *#sortedElements(setCell: number): Steps<readonly string[]> {
+    return yield* sortInSteps(yield* listInSteps(this.#elementsOf(setCell)), compareText);
   }
 
-  #elementsOf(field: number): Batches<string> {
+  #elementsOf(setCell: number): Batches<string> {
     const { cells, containers } = this.access.replica;
-    const elements = containers.candidates(field);
+    const elements = containers.candidates(setCell);
     return this.listInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
   }
 

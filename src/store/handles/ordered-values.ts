@@ -34,13 +34,16 @@ export abstract class OrderedValues extends ContainerHandle {
     return cell === undefined ? undefined : this.access.replica.cells.name(cell);
   }
 
-  /** The value of a cell; undefined for cell 0. */
+  /** The value of a cell; undefined for NO_CELL or a removed value. */
   protected valueIn(cell: number): LazyValue | undefined {
     const { cells, slots } = this.access.replica;
     return cell === NO_CELL ? undefined : registers.lazyValue(slots, cells.head(cell));
   }
 
-  /** @param time hybrid timestamp of the write */
+  /**
+   * Sets the value of the cell `name`, and creates the cell if necessary.
+   * @param time the hybrid-clock timestamp, which decides between concurrent writes
+   */
   protected writeValue(name: string, value: Storable, time: number = this.access.replica.clock.next()): void {
     const { slots, self } = this.access.replica;
     this.access.mutate(this.writableElementCell(name), (head, dot) =>
@@ -48,11 +51,14 @@ export abstract class OrderedValues extends ContainerHandle {
     );
   }
 
-  /** A number of 48 bits for a new value: the hash of its author and of the write, unique with high probability. */
+  /**
+   * A 48-bit number for the identifier of a new value, unique with high probability. It hashes the identity of this
+   * process and the sequence number of its last write, so it changes with every write.
+   */
   protected newUniqueNumber(): number {
     const { node, incarnation, self, vv } = this.access.replica;
     const write = temporaryUtf8(`${node}@${incarnation}:${vv.get(self)}`);
-    // Two hashes of 24 bits each.
+    // Concatenate the upper 24 bits of two hashes, with the seeds 1 and 2.
     return (hashBytes(write, 0, write.length, 1) >>> 8) * 2 ** 24 + (hashBytes(write, 0, write.length, 2) >>> 8);
   }
 }

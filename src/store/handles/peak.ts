@@ -11,7 +11,7 @@ export class Peak extends Handle {
     super(access, key, type.peak.tag);
   }
 
-  /** Raises the peak to `n`, a whole number from 1. Errors: BAD_ARGUMENT, TYPE_CONFLICT. */
+  /** Raises the peak to `n`, a positive integer, if the peak is lower. Errors: BAD_ARGUMENT, TYPE_CONFLICT. */
   report(n: number, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.report(n));
     checkWhole('n', n, 1);

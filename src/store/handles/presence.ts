@@ -67,7 +67,7 @@ export class Presence extends ContainerHandle {
     this.#leave(member, checkSession(session));
   }
 
-  /** Creates a session whose members can be removed together. */
+  /** Creates the *share* of a client session: it tracks the session's members, to remove them when the session ends. */
   newShare(): PresenceShare {
     const session = `${CLIENT_PREFIX}${this.access.nextSessionName()}`;
     return new PresenceShare(
@@ -162,7 +162,8 @@ export class Presence extends ContainerHandle {
     const key = this.mergedContainer();
     const { visibilityVersion } = replica.actors;
     const indexedAt = replica.presenceSeenAt.get(key) ?? visibilityVersion;
-    // A node has gone down or returned since the index was updated, which hides or shows its members.
+    // `visibilityVersion` rises when a node goes down or returns, which hides or shows its members without any write.
+    // If that has happened since the index was updated, reindex all members.
     if (indexedAt !== visibilityVersion) {
       for (const cell of replica.containers.children(key)) replica.reindex(cell);
       replica.presenceSeenAt.set(key, visibilityVersion);
@@ -185,6 +186,7 @@ export class PresenceShare {
   /** Errors: as `Presence.join`. */
   join(member: string, meta: unknown): void {
     this.#join(member, meta);
+    // Copy the name, because it may be a slice that keeps a much longer string in memory.
     this.#members.add(ownText(member));
   }
 
@@ -206,7 +208,7 @@ export class PresenceShare {
     return this.size === 0;
   }
 
-  /** Removes some of the members; call again to continue. Errors: TYPE_CONFLICT. */
+  /** Removes up to MEMBERS_PER_CALL members. Call it repeatedly until `isEmpty`. Errors: TYPE_CONFLICT. */
   end(): void {
     let left = MEMBERS_PER_CALL;
     for (const member of this.#members) {
@@ -224,8 +226,10 @@ function checkSession(session: string): string {
 /** Returns a copy of the metadata. Errors: BAD_VALUE, VALUE_TOO_LARGE. */
 function checkMeta(meta: unknown, member: string): Value {
   if (meta === NO_META) return NO_META;
+  // Reject an oversized encoded value before decoding it.
   if (EncodedValue.is(meta)) checkMetaSize(meta.encoded.length);
   const copy = toValue(meta, member);
+  // Encode the copy only to measure its size.
   const w = new Writer();
   writeValue(w, copy);
   checkMetaSize(w.length);

@@ -25,7 +25,7 @@ export class Quantiles extends Handle {
     if (!(typeof value === 'number' && Math.abs(value) <= LARGEST))
       throw wrongArgument('value must be a number from -1e15 to 1e15', value);
     if (!(Number.isSafeInteger(n) && n > 0)) throw wrongArgument('n must be a positive integer', n);
-    // Checked here, so that a refused write creates no cell.
+    // Check before `writableCell`, so that a refused write creates no cell.
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
     const { slots, self } = this.access.replica;
     this.access.mutate(this.writableCell(), (head, dot) => type.add(slots, head, self, dot, value, n));
@@ -46,6 +46,7 @@ export class Quantiles extends Handle {
     refuseOptions(options);
     checkArray(`shares must be an array of up to ${MAX_QUANTILES} numbers`, shares, MAX_QUANTILES);
     for (const share of shares) checkShare('each of shares', share);
+    // `valuesAt` needs ascending quantiles. Its results are then mapped back to the caller's order.
     const ascending = [...new Set(shares)].sort((a, b) => a - b);
     const values = type.valuesAt(this.access.replica.slots, this.head, ascending);
     return values && shares.map((share) => values[ascending.indexOf(share)] as number);

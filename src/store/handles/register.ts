@@ -1,4 +1,9 @@
-/** Register: one JSON-like value. The last writer wins by hybrid clock; `values` returns concurrent writes. */
+/**
+ * Register: one JSON-like value. The last writer wins by hybrid clock; `values` returns concurrent writes.
+ *
+ * A register can belong to a *cache* (caches.ts), which means that each node may evict its value to free memory. Reads
+ * and writes of these keys are reported to `caches`, which chooses the values to evict.
+ */
 import { checkSafeInteger, describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
@@ -18,13 +23,14 @@ export class Register<T = unknown> extends Handle {
   }
 
   /**
-   * Without an expiry in the options, the new value does not expire, even if the previous one did. Errors: BAD_VALUE,
-   * VALUE_TOO_LARGE, BAD_ARGUMENT, TYPE_CONFLICT; then nothing has changed.
+   * Replaces the value and its expiry. Without an expiry in the options, the key gets its default expiry if one is
+   * configured, and otherwise does not expire. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, TYPE_CONFLICT; then
+   * nothing has changed.
    */
   set(value: T, options?: ExpiryOptions): void {
     const { caches, slots, self, clock } = this.access.replica;
-    const expiresAt =
-      (options === undefined ? undefined : requestedExpiry(this.access, options)) ?? this.access.defaultTime(this.key);
+    const requestedTime = options === undefined ? undefined : requestedExpiry(this.access, options);
+    const expiresAt = requestedTime ?? this.access.defaultTime(this.key);
     const storable = toStorable(value);
     const cell = this.writableCell();
     const isCached = caches?.holds(this.key) === true;
@@ -35,9 +41,9 @@ export class Register<T = unknown> extends Handle {
   }
 
   /**
-   * Adds to an integer, which can also be a text; an absent one starts at 0. Concurrent increments add up; a concurrent
-   * `set` wins over them. Without options, the expiry stays as it is. Errors: BAD_VALUE if the value is no integer;
-   * BAD_ARGUMENT, COUNTER_OVERFLOW, TYPE_CONFLICT; then nothing has changed.
+   * Adds `n` to the value, which must be an integer or the text of an integer. An absent value counts as 0. Concurrent
+   * increments add up; a concurrent `set` wins over them. Without options, the expiry stays as it is. Errors: BAD_VALUE
+   * if the value is not an integer; BAD_ARGUMENT, COUNTER_OVERFLOW, TYPE_CONFLICT; then nothing has changed.
    */
   increment(n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.increment(n));
@@ -75,14 +81,14 @@ export class Register<T = unknown> extends Handle {
   }
 
   /**
-   * Deletes the observed value. A concurrent write elsewhere survives. In a cache, this includes values that only other
-   * regions still have.
+   * Deletes the observed value. A concurrent write elsewhere survives. In a cache, it also deletes a value that was
+   * evicted here but still exists in other regions.
    */
   delete(options?: NoOptions): void {
     refuseOptions(options);
     const { caches, cells, slots, self } = this.access.replica;
     const isCached = caches?.holds(this.key) === true;
-    // An evicted value may have no cell here, but the removal must still reach the other regions.
+    // An evicted value may have no cell here. Create the cell, because the removal must still reach the other regions.
     const cell = isCached ? this.access.writableCell(this.tag, this.key) : this.readableCell();
     if (!isCached && type.isCleared(slots, cells.head(cell))) return;
     this.access.mutate(cell, (head, dot) => type.clear(slots, head, self, dot));

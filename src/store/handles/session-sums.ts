@@ -10,9 +10,9 @@
  * moves to `eu`, reports the sum of the writes that were answered, and repeats the 5th. Both nodes now have an entry
  * with the sum 2 at write 5. After they have met, the counter is 2 and not 4.
  *
- * A reset stores in each entry the sum that it has seen, and only the rest counts. When the session has ended, one node
- * adds the rest to its own sum and removes the entry (node/clients/session-closing.ts). A reset that another node makes
- * at the same moment misses this sum.
+ * A reset copies the `sum` of each entry into its `resetSum`. The *contribution* of a session to the counter is the
+ * difference between the two. When the session has ended, one node adds the contribution to the counter as an ordinary
+ * increment, and removes the entry (node/clients/session-closing.ts). This increment survives a concurrent reset.
  *
  * The entries are fields of a map with a reserved name, one for each counter. A field keeps concurrent versions until a
  * node that has seen them writes it again.
@@ -42,10 +42,10 @@ export class SessionSums extends ContainerHandle {
   /**
    * Adds to the sum of a session. A write that is included already has no effect. Errors: COUNTER_OVERFLOW, and those
    * of a write that needs memory.
-   * @param write its number in the session
+   * @param write the sequence number of this write within the session
    */
   add(session: string, write: number, n: number): void {
-    const cell = this.#writableEntry(session);
+    const cell = this.#writableEntryCell(session);
     const entry = this.#read(cell);
     const sum = entry.sum + n;
     if (write <= entry.write) return;
@@ -56,22 +56,23 @@ export class SessionSums extends ContainerHandle {
 
   /** Whether the entry of a session includes this write. */
   includes(session: string, write: number): boolean {
-    return this.has(session) && write <= this.#read(this.#entry(session)).write;
+    return this.has(session) && write <= this.#read(this.#entryCell(session)).write;
   }
 
   /**
-   * Sets the sum of a session up to a write that its entry does not include, as its client reports it. Errors: those of
-   * a write that needs memory.
+   * Overwrites the sum of a session with the sum that its client reports. The entry must not
+   * include `write` yet. Errors: those of a write that needs memory.
+   * @param write the sequence number of the last write that `sum` includes
    * @param isReset whether the sum no longer counts, because the session has reset the counter after that write
    */
   state(session: string, write: number, sum: number, isReset: boolean): void {
-    const cell = this.#writableEntry(session);
+    const cell = this.#writableEntryCell(session);
     this.#store(cell, { ...this.#read(cell), write, sum, ...(isReset && { resetWrite: write, resetSum: sum }) });
   }
 
   /** Removes everything that sessions have added so far. Later and concurrent increments survive. */
   reset(): void {
-    for (const cell of this.#entries()) {
+    for (const cell of this.#liveEntryCells()) {
       const entry = this.#read(cell);
       if (contributionOf(entry) !== 0) this.#store(cell, { ...entry, resetWrite: entry.write, resetSum: entry.sum });
     }
@@ -84,20 +85,20 @@ export class SessionSums extends ContainerHandle {
 
   /** The amount that a session adds to the counter; undefined if the session has no entry. */
   contribution(session: string): number | undefined {
-    return this.has(session) ? contributionOf(this.#read(this.#entry(session))) : undefined;
+    return this.has(session) ? contributionOf(this.#read(this.#entryCell(session))) : undefined;
   }
 
   /** Requires that the session has an entry. */
   removeEntry(session: string): void {
-    this.removeElement(this.#entry(session));
+    this.removeElement(this.#entryCell(session));
   }
 
   /**
-   * Removes the empty entries of ended sessions. Such an entry survives if one node resets the counter while another
-   * node removes the entry, or if its sum did not fit into the counter before a reset.
+   * Removes the entries of ended sessions that contribute 0. An entry can outlive its session in two ways: a reset
+   * rewrote it while another node removed it, or its sum would have overflowed the counter and was reset later.
    */
   dropRemains(isEnded: (session: string) => boolean): void {
-    for (const cell of this.#entries())
+    for (const cell of this.#liveEntryCells())
       if (contributionOf(this.#read(cell)) === 0 && isEnded(this.access.replica.cells.name(cell)))
         this.removeElement(cell);
   }
@@ -107,16 +108,16 @@ export class SessionSums extends ContainerHandle {
     this.access.mutate(cell, (head, dot) => registers.clear(slots, head, self, dot));
   }
 
-  #entries(): number[] {
+  #liveEntryCells(): number[] {
     const container = this.mergedContainer();
     return Array.from(this.access.replica.containers.candidates(container)).filter((cell) => this.isLive(cell));
   }
 
-  #entry(session: string): number {
+  #entryCell(session: string): number {
     return this.access.elementCell(registers.register.tag, this.readableCell(), session);
   }
 
-  #writableEntry(session: string): number {
+  #writableEntryCell(session: string): number {
     const existing = this.readableCell();
     const container = existing === NO_CELL ? this.writableCell() : existing;
     return this.access.fieldCell(registers.register.tag, container, session);

@@ -13,8 +13,8 @@ export class SetHandle extends ContainerHandle {
   }
 
   /**
-   * Adding an existing element protects it against concurrent removals. Errors: BAD_ARGUMENT, KEY_TOO_LONG,
-   * TYPE_CONFLICT.
+   * Adds an element. This is a write even if the element exists, so that it wins over a concurrent removal. Errors:
+   * BAD_ARGUMENT, KEY_TOO_LONG, TYPE_CONFLICT.
    */
   add(element: string, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.add(element));
@@ -44,6 +44,7 @@ export class SetHandle extends ContainerHandle {
 
   valuesInSteps(): Batches<string> {
     const { cells, containers } = this.access.replica;
+    // `candidates` can include removed elements, which the listing skips.
     const elements = containers.candidates(this.mergedContainer());
     return this.listInSteps(elements, (cell) => (this.isLive(cell) ? cells.name(cell) : undefined));
   }

@@ -83,7 +83,8 @@ export class Sorted extends ContainerHandle {
 
   topInSteps(n: number): Batches<Scored> {
     const size = this.size();
-    return this.#ranked(Math.max(0, size - checkWhole('n', n, 0)), size, true);
+    const isReversed = true;
+    return this.#ranked(Math.max(0, size - checkWhole('n', n, 0)), size, isReversed);
   }
 
   /** Members with ranks in [from, to), lowest score first. */
@@ -107,7 +108,9 @@ export class Sorted extends ContainerHandle {
     return this.#ranked(first, Math.min(end, first + checkWhole('limit', limit, 0)));
   }
 
-  /** Like `rangeByScoreInSteps` for each range, but with the members of one moment. */
+  /**
+   * Lists the members of several score ranges. Copies all ranges before the first pause, so that they are consistent.
+   */
   rangesByScoreInSteps(ranges: readonly (readonly [from: number, to: number])[]): Batches<Scored> {
     const parts = ranges.flatMap(([from, to]) => this.sortedIndex()?.copy(...this.#rankRange(from, to)) ?? []);
     const count = parts.reduce((sum, { cells }) => sum + cells.length, 0);
@@ -143,6 +146,7 @@ export class Sorted extends ContainerHandle {
     checkNumber('from', from);
     checkNumber('to', to);
     const order = this.sortedIndex();
+    // Count the scores < `from`, and the scores ≤ `to`.
     return order === undefined ? [0, 0] : [order.countBelow(from, false), order.countBelow(to, true)];
   }
 
@@ -153,6 +157,7 @@ export class Sorted extends ContainerHandle {
     return this.#listed(members);
   }
 
+  /** Lists a copied range of the index. The scores are those of the copy, even if they change during a pause. */
   #listed(members: { readonly cells: Int32Array; readonly scores: Float64Array } | undefined): Batches<Scored> {
     const { cells } = this.access.replica;
     return this.listInSteps(members?.cells ?? [], (cell, i) => ({

@@ -4,7 +4,7 @@
  * are:
  *
  *   c12b5      the entry 12-5. The name is the *sort key* of the identifier (crdt/stream-id.ts)
- *   ~          the *trace*: what the stream remembers of removed entries
+ *   ~          the *trace*: a summary of the removed entries
  *   ~g GROUP   a consumer group; stream-group.ts describes its other cells
  *
  * Sort keys begin with a letter, so the entries precede all metadata.
@@ -63,7 +63,7 @@ interface NextEntries {
 /** Reserves room for the value of an entry that a reader is about to receive. Returns false if there is none. */
 export type ReserveRoom = (value: LazyValue) => boolean;
 
-/** What a stream knows of entries that were removed. */
+/** A summary of the entries that were removed from a stream. */
 export interface Trace {
   /** The largest identifier of the stream so far. */
   readonly last: string;
@@ -85,7 +85,7 @@ export abstract class StreamCells extends OrderedValues {
     return this.sortedIndex()?.countNamesBefore(METADATA_BYTES, false) ?? 0;
   }
 
-  /** Number of cells whose names precede this one. */
+  /** Number of cells that sort before `name`. With `orEqual`, a cell with exactly this name counts too. */
   protected countBefore(name: string, orEqual = false): number {
     return this.sortedIndex()?.countNamesBefore(temporaryUtf8(name), orEqual) ?? 0;
   }
@@ -114,11 +114,11 @@ export abstract class StreamCells extends OrderedValues {
   }
 
   /**
-   * Examines up to ITEMS_PER_STEP entries from the reader's bookmark on. Returns up to `limit` of them that the reader
-   * has not received, and adds their writes to `covered`. The caller moves the bookmark to `rank` once it has delivered
-   * them.
-   * @param bookmark the rank up to which the reader has examined the entries. The index moves it back when an entry
-   *   arrives before it (indexes/order-tree.ts)
+   * One step of a read. Examines up to ITEMS_PER_STEP entries from the bookmark on, and returns up to `limit` entries
+   * that the reader has not received. Raises `covered` in place to include them. After delivering the entries, the
+   * caller must move the bookmark to the returned `rank`.
+   * @param bookmark the rank up to which the reader has examined the entries. When a late entry is inserted before that
+   *   rank, the index moves the bookmark back to the entry (indexes/order-tree.ts)
    */
   protected nextEntries(
     bookmark: Bookmark,
@@ -136,6 +136,7 @@ export abstract class StreamCells extends OrderedValues {
       const head = cells.head(cell);
       if (!isNewEntry(slots, head, covered)) continue;
       const value = this.valueIn(cell) as LazyValue;
+      // If the reader has no room, stop before this entry, so that the next read examines it again.
       if (reserve?.(value) === false) return { entries, rank: rank - 1, isAtEnd: true };
       // Marks the entry as received.
       for (const slot of writesIn(slots, head)) covered.raise(slots.actor(slot), slots.dot(slot));
@@ -171,7 +172,7 @@ export abstract class StreamCells extends OrderedValues {
     );
   }
 
-  /** Writes the trace even if memory is full, because entries must be removable then. */
+  /** Writes the trace. Bypasses the memory check, because removing entries must work on a full node. */
   protected writeTrace({ last, deleted, removed }: Trace): void {
     const value = toStorable([last, deleted, removed]);
     this.access.guard.withReservedMemory(() => this.writeValue(METADATA_PREFIX, value));
@@ -194,8 +195,9 @@ export function isNewEntry(slots: Slots, head: number, covered: VersionVector): 
 }
 
 /**
- * The slots of an entry that have a value. If two regions have used the same identifier, the entry can also have the
- * slot of a removal. The dot of that removal may be later than entries that a reader has not received.
+ * The slots of an entry that hold a value, one per writer. Skips the slot of a removal, which a live entry can have if
+ * two regions have used the same identifier. Adding the dot of that removal to `covered` would also cover earlier
+ * entries of the same actor, which the reader may not have received.
  */
 function writesIn(slots: Slots, head: number): number[] {
   const writes: number[] = [];

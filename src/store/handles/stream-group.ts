@@ -48,11 +48,15 @@ export interface Consumer {
   readonly activeAt: number | undefined;
 }
 
-/** Which entries were delivered. */
+/** Records which entries a group has delivered. To *move* a group is to restart it with `startAfter`. */
 export interface Progress {
   /** Timestamp of the write that created or moved the group. */
   readonly movedAt: number;
-  /** The same, but raised above that of the record which the write replaced, whose clock may have been ahead. */
+  /**
+   * Orders the moves of the group: of concurrent records, the one with the highest `since` wins. Usually equals
+   * `movedAt`. It is higher if the previous move came from a clock that was ahead, because a move must outrank the
+   * records that it replaces.
+   */
   readonly since: number;
   /** Entries up to this identifier count as delivered. */
   readonly start: string;
@@ -60,7 +64,7 @@ export interface Progress {
   readonly last: string;
   /** The number of read entries that the group was created with. Redis clients can set it. */
   readonly read: number | undefined;
-  /** The writes whose entries were delivered. */
+  /** A version vector that covers the delivered entries: the last delivered write of each writer. */
   readonly delivered: LogCursor;
 }
 
@@ -85,8 +89,11 @@ const CONSUMER = 'the name of a consumer';
 
 /** The prefix of the names of the cells with the progress of groups. */
 export const GROUPS = '~g';
-/** The same for the cells with the consumers of all groups. */
+/** The prefix of the names of the cells with the consumers of all groups. */
 export const CONSUMERS = '~c';
+
+/** The encoded cursor of a group that has delivered nothing. */
+const EMPTY_CURSOR = '';
 
 export class StreamGroup<T = unknown> extends StreamCells {
   readonly name: string;
@@ -106,8 +113,12 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const time = this.access.replica.clock.next();
     const start = checkId(id);
     if (read !== undefined) checkWhole('read', read, 0);
-    const since = Math.max(time, ...this.#records().map(([earlier]) => earlier + 1));
-    this.writeValue(this.#groupCellName, toRecord({ since, movedAt: time, start, last: start, read }, ''), time);
+    const since = Math.max(time, ...this.#records().map(([previousSince]) => previousSince + 1));
+    this.writeValue(
+      this.#groupCellName,
+      toRecord({ since, movedAt: time, start, last: start, read }, EMPTY_CURSOR),
+      time,
+    );
   }
 
   /** Whether the group exists. */
@@ -125,9 +136,9 @@ export class StreamGroup<T = unknown> extends StreamCells {
 
   /** Removes the group, its consumers and pending entries. The entries of the stream stay. */
   override *clearInSteps(): Steps<void> {
-    // The group exists during all pauses, so that no other caller creates a group of this name meanwhile.
+    // Remove the group's own cell last, so that no other caller can create a group of this name during a pause.
     if (this.exists()) yield* this.#removeContent();
-    // Removes what consumers have added during the pauses.
+    // A second pass, without pauses, removes the cells that consumers have added during the first pass.
     finish(this.#removeContent());
     this.removeCell(this.#groupCellName);
   }
@@ -149,8 +160,10 @@ export class StreamGroup<T = unknown> extends StreamCells {
   }
 
   /**
-   * If a later step is refused, or the group is gone by then, the result has the entries that were delivered so far.
-   * @param needsAck whether the entries must be acknowledged
+   * Like `read`, with pauses. A step can fail, for example because the group was deleted during a pause. If earlier
+   * steps have already marked entries as delivered, these entries are returned instead of the error.
+   * @param needsAck whether the entries become pending until they are acknowledged
+   * @param reserve called before each entry is delivered; returns false to end the read
    */
   *readInSteps(
     consumer: string,
@@ -203,7 +216,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const { cells, slots } = this.access.replica;
     const counts = new Map<string, number>();
     const count = (cell: number): undefined => {
-      // Unlike `valueIn`, this leaves the cache of recent values alone.
+      // Use `valueOnce` instead of `valueIn`, so that this scan does not displace the cache of recently used values.
       const value = registers.valueOnce(slots, cells.head(cell));
       if (value === undefined) return;
       const [consumer] = copyForCaller(value) as unknown as StoredPending;
@@ -220,7 +233,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     return from === to ? undefined : [idAt(from), idAt(to - 1)];
   }
 
-  /** A pending entry; undefined if this one is not pending. */
+  /** The delivery state of the entry `id`; undefined if the entry is not pending. */
   pendingEntry(id: string, options?: NoOptions): PendingEntry | undefined {
     refuseOptions(options);
     const value = this.valueIn(this.elementCell(this.#pendingCellName(id)));
@@ -264,12 +277,13 @@ export class StreamGroup<T = unknown> extends StreamCells {
     return this.valuesOf(this.#consumerCellName(name)).length > 0;
   }
 
-  /** Notes that a consumer asks for entries. Returns false if the group knows it already. */
+  /** Sets the `seenAt` of a consumer to now, and creates the consumer if necessary. Returns whether it is new. */
   noteConsumer(name: string, options?: NoOptions): boolean {
     refuseOptions(options);
     this.#requireProgress();
     const [known] = this.valuesOf(this.#consumerCellName(name)) as unknown as readonly StoredConsumer[];
-    this.setConsumer(name, this.access.replica.clock.wall, known?.[1] ?? undefined);
+    const activeAt = known?.[1] ?? undefined;
+    this.setConsumer(name, this.access.replica.clock.wall, activeAt);
     return known === undefined;
   }
 
@@ -281,7 +295,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     this.writeValue(cellName, toStorable([seenAt, activeAt ?? null]));
   }
 
-  /** Removes a consumer and its pending entries. Returns their number. */
+  /** Removes a consumer and its pending entries. Returns the number of these entries. */
   *deleteConsumerInSteps(name: string): Steps<number> {
     const pending = (yield* listInSteps(this.pendingInSteps())).filter(({ consumer }) => consumer === name);
     this.removeCell(this.#consumerCellName(name));
@@ -303,7 +317,10 @@ export class StreamGroup<T = unknown> extends StreamCells {
     return first && others.reduce(merged, first);
   }
 
-  /** The undelivered entries up to the largest delivered identifier. They have arrived late from other regions. */
+  /**
+   * The identifiers of the *late* entries: undelivered entries that sort at or before the largest delivered identifier,
+   * because they arrived from another region after the group had read past them.
+   */
   *lateInSteps(): Steps<string[]> {
     const { movedAt, start, last, delivered } = this.#requireProgress();
     const { cells, slots } = this.access.replica;
@@ -327,6 +344,9 @@ export class StreamGroup<T = unknown> extends StreamCells {
     return before === undefined ? start : laterOf(start, idOfSortKey(before));
   }
 
+  /**
+   * The stored progress of the group: one record, or several after concurrent writes, or none if the group is absent.
+   */
   #records(): readonly StoredProgress[] {
     return this.valuesOf(this.#groupCellName) as unknown as readonly StoredProgress[];
   }
@@ -358,8 +378,8 @@ export class StreamGroup<T = unknown> extends StreamCells {
   }
 
   /**
-   * Where this node's next read begins; undefined if the stream is empty. The bookmark is removed with the cell of the
-   * group, and begins anew when `movedAt` changes.
+   * The rank at which this node's next read begins; undefined if the stream is empty. The bookmark is removed with the
+   * cell of the group. It returns to rank 0 when the group is moved, which changes `movedAt`.
    */
   #bookmark(movedAt: number): Bookmark | undefined {
     return this.sortedIndex()?.bookmark(this.elementCell(this.#groupCellName), movedAt);
@@ -396,6 +416,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
     const { actors, clock } = this.access.replica;
     const bookmark = this.#bookmark(movedAt);
     if (bookmark === undefined) return { delivered: [], isAtEnd: true };
+    // `nextEntries` raises `delivered.covered` in place, so the cursor that is written below includes the new entries.
     const received = { start, covered: delivered.covered };
     const { entries: added, rank, isAtEnd } = this.nextEntries(bookmark, received, limit, reserve);
     const newest = added.at(-1);
@@ -403,6 +424,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
       const deliveredAt = clock.wall;
       const last = laterOf(newest.id, progress.last);
       const cursor = writeCursor(delivered, this.key, actors);
+      // Check the memory once for all these writes, so that a full node refuses either all of them or none.
       this.access.guard.withCheckedMemory(() => {
         // The progress is written last. If an earlier write fails, the entries are delivered again.
         if (needsAck) for (const { id } of added) this.assign(id, consumer, deliveredAt);
@@ -410,6 +432,8 @@ export class StreamGroup<T = unknown> extends StreamCells {
         this.writeValue(this.#groupCellName, toRecord({ ...progress, last }, cursor));
       });
     }
+    // A rollback restores the progress, but not the bookmark, which is not in a cell. So rewind the bookmark
+    // explicitly.
     if (this.access.guard.isInTransaction) this.access.replica.onRollback.push(() => (bookmark.rank = 0));
     bookmark.rank = rank;
     return { delivered: added, isAtEnd };
@@ -420,16 +444,16 @@ function toRecord({ since, movedAt, start, last, read }: Omit<Progress, 'deliver
   return toStorable([since, start, last, read ?? null, cursor, ...(movedAt === since ? [] : [movedAt])]);
 }
 
-/** Compares `since`, and then `movedAt`: concurrent moves can raise `since` to the same number. */
+/** Sorts by `since` (index 0), descending. `movedAt` (index 5) breaks ties between concurrent moves. */
 function latestMoveFirst(a: StoredProgress, b: StoredProgress): number {
   return b[0] - a[0] || (b[5] ?? 0) - (a[5] ?? 0);
 }
 
-/** The progress that two regions have made together. */
+/** Merges the concurrent progress of two regions: an entry counts as delivered if either region has delivered it. */
 function merged(a: Progress, b: Progress): Progress {
   const covered = a.delivered.covered.clone();
   covered.join(b.delivered.covered);
-  // The dots of writers that are unknown here are kept from both.
+  // `foreign` has the positions of writers that this node does not know. Keep those of both records.
   const foreign = [...a.delivered.foreign];
   for (const dot of b.delivered.foreign) {
     const isCovered = foreign.some(

@@ -2,7 +2,7 @@
  * Reads a stream to its end and then continues with new entries. Unlike a reader that remembers the last identifier, it
  * receives every entry, even one that arrives late from another region, after entries with larger identifiers.
  *
- * Only this process knows the reader. `end` releases it.
+ * The reader is local to this process, and is not replicated. Call `end` to remove its bookmark from the index.
  */
 import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import type { Steps } from '../../base/steps.js';
@@ -13,6 +13,7 @@ import { listedBytesOf } from './container.js';
 import { type Received, StreamCells, type StreamEntry } from './stream-cells.js';
 
 export class StreamReader extends StreamCells {
+  /** The entries returned so far. `nextEntries` updates its version vector in place. */
   #received: Received;
 
   /** @param start the identifier after which the reader begins */
@@ -28,15 +29,17 @@ export class StreamReader extends StreamCells {
       // The stream's index keeps the position of this reader. An empty stream has no index.
       const bookmark = this.sortedIndex()?.bookmark(this);
       if (bookmark === undefined) break;
-      // Long entries end the step early.
+      // Limit the bytes per step: once the callback returns false, `nextEntries` stops before that entry.
       const step = { bytes: 0, isFull: false };
       const next = this.nextEntries(bookmark, this.#received, limit - entries.length, (value) => {
         step.isFull = step.bytes >= MAX_VALUE_BYTES;
         if (!step.isFull) step.bytes += listedBytesOf(value);
         return !step.isFull;
       });
+      // The node measures the memory of a command by this counter.
       this.access.replica.listedBytes += step.bytes;
       bookmark.rank = next.rank;
+      // `nextEntries` also reports the end if the callback has stopped it. In that case, continue after a pause.
       isAtEnd = next.isAtEnd && !step.isFull;
       entries.push(...next.entries);
       if (!isAtEnd) yield;

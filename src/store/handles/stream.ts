@@ -34,7 +34,8 @@ export class Stream<T = unknown> extends StreamCells {
    */
   add(value: T, options: AddOptions = NO_OPTIONS): string {
     const { id } = checkKnown(options, { id: true });
-    // Readers need the identifiers of an actor to ascend with its dots, and an import has older identifiers to write.
+    // Readers rely on each node writing its entries in ascending order of identifiers. A running import still has older
+    // identifiers to write, so a new entry in between would break that order.
     if (this.access.replica.keysInImport.has(this.key))
       throw new MerganserError('KEY_IN_IMPORT', `${describeValue(this.key)} is being imported or copied; try again`);
     const storable = toStorable(value);
@@ -97,6 +98,7 @@ export class Stream<T = unknown> extends StreamCells {
     refuseOptions(options);
     const cell = this.elementCell(sortKeyOf(checkId(id)));
     if (cell === NO_CELL || !this.isLive(cell)) return;
+    // Update the trace (the summary of removed entries) first, while `largestId` still includes this entry.
     const { deleted, removed } = this.trace;
     this.writeTrace({ last: this.largestId, deleted: laterOf(id, deleted), removed: removed + 1 });
     this.removeElement(cell);
@@ -148,7 +150,7 @@ export class Stream<T = unknown> extends StreamCells {
     return to - from;
   }
 
-  /** Number of entries before an identifier. */
+  /** Number of entries before `id`. With `orEqual`, the entry `id` counts too. */
   rankOf(id: string, orEqual: boolean): number {
     return this.countBefore(sortKeyOf(checkId(id)), checkBoolean('orEqual', orEqual));
   }
@@ -166,7 +168,8 @@ export class Stream<T = unknown> extends StreamCells {
   *removeOldestInSteps(n: number): Steps<void> {
     const count = Math.min(n, this.entryCount);
     if (count <= 0) return;
-    // The trace counts an entry in the step that removes it, because another caller may remove it during a pause.
+    // Update the count of removed entries batch by batch, not in advance. Another caller may remove some of the entries
+    // during a pause, and they would count twice.
     for (const batch of this.listInSteps(this.cellsIn(0, count), (cell) => (this.isLive(cell) ? cell : undefined))) {
       const cells = batch as readonly number[];
       const { trace } = this;

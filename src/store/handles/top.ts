@@ -37,7 +37,7 @@ export class Top extends Handle {
     if (options !== undefined) return this.expiring(options, () => this.add(item, n));
     const text = checkElement(item);
     if (!(Number.isSafeInteger(n) && n > 0)) throw wrongArgument('n must be a positive integer', n);
-    // Checked here, so that a refused write creates no cell.
+    // Check before `writableCell`, so that a refused write creates no cell.
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
     const { slots, self, cells } = this.access.replica;
     const cell = this.writableCell();

@@ -12,7 +12,7 @@ export class Unique extends Handle {
     super(access, key, type.unique.tag);
   }
 
-  /** Adding an element that was counted before is not a write. Errors: BAD_ARGUMENT, KEY_TOO_LONG, TYPE_CONFLICT. */
+  /** Counts an element. Adding it again has no effect. Errors: BAD_ARGUMENT, KEY_TOO_LONG, TYPE_CONFLICT. */
   add(element: string, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.add(element));
     const text = checkElement(element);

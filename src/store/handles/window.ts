@@ -22,7 +22,7 @@ import { LIVE, NO_CELL } from '../cells.js';
 import type { ExpiryOptions } from '../../base/expiry-time.js';
 import { Handle } from './handle.js';
 
-/** Finding the limits of so many days takes a few milliseconds. */
+/** Computing the start and end of this many days in a time zone takes a few milliseconds. */
 const DAYS_PER_STEP = 32;
 
 export interface WindowOptions {
@@ -45,7 +45,9 @@ export interface Series {
 }
 
 export class Window extends Handle {
+  /** The width of a bucket in milliseconds. */
   readonly #bucket: number;
+  /** The retention in the options of this handle; undefined to use the retention that the key already has. */
   readonly #keep: number | undefined;
 
   constructor(access: Access, key: string, options: WindowOptions) {
@@ -73,6 +75,7 @@ export class Window extends Handle {
       );
     }
     const keep = existing ?? this.#keep;
+    // For a new window, check that the retention does not span too many buckets.
     if (!type.isLive(slots, this.head)) checkBuckets(keep ?? DEFAULT_KEEP_MS, this.#bucket);
     const now = this.access.replica.clock.wall;
     this.access.mutate(this.writableCell(), (head, dot) => {
@@ -156,6 +159,7 @@ export class Window extends Handle {
   *daysInSteps(timeZone: string, count: number): Steps<Day[]> {
     checkElement(timeZone, 'timeZone');
     checkWhole('count', count, 1, MAX_DAYS);
+    // Compute the days in batches, backwards from today. Each batch ends just before the earliest day so far.
     const spans = days(timeZone, this.access.replica.clock.wall, Math.min(count, DAYS_PER_STEP));
     while (spans.length < count) {
       yield;
@@ -165,7 +169,7 @@ export class Window extends Handle {
     const sums = spans.map((): ExactSum => 0);
     const first = (spans[0] as Span).from;
     for (const [start, n] of yield* this.#buckets(first, (spans.at(-1) as Span).to)) {
-      // Days have 23 to 25 hours, so the estimate is at most one day off.
+      // Estimate the bucket's day as if all days had 24 hours, then correct it. Clock changes make it at most one off.
       let i = Math.min(Math.floor((start - first) / DAY_MS), spans.length - 1);
       if (start < (spans[i] as Span).from) i--;
       else if (start >= (spans[i] as Span).to) i++;
@@ -185,7 +189,7 @@ export class Window extends Handle {
 
   /** The start of the bucket that contains a moment. */
   #startOf(at: number | undefined): number {
-    // The wall clock, because the hybrid clock stays ahead after a wrong clock was set back.
+    // Use the wall clock. The hybrid clock never goes back, so it would stay ahead after a wrong clock was corrected.
     const now = this.access.replica.clock.wall;
     const start = Math.floor(checkAhead(at === undefined ? now : at, now) / this.#bucket) * this.#bucket;
     if (!Number.isSafeInteger(start)) throw wrongArgument('at must be a time in milliseconds', at);
@@ -203,9 +207,10 @@ export class Window extends Handle {
       throw new MerganserError('BAD_ARGUMENT', message);
     }
     const { slots } = this.access.replica;
-    // An empty window has no retention yet, and zero is the right sum for every day.
-    const undeclaredMs = type.isLive(slots, this.head) ? DEFAULT_KEEP_MS : (this.#keep ?? Number.POSITIVE_INFINITY);
-    const keep = type.keepOf(slots, this.head) ?? undeclaredMs;
+    // If no retention is stored, a window with data uses the default. An empty window is limited only by this handle's
+    // option, because zero is the right sum for any number of days.
+    const fallbackKeepMs = type.isLive(slots, this.head) ? DEFAULT_KEEP_MS : (this.#keep ?? Number.POSITIVE_INFINITY);
+    const keep = type.keepOf(slots, this.head) ?? fallbackKeepMs;
     const requiredMs = spans.length * DAY_MS;
     if (requiredMs <= keep) return;
     const message = `${describeValue(this.key)} keeps ${keep} ms; ${spans.length} days need ${requiredMs} ms`;

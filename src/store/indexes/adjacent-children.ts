@@ -23,7 +23,9 @@ import { zeroBytes } from '../../base/bits.js';
 import { HOME_WORD } from '../../crdt/slot-layout.js';
 
 const MAX_DISTANCE = 15;
+/** The 16 bytes are stored in this many Int32 words. */
 const BYTE_WORDS = 4;
+/** The value of byte 0 once a child was added to the hash index. */
 const HAS_INDEXED_CHILDREN = 1;
 
 export function isAdjacent(parent: number, child: number): boolean {
@@ -35,7 +37,7 @@ export function clearAdjacent(words: Int32Array, record: number): void {
   for (let i = 0; i < BYTE_WORDS; i++) words[wordAt(record, i)] = 0;
 }
 
-/** @param hash of the child's name */
+/** Registers the child with the cell number parent + `distance`. `hash` is the hash of its name. */
 export function addAdjacent(words: Int32Array, record: number, distance: number, hash: number): void {
   setByte(words, record, distance, fingerprintOf(hash));
 }
@@ -57,7 +59,7 @@ export function mayHaveIndexedChildren(words: Int32Array, record: number): boole
 export function adjacentWithHash(words: Int32Array, record: number, hash: number): number {
   const inEachByte = Math.imul(fingerprintOf(hash), 0x01010101);
   let distances = 0;
-  // XOR turns the bytes with the fingerprint into 0.
+  // XOR turns the matching bytes into 0. `zeroBytes` returns four bits, one for each byte of the word that is 0.
   for (let i = 0; i < BYTE_WORDS; i++)
     distances |= zeroBytes((words[wordAt(record, i)] as number) ^ inEachByte) << (4 * i);
   return distances;
@@ -65,8 +67,10 @@ export function adjacentWithHash(words: Int32Array, record: number, hash: number
 
 /** Whether the container has children at the distances 1 to `count`, and no others. */
 export function areOnlyAdjacent(words: Int32Array, record: number, count: number): boolean {
+  // Bit n of `unused` is set if byte n is 0.
   let unused = 0;
   for (let i = 0; i < BYTE_WORDS; i++) unused |= zeroBytes(words[wordAt(record, i)] as number) << (4 * i);
+  // Exactly the bytes 1 to `count` must be in use. Byte 0 must be 0, which rules out children in the hash index.
   const expected = (2 << count) - 2;
   return count <= MAX_DISTANCE && (unused ^ 0xffff) === expected;
 }
@@ -82,7 +86,10 @@ function setByte(words: Int32Array, record: number, byte: number, value: number)
   words[at] = ((words[at] as number) & ~(0xff << shift)) | (value << shift);
 }
 
-/** The bytes lie in the words 0, 1, 3 and 4 of the home slot. Word 2, NEXT, still marks the slot as vacant. */
+/**
+ * The index in `words` of the i-th word of fingerprints. They use the words 0, 1, 3 and 4 of the home slot. Word 2, the
+ * slot's NEXT pointer, is skipped, because it must keep marking the slot as vacant.
+ */
 function wordAt(record: number, i: number): number {
   return record + HOME_WORD + i + (i >>> 1);
 }

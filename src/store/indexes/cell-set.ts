@@ -24,13 +24,14 @@ const MIN_BITMAP = MAX_LIST / 8;
 const MIN_CAPACITY = 16;
 
 interface Leaf {
-  /** No number of the leaf is smaller. */
+  /** The start of the leaf's range. This number itself need not be in the set. */
   first: number;
   /** The end of a bitmap's range; infinite for a sorted list. */
   end: number;
   /** Sorted numbers, or bits starting at `first`. */
   words: Int32Array;
   isBitmap: boolean;
+  /** How many numbers the leaf contains. */
   size: number;
 }
 
@@ -41,14 +42,15 @@ export class CellSet {
   add(cell: number): void {
     const at = this.#find(cell);
     const leaf = this.#leaves[at];
+    // If the number lies before the first leaf or beyond the range of a bitmap, start a new list for that gap.
     if (leaf === undefined || cell >= leaf.end)
-      this.#leaves.splice(at + 1, 0, list(leaf?.end ?? 0, Int32Array.of(cell)));
+      this.#leaves.splice(at + 1, 0, newListLeaf(leaf?.end ?? 0, Int32Array.of(cell)));
     else if (leaf.isBitmap) {
       setBit(leaf, cell);
       leaf.size++;
     } else if (leaf.size < MAX_LIST) insert(leaf, cell);
     else {
-      this.#split(at, cell);
+      this.#makeRoom(at, cell);
       this.add(cell);
     }
   }
@@ -61,11 +63,11 @@ export class CellSet {
     if (leaf.size === 0) this.#leaves.splice(at, 1);
     else if (leaf.isBitmap) {
       clearBit(leaf, cell);
-      if (leaf.size < MIN_BITMAP) Object.assign(leaf, list(leaf.first, numbersOf([leaf])));
+      if (leaf.size < MIN_BITMAP) Object.assign(leaf, newListLeaf(leaf.first, numbersOf([leaf])));
     } else {
       const where = indexIn(leaf, cell);
       leaf.words.copyWithin(where, where + 1, leaf.size + 1);
-      if (leaf.size < MIN_BITMAP) this.#join(at);
+      if (leaf.size < MIN_BITMAP) this.#mergeWithNeighbour(at);
     }
   }
 
@@ -75,7 +77,7 @@ export class CellSet {
   }
 
   /**
-   * Calls `visit` with each number in ascending order until it returns false. Returns whether it never did.
+   * Calls `visit` with each number in ascending order until it returns false. Returns false if it was stopped.
    * @param from smaller numbers are skipped
    */
   every(visit: (cell: number) => boolean, from = 0): boolean {
@@ -88,7 +90,8 @@ export class CellSet {
   }
 
   /**
-   * The number that has `rank` smaller ones; 0 if there is none. Cost: a nanosecond per leaf and word of one bitmap.
+   * The number at index `rank` in ascending order; 0 if the set is too small. Cost: a linear scan of the leaves, and of
+   * the words of one bitmap, at about a nanosecond each.
    */
   at(rank: number): number {
     let skipped = rank;
@@ -113,7 +116,7 @@ export class CellSet {
   }
 
   /** Splits a full list, or turns it into a bitmap, so that the number can be added. */
-  #split(at: number, cell: number): void {
+  #makeRoom(at: number, cell: number): void {
     const leaf = this.#leaves[at] as Leaf;
     const { words } = leaf;
     const [first, last] = [words[0] as number, words[MAX_LIST - 1] as number];
@@ -121,28 +124,28 @@ export class CellSet {
       Object.assign(leaf, { first, end: first + BITMAP_RANGE, words: new Int32Array(MAX_LIST), isBitmap: true });
       for (const each of words) setBit(leaf, each);
     } else if (cell > last) {
-      // Numbers that are added in order leave full lists behind.
-      this.#leaves.splice(at + 1, 0, list(cell, new Int32Array(0)));
+      // The number is appended. Start an empty list instead of splitting, so that ascending insertions fill each list.
+      this.#leaves.splice(at + 1, 0, newListLeaf(cell, new Int32Array(0)));
     } else {
       const half = MAX_LIST / 2;
-      this.#leaves.splice(at + 1, 0, list(words[half] as number, words.slice(half)));
-      Object.assign(leaf, list(leaf.first, words.slice(0, half)));
+      this.#leaves.splice(at + 1, 0, newListLeaf(words[half] as number, words.slice(half)));
+      Object.assign(leaf, newListLeaf(leaf.first, words.slice(0, half)));
     }
   }
 
   /** Merges a short list with the one before or after it, if both together are short as well. */
-  #join(at: number): void {
+  #mergeWithNeighbour(at: number): void {
     for (const left of [at - 1, at]) {
       const [one, other] = [this.#leaves[left], this.#leaves[left + 1]];
       if (one === undefined || other === undefined || one.isBitmap || other.isBitmap) continue;
       if (one.size + other.size > MAX_LIST / 2) continue;
-      this.#leaves.splice(left, 2, list(one.first, numbersOf([one, other])));
+      this.#leaves.splice(left, 2, newListLeaf(one.first, numbersOf([one, other])));
       return;
     }
   }
 }
 
-function list(first: number, words: Int32Array): Leaf {
+function newListLeaf(first: number, words: Int32Array): Leaf {
   return { first, end: Number.POSITIVE_INFINITY, words, isBitmap: false, size: words.length };
 }
 
@@ -215,7 +218,7 @@ function everyInBitmap({ first, words }: Leaf, visit: (cell: number) => boolean,
   return true;
 }
 
-/** The number in a bitmap that has `rank` smaller ones there. */
+/** The number at index `rank` among the numbers of a bitmap. */
 function nthInBitmap({ first, words }: Leaf, rank: number): number {
   let toSkip = rank;
   let i = 0;

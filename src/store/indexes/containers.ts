@@ -7,9 +7,9 @@
  * nothing to do. Example: the set in cell 7 has the elements 8, 9 and 12. Its last element is 12, and the links are
  * 12 → 8 → 9 → 12.
  *
- * While a member is away, removed elements can outnumber the live ones by far: a set of ten active calls may list a
- * million. The first read of such a container builds a second list with only the live elements (`candidates`), so that
- * later reads cost what they return.
+ * Removed elements cannot be dropped while a node of the cluster is unreachable, so they can far outnumber the live
+ * ones: a set of ten active calls may list a million. The first read of such a *sparse* container builds a second list
+ * with only the live elements (`candidates`), so that the cost of later reads is proportional to their results.
  *
  * Cost: 12 bytes per cell near containers of up to 64 elements; larger ones use cell-set.ts, down to an eighth of a
  * byte. A large container is never copied as a whole.
@@ -19,12 +19,12 @@ import { CellTable } from './cell-table.js';
 
 /** Containers up to this size use a circular list. */
 const SMALL = 64;
-/** The counts of a small container share a number: `ONE_LISTED` for each listed element, plus 1 for each live one. */
+/** A small container packs its two counts into one number: listed elements × ONE_LISTED + live elements. */
 const ONE_LISTED = 1 << 8;
-/** In place of the counts, for a container in `#large`. */
+/** Stored in `#counts` instead of the counts if the container is in `#large`. */
 const IS_LARGE = -1;
 
-/** A container gets a list of its live elements if it has this many times as many in all, and at least MIN_SPARSE. */
+/** A container is sparse if it lists SPARSE_FACTOR times as many elements as are live, and at least MIN_SPARSE. */
 const SPARSE_FACTOR = 4;
 const MIN_SPARSE = 256;
 
@@ -55,6 +55,7 @@ export class Containers {
     this.#isLive = isLive;
   }
 
+  /** Lists the new cell of an element. It does not count as live until `setLive` is called. */
   add(parent: number, element: number): void {
     const counts = this.#counts.get(parent);
     if (counts !== IS_LARGE && sizeIn(counts) < SMALL) {
@@ -66,7 +67,7 @@ export class Containers {
     large.size++;
   }
 
-  /** Lists the first elements of a container: at least 1 and at most 64, all of them live. */
+  /** A bulk `add` and `setLive` for an empty container: lists the first `count` (1 to 64) of `elements` as live. */
   fill(parent: number, elements: Int32Array, count: number): void {
     let previous = elements[count - 1] as number;
     this.#counts.set(parent, count * (ONE_LISTED + 1));
@@ -114,13 +115,16 @@ export class Containers {
     if (counts === IS_LARGE) return this.#largeOf(parent).elements.toArray();
     const elements: number[] = [];
     let element = this.#last.get(parent);
-    for (let left = sizeIn(counts); left > 0; left--) elements.push((element = this.#next.get(element)));
+    for (let left = sizeIn(counts); left > 0; left--) {
+      element = this.#next.get(element);
+      elements.push(element);
+    }
     return elements;
   }
 
   /**
-   * Like `children`, for callers that skip removed elements: has all live elements, and only a limited number of removed
-   * ones. Cost: that of the live elements, times SPARSE_FACTOR at most.
+   * Like `children`, for callers that skip removed elements: returns all live elements, but only a limited number of
+   * removed ones. Cost: at most SPARSE_FACTOR times that of listing only the live elements.
    */
   candidates(parent: number): CellNumbers {
     return this.#largeCandidates(parent)?.toArray() ?? this.children(parent);
@@ -132,10 +136,14 @@ export class Containers {
     return set !== undefined && set === this.#largeOf(parent).liveElements ? this.live(parent) : this.size(parent);
   }
 
-  /** The first `limit` of `candidates` whose cells are not below `from`. Cost: that of the result. */
+  /** The first `limit` candidates with a cell number of at least `from`. Cost: proportional to the result. */
   candidatesFrom(parent: number, from: number, limit: number): number[] {
     const found: number[] = [];
-    const visit = (cell: number): boolean => cell < from || found.push(cell) < limit;
+    const visit = (cell: number): boolean => {
+      if (cell < from) return true;
+      found.push(cell);
+      return found.length < limit;
+    };
     const set = this.#largeCandidates(parent);
     if (set === undefined) this.children(parent).every(visit);
     else set.every(visit, from);
@@ -151,14 +159,14 @@ export class Containers {
   #largeCandidates(parent: number): CellSet | undefined {
     if (this.#counts.get(parent) !== IS_LARGE) return undefined;
     const large = this.#largeOf(parent);
-    // The two thresholds differ, so that many changes lie between two scans.
+    // Hysteresis: drop the list only at half the ratio at which it is built, because building it scans all elements.
     if (large.size < (SPARSE_FACTOR / 2) * large.live) large.liveElements = undefined;
     else if (large.size >= Math.max(MIN_SPARSE, SPARSE_FACTOR * large.live))
       large.liveElements ??= this.#findLive(large);
     return large.liveElements ?? large.elements;
   }
 
-  /** Cost: ten nanoseconds per listed element, up to the last live one. */
+  /** Collects the live elements. Cost: ten nanoseconds per listed element, up to the last live one. */
   #findLive({ elements, live }: LargeContainer): CellSet {
     const found = new CellSet();
     let missing = live;
@@ -196,6 +204,7 @@ export class Containers {
     return this.#counts.bytes + this.#last.bytes + this.#next.bytes;
   }
 
+  /** Appends to the circular list of a small container. The only element of a list links to itself. */
   #append(parent: number, element: number): void {
     const last = this.#last.get(parent);
     this.#next.set(element, last === 0 ? element : this.#next.get(last));
@@ -203,7 +212,7 @@ export class Containers {
     this.#last.set(parent, element);
   }
 
-  /** Takes an element out of a list that has others as well. */
+  /** Removes an element from a circular list, which must have at least two elements. */
   #unlink(parent: number, element: number): void {
     const last = this.#last.get(parent);
     let previous = last;

@@ -9,12 +9,13 @@ import { typeOfTag } from '../../crdt/registry.js';
 
 export class KeyCounts {
   total = 0;
+  /** The counts by tag, the number of a data type. */
   readonly #ofTag = new Int32Array(LAST_TAG + 1);
-  /** By the number of the database (base/databases.ts). */
+  /** The counts by Redis database, as chosen with SELECT (base/databases.ts). */
   readonly ofDatabase: Int32Array = new Int32Array(DATABASES);
 
   /**
-   * @param word the first four bytes of the key, which show its Redis database
+   * @param word the first four bytes of the key, where a prefix identifies its Redis database
    * @param change 1 for a key that became live, −1 for a removed key
    */
   add(tag: number, word: number, change: number): void {

@@ -25,7 +25,10 @@ const POSITION_MASK = (1 << POSITION_BITS) - 1;
 const FINGERPRINT_BITS = 6;
 const CELL_BITS = 32 - FINGERPRINT_BITS;
 const CELL_MASK = (1 << CELL_BITS) - 1;
-/** The first tables take as much memory as the directory, and no entry moves until there are about 1,600. */
+/**
+ * The initial tables: their number, the places that share each table (its *span*), and the entries per table. They hold
+ * about 1,600 keys before the first one must grow.
+ */
 const FIRST_TABLES = 4;
 const FIRST_SPAN = PLACES / FIRST_TABLES;
 const FIRST_SIZE = 512;
@@ -33,17 +36,21 @@ const FIRST_SIZE = 512;
 const SPLIT_SIZE = 1024;
 const GROWTH = 1.5;
 const MAX_LOAD = 0.8;
-/** A table for an estimated number of keys is a tenth larger, because tables get different numbers of keys. */
-const ROOM = 1.1;
+/** Headroom for a table that is sized by an estimate, because keys are not spread evenly over the tables. */
+const HEADROOM = 1.1;
 export const FREE_ENTRY = 0;
-/** The number of hashes. */
+/** The number of possible hash values. */
 export const HASHES: number = 2 ** 32;
 const HASHES_PER_PLACE = 1 << POSITION_BITS;
 
 /** Completes a hash after the last word. */
 export { mix as finishHash };
 
-/** Initial state of a hash. @param length key length in bytes @param seed for the name of a cell: its parent */
+/**
+ * Begins a hash. Continue with `hashWord` for every four bytes, and end with `finishHash`.
+ * @param length the length of the key in bytes
+ * @param seed for the name of a cell, the number of its parent cell
+ */
 export function beginHash(length: number, seed: number): number {
   return Math.imul(seed, 0x9e3779b1) ^ Math.imul(length + 1, 0x85ebca6b);
 }
@@ -69,7 +76,7 @@ export function hashBytes(bytes: Uint8Array, start: number, length: number, seed
 
 /** The keys of the existing cells, which are needed to move entries. */
 interface Keys {
-  /** Loads the keys of the cells at the positions [from, to). Together they wait for memory once. */
+  /** Loads the keys of `cells[from]` to `cells[to - 1]` into the CPU cache, so that their cache misses overlap. */
   prefetch(cells: Int32Array, from: number, to: number): void;
   /** Returns the hash of a cell's key. */
   hashOf(cell: number): number;
@@ -85,10 +92,10 @@ export interface HashRange {
 }
 
 /** When a table grows, the keys of this many entries are prefetched together. */
-const GROUP = 32;
+const KEYS_PER_PREFETCH = 32;
 
 export class KeyIndex {
-  /** Depends on all entries that `prefetch` reads, so that the compiler does not remove the reads. */
+  /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
   prefetched = 0;
   /** The directory: the table of each place. */
   readonly #tables: Int32Array[] = [];
@@ -96,7 +103,7 @@ export class KeyIndex {
   readonly #spans = new Uint16Array(PLACES).fill(FIRST_SPAN);
   /** Number of entries in each table, by its first place. */
   readonly #used = new Int32Array(PLACES);
-  /** The size of all tables together for the keys that `reserve` announced. */
+  /** The total capacity, in entries, that the keys announced by `reserve` will need; 0 without a reservation. */
   #expectedSize = 0;
   /** Memory of the tables. */
   bytes: number = FIRST_TABLES * FIRST_SIZE * Int32Array.BYTES_PER_ELEMENT;
@@ -104,7 +111,7 @@ export class KeyIndex {
 
   constructor(keys: Keys) {
     this.#keys = keys;
-    // Each index of a collection creates a directory, and `Array.from` would take most of its time.
+    // Use plain loops, because `Array.from` is slow and every index of a collection constructs a `KeyIndex`.
     for (let i = 0; i < FIRST_TABLES; i++) {
       const table = new Int32Array(FIRST_SIZE);
       for (let place = 0; place < FIRST_SPAN; place++) this.#tables.push(table);
@@ -112,8 +119,8 @@ export class KeyIndex {
   }
 
   /**
-   * The table for a hash. Matching cells are in the probe sequence from `startOf` to the next FREE_ENTRY; `fingerprint`
-   * filters out most others.
+   * The table for a hash. Callers do the lookup themselves: they probe from `startOf` to the next FREE_ENTRY, and
+   * compare the key of each entry that `matches` the fingerprint.
    */
   table(hash: number): Int32Array {
     return this.#tables[hash >>> POSITION_BITS] as Int32Array;
@@ -140,7 +147,7 @@ export class KeyIndex {
     return at + 1 === capacity ? 0 : at + 1;
   }
 
-  /** Some bits of the hash, in the place that they have in an entry. */
+  /** Six bits derived from the hash, shifted to the top of the word, where an entry stores them. */
   static fingerprint(hash: number): number {
     return (Math.imul(hash, 0x2c1b3c6d) >>> CELL_BITS) << CELL_BITS;
   }
@@ -153,14 +160,19 @@ export class KeyIndex {
     return ((entry ^ fingerprint) & ~CELL_MASK) === 0;
   }
 
-  /** A range of hashes that begins at `from` and has about `count` cells, or ends with its table. */
+  /**
+   * One page of a scan in hash order: about `count` cells, beginning at the hash `from`. A page never extends beyond
+   * one table. Pass its `end` as the next `from`.
+   */
   range(from: number, count: number): HashRange {
     const entries = this.table(from);
     const first = this.#firstPlace(from);
     const hashesOfTable = (this.#spans[first] as number) * HASHES_PER_PLACE;
+    // Estimate from the table's density how many hash values contain `count` cells.
     const width = Math.ceil((hashesOfTable * count) / Math.max(1, this.#used[first] as number));
     const end = Math.min(from + width, first * HASHES_PER_PLACE + hashesOfTable);
-    // The positions of one place ascend with its hashes. Those of several places are spread over the whole table.
+    // Within one place, higher hashes start at higher positions, so scanning a slice of the table is enough. But each
+    // place uses the whole table, so a range over several places needs a full scan.
     const isInOnePlace = from >>> POSITION_BITS === (end - 1) >>> POSITION_BITS;
     const start = isInOnePlace ? KeyIndex.startOf(from, entries.length) : 0;
     const positions = isInOnePlace ? KeyIndex.startOf(end - 1, entries.length) - start + 1 : entries.length;
@@ -168,7 +180,7 @@ export class KeyIndex {
     let visited = 0;
     for (let i = 0, at = start; i < entries.length; i++, at = KeyIndex.after(at, entries.length)) {
       const entry = entries[at] as number;
-      // The last probe sequence continues up to a free entry.
+      // Collisions can push entries past the end of the slice, so continue up to the next free entry.
       if (entry === FREE_ENTRY && i >= positions) break;
       if (entry === FREE_ENTRY) continue;
       const cell = KeyIndex.cellOf(entry);
@@ -192,14 +204,15 @@ export class KeyIndex {
   }
 
   /**
-   * Prepares for this many keys in all: a table that is full grows at once to the size that it will need, so each key
-   * is moved only once more. Nothing is moved before, because that would take a tenth of a second for half a million
-   * keys.
+   * Announces the expected total number of keys. When a table next becomes full, it grows straight to its final size,
+   * so each key is rehashed only once more. This call itself resizes nothing, because rehashing half a million keys at
+   * once would block for a tenth of a second.
    */
   reserve(keys: number): void {
-    this.#expectedSize = (keys / MAX_LOAD) * ROOM;
+    this.#expectedSize = (keys / MAX_LOAD) * HEADROOM;
   }
 
+  /** Removes a cell, which must be in the index. Uses backward-shift deletion, so no tombstone remains. */
   remove(hash: number, cell: number): void {
     const entries = this.table(hash);
     const { length } = entries;
@@ -222,6 +235,7 @@ export class KeyIndex {
   /** The first of the places that share the table for a hash. */
   #firstPlace(hash: number): number {
     const place = hash >>> POSITION_BITS;
+    // Round down to a multiple of the span, which is a power of two.
     return place & -(this.#spans[place] as number);
   }
 
@@ -231,12 +245,13 @@ export class KeyIndex {
     const oldSpan = this.#spans[first] as number;
     const expectedPerPlace = this.#expectedSize / PLACES;
     const oldPerPlace = old.length / oldSpan;
+    // Halve the places per new table until a table fits into SPLIT_SIZE. If the span stays the same, nothing is split.
     let span = oldSpan;
     while (span > 1 && span * Math.max(expectedPerPlace, oldPerPlace * GROWTH) > SPLIT_SIZE) span /= 2;
     this.bytes -= old.byteLength;
     for (let place = first; place < first + oldSpan; place += span) {
-      // The parts of a split table get different room, so that tables do not all grow at the same time.
-      const growth = span === oldSpan ? GROWTH : ROOM * GROWTH ** (place / PLACES);
+      // After a split, vary the growth factor by place, so that the new tables do not all become full at the same time.
+      const growth = span === oldSpan ? GROWTH : HEADROOM * GROWTH ** (place / PLACES);
       const table = new Int32Array(Math.ceil(span * Math.max(expectedPerPlace, oldPerPlace * growth)));
       for (let i = place; i < place + span; i++) this.#tables[i] = table;
       this.#spans.fill(span, place, place + span);
@@ -246,17 +261,18 @@ export class KeyIndex {
     this.#insertAll(old);
   }
 
-  /** Inserts the entries of a table that was replaced. A part that receives too many of them grows meanwhile. */
+  /** Rehashes the entries of a replaced table. If one of the new tables becomes full, `insert` grows it again. */
   #insertAll(old: Int32Array): void {
-    // The cells are collected at the start of the old table, which is no longer needed.
+    // Compact the cell numbers to the start of the old table, which is no longer needed. The loop is branchless: it
+    // always writes, but advances `count` only for a used entry.
     let count = 0;
     for (let at = 0; at < old.length; at++) {
       const entry = old[at] as number;
       old[count] = KeyIndex.cellOf(entry);
       count += Number(entry !== FREE_ENTRY);
     }
-    for (let from = 0; from < count; from += GROUP) {
-      const to = Math.min(from + GROUP, count);
+    for (let from = 0; from < count; from += KEYS_PER_PREFETCH) {
+      const to = Math.min(from + KEYS_PER_PREFETCH, count);
       this.#keys.prefetch(old, from, to);
       for (let i = from; i < to; i++) this.insert(this.#keys.hashOf(old[i] as number), old[i] as number);
     }

@@ -18,7 +18,7 @@ const KEYS_PER_STEP = 16;
 const FIRST_CELL = 1;
 /** The records of so many listed keys are loaded together. */
 const KEYS_PER_PREFETCH = 256;
-/** Number of cells to visit at once. */
+/** Number of cells that `#update` scans in one batch. */
 const CELLS_PER_SCAN = 1024;
 /** This byte never occurs in UTF-8, so it sorts after every name that starts with the prefix. */
 const AFTER_ALL_BYTES = 0xff;
@@ -38,10 +38,13 @@ export class KeyOrder {
   readonly #kind: Kind;
   readonly #cells: Cells;
   readonly #trees: OrderTrees;
-  /** Keys that were created or deleted since the last listing; undefined before the first one. */
+  /**
+   * The queue of cells that `#updateChanged` must add to the tree or remove from it. Undefined before the first
+   * listing, when no index exists.
+   */
   #changed: number[] | undefined;
   /** The next listing scans the cells from this one on, so their changes need not be recorded. */
-  #next = FIRST_CELL;
+  #firstUnscanned = FIRST_CELL;
 
   constructor(cells: Cells, orders: OrderTrees, kind: Kind = USER_KEYS) {
     this.#kind = kind;
@@ -51,12 +54,13 @@ export class KeyOrder {
 
   /** Records that a key was created or deleted. */
   noteChange(cell: number): void {
-    if (this.#changed === undefined || cell >= this.#next) return;
+    if (this.#changed === undefined || cell >= this.#firstUnscanned) return;
     this.#changed.push(cell);
     if (this.#changed.length <= 2 * this.#cells.end) return;
-    // Keys that change often are in the list many times. Scanning all cells again is less work for the next listing.
+    // The queue has grown to twice the number of cells, because a key is queued for each change. Discard the queue, and
+    // let the next listing scan all cells instead, which is less work.
     this.#changed = [];
-    this.#next = FIRST_CELL;
+    this.#firstUnscanned = FIRST_CELL;
   }
 
   /** Removes a key whose cell is about to be released. */
@@ -78,6 +82,7 @@ export class KeyOrder {
     afterPrefix.set(first);
     afterPrefix[first.length] = AFTER_ALL_BYTES;
     const end = order.countNamesBefore(afterPrefix, false);
+    // Start at the first name that is ≥ `prefix` and > `after`.
     let from = Math.max(
       order.countNamesBefore(first, false),
       after === '' ? 0 : order.countNamesBefore(utf8(after), true),
@@ -99,15 +104,17 @@ export class KeyOrder {
   }
 
   /**
-   * A key of a Redis database; undefined if it has none.
-   * @param fraction in [0, 1): its position among the keys of that database
+   * Picks a key of a Redis database by its relative position; undefined if the database is empty.
+   * @param fraction in [0, 1), where 0 selects the first key
    */
   *keyAt(database: number, fraction: number): Steps<string | undefined> {
     yield* this.#update();
     const order = this.#trees.treeOf(this.#kind.tree);
     if (order === undefined) return undefined;
     const startOf = (other: number): number => order.countNamesBefore(utf8(markOf(other)), false);
-    // The keys of database 0 have no mark, so they lie before and after those of all others.
+    // The keys of each database except 0 begin with a prefix, its *mark*, so they have consecutive ranks [from, to).
+    // Database 0 has no mark. For it, [from, to) is the block of all other databases, and its own keys lie on both
+    // sides.
     const [from, to] = database === 0 ? [startOf(1), startOf(DATABASES)] : [startOf(database), startOf(database + 1)];
     const count = database === 0 ? order.size - (to - from) : to - from;
     const offset = Math.floor(fraction * count);
@@ -121,18 +128,19 @@ export class KeyOrder {
   *#update(): Steps<void> {
     this.#changed ??= [];
     yield* this.#updateChanged();
-    while (this.#next < this.#cells.end) {
-      const from = this.#next;
-      this.#next += CELLS_PER_SCAN;
-      this.#cells.forEach((cell) => this.#changed?.push(cell), from, this.#next);
+    while (this.#firstUnscanned < this.#cells.end) {
+      const from = this.#firstUnscanned;
+      this.#firstUnscanned += CELLS_PER_SCAN;
+      this.#cells.forEach((cell) => this.#changed?.push(cell), from, this.#firstUnscanned);
       yield* this.#updateChanged();
-      // Also pauses if this scan has skipped all its cells, such as fields or keys of the other kind.
-      if (this.#next < this.#cells.end) yield;
-      // Another listing may have ended the scan during the pause, but not its own work.
+      // Pause here too, because `#updateChanged` never pauses if it skips all cells, as in a batch of map fields.
+      if (this.#firstUnscanned < this.#cells.end) yield;
+      // During the pause, a concurrent listing may have queued the last cells without indexing them. Drain the queue.
       yield* this.#updateChanged();
     }
   }
 
+  /** Drains `#changed`: adds the live keys to the tree, and removes the deleted keys. */
   *#updateChanged(): Steps<void> {
     const { flags, tree } = this.#kind;
     for (let n = 1; ; n++) {

@@ -4,7 +4,8 @@
  *
  * Example: "abc" and "abd" are the words 0x00636261 and 0x00646261. The lowest byte that differs is the third.
  *
- * In the members of sorted sets, an escape counts as the byte for which it stands (base/escaped-bytes.ts).
+ * A binary name stores each byte that is not valid UTF-8 as an *escape*, a special character that begins with the byte
+ * ESCAPE_LEAD (base/escaped-bytes.ts). Members of sorted sets are ordered by their original, unescaped bytes.
  */
 import { compareUnescaped, ESCAPE_LEAD } from '../../base/escaped-bytes.js';
 import { sorted } from '../../crdt/sorted.js';
@@ -20,10 +21,12 @@ export function compareNames(cells: Cells, a: number, b: number): number {
   for (let i = firstWord; i < commonWords; i++) {
     const [wordA, wordB] = [cells.keyWord(a, i), cells.keyWord(b, i)];
     if (wordA === wordB) continue;
+    // Find the first byte that differs. `x & -x` isolates the lowest set bit, and `& ~7` rounds down to a whole byte.
     const differentBits = wordA ^ wordB;
     const lowestBit = 31 - Math.clz32(differentBits & -differentBits);
     const startOfByte = lowestBit & ~7;
     const [byteA, byteB] = [(wordA >>> startOfByte) & 0xff, (wordB >>> startOfByte) & 0xff];
+    // Escapes matter only for non-ASCII bytes in the members of a sorted set.
     const isAscii = (byteA | byteB) < 0x80;
     if (isAscii || firstWord === 0 || cells.tag(a) !== sorted.tag) return byteA - byteB;
     const at = 4 * i + startOfByte / 8;
@@ -33,7 +36,7 @@ export function compareNames(cells: Cells, a: number, b: number): number {
   return lengthA - lengthB;
 }
 
-/** Negative if the name of the cell comes before these bytes. Escapes count as their own bytes here. */
+/** Negative if the name of the cell comes before these bytes. Compares the stored bytes, without unescaping. */
 export function compareNameWith(cells: Cells, cell: number, bytes: Uint8Array): number {
   const skipped = cells.isChild(cell) ? PARENT_BYTES : 0;
   const length = cells.keyLength(cell) - skipped;
@@ -46,7 +49,7 @@ export function compareNameWith(cells: Cells, cell: number, bytes: Uint8Array): 
   return length - bytes.length;
 }
 
-/** The first byte of the character that includes this position of a cell's key. */
+/** The first byte of the UTF-8 character that contains the byte at `position` of a cell's name. */
 function leadByte(cells: Cells, cell: number, position: number): number {
   for (let at = position; ; at--) {
     const byte = (cells.keyWord(cell, at >>> 2) >>> (8 * (at & 3))) & 0xff;

@@ -34,10 +34,10 @@ const UNITS_BITS = 14;
 const SEGMENT_UNITS = 1 << UNITS_BITS;
 const MASK = SEGMENT_UNITS - 1;
 const UNIT = 16;
-/** An entry has an item and a score; that of a child also has a count. */
+/** Bytes per entry: item and score in a leaf; item, score and count in an inner node. */
 const MEMBER_BYTES = 12;
 const CHILD_BYTES = 16;
-/** Int32 fields of a node. `CAPACITY` is the capacity of a leaf, or `INNER_CAPACITY`. */
+/** Offsets of the Int32 fields in a node's header. The capacity also distinguishes inner nodes from leaves. */
 const SIZE = 0;
 const PARENT = 1;
 const INDEX = 2;
@@ -45,28 +45,29 @@ const CAPACITY = 3;
 /** Number of these fields. */
 const HEADER = 4;
 
-/** The Int32 words of the entries in a full-size leaf, and of a cache line. */
+/** The size of the entries of a full-size leaf, in Int32 words. */
 const LEAF_WORDS = (LEAF_CAPACITY * MEMBER_BYTES) / 4;
+/** The size of a CPU cache line, in Int32 words. */
 const WORDS_PER_LINE = 16;
 /** For so few numbers, a loop is faster than `copyWithin`. */
 const MAX_SHIFTED_IN_LOOP = 6;
 
 export class OrderTreeNodes {
-  /** Depends on all words that `prefetch` reads, so that the compiler does not remove the reads. */
+  /** `prefetch` stores a meaningless result here, so that the compiler cannot optimize its reads away. */
   prefetched = 0;
-  /** Two views of the same memory. */
+  /** The segments. `#words[i]` and `#numbers[i]` are two views of the same memory. */
   #words: Int32Array[] = [];
   #numbers: Float64Array[] = [];
-  /** Allocated units, including the unused one of NO_NODE. */
-  #used = 1;
+  /** The next unit to allocate. Unit 0 is skipped, because 0 means NO_NODE. */
+  #nextUnit = 1;
   /** Number of nodes in use. */
-  #nodes = 0;
+  #nodeCount = 0;
   /** For each capacity, the head of the free list, which is linked through `PARENT`. */
   #free = new Map<number, number>();
   /** Cell number → leaf. */
   readonly #leaves = new CellTable();
 
-  /** Allocates a leaf with twice the capacity of the one that has become too small; without one, the smallest. */
+  /** Allocates a leaf with twice the capacity of `outgrown`, up to LEAF_CAPACITY; by default, the smallest leaf. */
   newLeaf(outgrown: number = NO_NODE): number {
     return this.#newNode(outgrown === NO_NODE ? SMALLEST_LEAF : Math.min(LEAF_CAPACITY, this.capacity(outgrown) * 2));
   }
@@ -78,10 +79,10 @@ export class OrderTreeNodes {
   /** Releases an empty node. */
   free(node: number): void {
     // With the last node, all memory is released.
-    if (--this.#nodes === 0) {
+    if (--this.#nodeCount === 0) {
       this.#words.length = 0;
       this.#numbers.length = 0;
-      this.#used = 1;
+      this.#nextUnit = 1;
       this.#free.clear();
       return;
     }
@@ -162,7 +163,7 @@ export class OrderTreeNodes {
     this.numbers(node)[scoresAt(node, this.capacity(node)) + i] = score;
   }
 
-  /** Number of entries below a child. */
+  /** Number of members in the subtree of the i-th child. */
   count(inner: number, i: number): number {
     return this.words(inner)[countsAt(inner) + i] as number;
   }
@@ -173,7 +174,7 @@ export class OrderTreeNodes {
     words[at] = (words[at] as number) + n;
   }
 
-  /** Number of entries below a node. */
+  /** Number of members in the subtree of a node. */
   total(node: number): number {
     const size = this.size(node);
     if (!this.isInner(node)) return size;
@@ -182,7 +183,7 @@ export class OrderTreeNodes {
     return sum;
   }
 
-  /** Index of a member in its leaf. */
+  /** Index of a member in its leaf. The leaf must contain the member, or the search does not end. */
   positionOf(leaf: number, cell: number): number {
     const words = this.words(leaf);
     const start = itemsAt(leaf);
@@ -201,7 +202,7 @@ export class OrderTreeNodes {
     return this.#numbers[node >>> UNITS_BITS] as Float64Array;
   }
 
-  /** Inserts an entry, or a child with its count. The node must have room. */
+  /** Inserts a member into a leaf, or a child into an inner node, at index `at`. The node must have room. */
   insert(node: number, at: number, score: number, item: number): void {
     const size = this.size(node);
     const capacity = this.capacity(node);
@@ -277,25 +278,26 @@ export class OrderTreeNodes {
     return this.#words.length * SEGMENT_UNITS * UNIT;
   }
 
+  /** Returns an empty node, from the free list if possible. */
   #newNode(capacity: number): number {
     let node = this.#free.get(capacity) ?? NO_NODE;
     if (node === NO_NODE) node = this.#allocate(capacity);
     else this.#free.set(capacity, this.parent(node));
-    this.#nodes++;
+    this.#nodeCount++;
     this.#set(node, SIZE, 0);
     this.#set(node, PARENT, NO_NODE);
     this.#set(node, CAPACITY, capacity);
     return node;
   }
 
-  /** A node never spans two segments. */
+  /** Allocates new memory for a node. Skips the rest of a segment if it is too small, because no node may span two. */
   #allocate(capacity: number): number {
     // The header takes one unit.
     const units = 1 + (capacity * (capacity === INNER_CAPACITY ? CHILD_BYTES : MEMBER_BYTES)) / UNIT;
-    const leftInSegment = SEGMENT_UNITS - (this.#used & MASK);
-    if (units > leftInSegment) this.#used += leftInSegment;
-    const node = this.#used;
-    this.#used += units;
+    const leftInSegment = SEGMENT_UNITS - (this.#nextUnit & MASK);
+    if (units > leftInSegment) this.#nextUnit += leftInSegment;
+    const node = this.#nextUnit;
+    this.#nextUnit += units;
     while (this.#words.length <= node >>> UNITS_BITS) {
       const memory = new ArrayBuffer(SEGMENT_UNITS * UNIT);
       this.#words.push(new Int32Array(memory));

@@ -39,7 +39,7 @@ export interface Bookmark {
    * member, so that the reader misses none.
    */
   rank: number;
-  /** Chosen by the reader. If the reader asks for another version, its bookmark begins at the first member again. */
+  /** Lets the reader invalidate its bookmark: calling `bookmark` with a different version restarts at rank 0. */
   readonly version: number;
 }
 
@@ -47,14 +47,14 @@ export interface Bookmark {
 export class OrderTree {
   size = 0;
   /**
-   * Reader → its bookmark. Any value can identify a reader. If that is a member's cell, the bookmark ends with the
-   * member. Most trees never have one.
+   * Reader → its bookmark; created on first use. Any value can identify a reader. A stream's consumer group uses its
+   * own cell, which is a member of this tree, and `setScore` deletes the bookmark when that member is removed.
    */
   #bookmarks: Map<unknown, Bookmark> | undefined;
   #root = NO_NODE;
   /** Number of levels above the leaves. */
   #height = 0;
-  /** The names that order members with equal scores. If undefined, the numbers of the members order them. */
+  /** Provides the names that break ties between equal scores. If undefined, the cell numbers break ties. */
   readonly #cells: Cells | undefined;
   readonly #nodes: OrderTreeNodes;
 
@@ -70,8 +70,10 @@ export class OrderTree {
     this.#placeMember(cell, score);
     const after = this.rank(cell);
     if (before === after) return;
+    // The removed member may itself identify a reader.
     if (after === undefined) this.#bookmarks.delete(cell);
     for (const bookmark of this.#bookmarks.values()) {
+      // A removal before the bookmark shifts it by one. An insertion before it rewinds it to the inserted member.
       if (before !== undefined && before < bookmark.rank) bookmark.rank--;
       if (after !== undefined && after < bookmark.rank) bookmark.rank = after;
     }
@@ -107,6 +109,7 @@ export class OrderTree {
     if (leaf === NO_NODE) this.#insert(target, cell, score);
     else if (leaf === target) this.#move(leaf, cell, score);
     else {
+      // Insert before removing, because the removal can merge leaves and so free `target`.
       const at = nodes.positionOf(leaf, cell);
       this.#insert(target, cell, score);
       this.#removeAt(leaf, at);
@@ -143,13 +146,16 @@ export class OrderTree {
     });
   }
 
-  /** Number of members at the start for which `holds` returns true, given the node and index of an entry. */
+  /**
+   * Counts the leading members that satisfy `holds`, by a binary search on each level. `holds` tests the first member
+   * of entry `i` of a node. It must be true up to some member, and false for all later members.
+   */
   #countWhile(holds: (node: number, i: number) => boolean): number {
     const nodes = this.#nodes;
     let sum = 0;
     for (let node = this.#root; node !== NO_NODE;) {
       const size = nodes.size(node);
-      // Streams usually search near their end.
+      // Test the last entry first, because streams usually search near their end.
       let low = size > 0 && holds(node, size - 1) ? size : 0;
       for (let high = size - 1; low < high;) {
         const middle = (low + high) >>> 1;
@@ -158,14 +164,14 @@ export class OrderTree {
       }
       if (!nodes.isInner(node)) return sum + low;
       if (low === 0) return sum;
-      // The boundary lies within the last child whose first member counts.
+      // `holds` is true for the first `low` children. All but the last of them count in full; descend into the last.
       sum += this.#membersBefore(node, low - 1);
       node = nodes.item(node, low - 1);
     }
     return sum;
   }
 
-  /** Visits the members with ranks in [from, to) in order until `visit` returns false. Returns whether it never did. */
+  /** Visits the members with ranks in [from, to) in order. Stops and returns false if `visit` returns false. */
   range(from: number, to: number, visit: (cell: number, score: number) => boolean | void): boolean {
     const nodes = this.#nodes;
     let left = Math.min(to, this.size) - from;
@@ -242,6 +248,7 @@ export class OrderTree {
     if (at === 0 || to === 0) this.#updateFirstScore(leaf);
   }
 
+  /** Inserts a member into the leaf that `#leafFor` has chosen. If the leaf is full, makes room and retries. */
   #insert(leaf: number, cell: number, score: number): void {
     const nodes = this.#nodes;
     const size = nodes.size(leaf);
@@ -270,7 +277,7 @@ export class OrderTree {
     if (size < LEAF_CAPACITY / 4) this.#mergeIfSparse(leaf);
   }
 
-  /** The last leaf whose first entry precedes the new one, or the first leaf. */
+  /** The leaf in which (score, cell) belongs: the last leaf that begins at or before it, or else the first leaf. */
   #leafFor(score: number, cell: number): number {
     const nodes = this.#nodes;
     let node = this.#root;
@@ -282,8 +289,8 @@ export class OrderTree {
   }
 
   /**
-   * The number of entries in the node that precede the new one. Compares one score per cache line first, so that only
-   * one cache miss is waited for.
+   * The number of entries in the node that sort at or before (score, cell). To wait for only one cache miss, it first
+   * compares the last score of each cache line, and then searches within the right line.
    */
   #countPreceding(node: number, capacity: number, size: number, score: number, cell: number): number {
     const nodes = this.#nodes;
@@ -292,39 +299,39 @@ export class OrderTree {
     // All entries have the new score, so only names decide.
     if (size > SCORES_PER_LINE && scores[first] === score && scores[first + size - 1] === score)
       return this.#countPrecedingNames(node, size, cell);
-    // Scores such as times usually grow.
+    // A shortcut for appending, because scores such as timestamps usually grow.
     if (size > 0 && (scores[first + size - 1] as number) < score) return size;
     let i = 0;
     for (; i + SCORES_PER_LINE <= size; i += SCORES_PER_LINE) {
       const other = scores[first + i + SCORES_PER_LINE - 1] as number;
-      if (other > score || (other === score && !this.#isBefore(node, i + SCORES_PER_LINE - 1, cell))) break;
+      if (other > score || (other === score && !this.#isAtOrBefore(node, i + SCORES_PER_LINE - 1, cell))) break;
     }
     for (; i < size; i++) {
       const other = scores[first + i] as number;
-      if (other > score || (other === score && !this.#isBefore(node, i, cell))) break;
+      if (other > score || (other === score && !this.#isAtOrBefore(node, i, cell))) break;
     }
     return i;
   }
 
   /**
-   * Number of entries before a cell in a node whose entries have the same score. A binary search, because each name is
-   * a cache miss.
+   * `#countPreceding` for a node in which all scores are equal. Uses a binary search, because reading each name is a
+   * cache miss.
    */
   #countPrecedingNames(node: number, size: number, cell: number): number {
-    // Lists and streams usually grow at an end.
-    if (this.#isBefore(node, size - 1, cell)) return size;
-    if (!this.#isBefore(node, 1, cell)) return this.#isBefore(node, 0, cell) ? 1 : 0;
+    // Test both ends first, because lists and streams usually grow there.
+    if (this.#isAtOrBefore(node, size - 1, cell)) return size;
+    if (!this.#isAtOrBefore(node, 1, cell)) return this.#isAtOrBefore(node, 0, cell) ? 1 : 0;
     let low = 2;
     for (let high = size - 1; low < high;) {
       const middle = (low + high) >>> 1;
-      if (this.#isBefore(node, middle, cell)) low = middle + 1;
+      if (this.#isAtOrBefore(node, middle, cell)) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
-  /** Whether the first member of an entry precedes, or is, the given member at an equal score. */
-  #isBefore(node: number, i: number, cell: number): boolean {
+  /** The tie-break for equal scores: whether the first member of entry `i` sorts at or before `cell`. */
+  #isAtOrBefore(node: number, i: number, cell: number): boolean {
     const first = this.#firstCell(node, i);
     return this.#cells === undefined ? first <= cell : compareNames(this.#cells, first, cell) <= 0;
   }
@@ -341,7 +348,7 @@ export class OrderTree {
     return item;
   }
 
-  /** Number of members below the children before this one. */
+  /** Number of members in the subtrees of the first `at` children of an inner node. */
   #membersBefore(node: number, at: number): number {
     let sum = 0;
     for (let i = 0; i < at; i++) sum += this.#nodes.count(node, i);
@@ -375,7 +382,7 @@ export class OrderTree {
       nodes.addCount(nodes.parent(node), nodes.indexInParent(node), change);
   }
 
-  /** Enlarges the only leaf. */
+  /** Replaces a small root leaf with a leaf of twice the capacity. */
   #widen(leaf: number): void {
     const nodes = this.#nodes;
     this.#root = nodes.newLeaf(leaf);
@@ -389,6 +396,7 @@ export class OrderTree {
    */
   #split(node: number, at: number): void {
     const nodes = this.#nodes;
+    // First ensure that the node has a parent with room for the new sibling.
     if (nodes.parent(node) === NO_NODE) {
       this.#root = nodes.newInner();
       this.#height++;
@@ -420,7 +428,10 @@ export class OrderTree {
     }
   }
 
-  /** Merges a nearly empty node into a neighbour. */
+  /**
+   * Removes an empty node, or merges a node that is less than a quarter full with its left sibling (a first child, with
+   * its right sibling). The parent then has one child less, so it is checked in turn.
+   */
   #mergeIfSparse(node: number): void {
     const nodes = this.#nodes;
     const parent = nodes.parent(node);
@@ -436,7 +447,10 @@ export class OrderTree {
     this.#mergeIfSparse(parent);
   }
 
-  /** Moves the entries of the next child into this one if they fit. Returns the emptied child, or NO_NODE. */
+  /**
+   * Moves all entries of child `at + 1` into child `at`, if that leaves it at most three quarters full. Returns the
+   * emptied child, which the caller must remove, or NO_NODE.
+   */
   #mergeChildren(parent: number, at: number): number {
     const nodes = this.#nodes;
     if (at + 1 >= nodes.size(parent)) return NO_NODE;
@@ -454,6 +468,7 @@ function isBelow(score: number, limit: number, orEqual: boolean): boolean {
 
 /** The sorted indexes of all keys of a replica. */
 export class OrderTrees {
+  /** The cell of a key → the index of its members. Empty indexes are deleted. */
   #byParent = new Map<number, OrderTree>();
   readonly #cells: Cells | undefined;
   readonly #nodes = new OrderTreeNodes();

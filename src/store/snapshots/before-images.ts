@@ -9,7 +9,7 @@
  *   - a cell without a before-image still has the state that it had when the snapshot was opened;
  *   - a cell with a non-empty before-image is not dropped, so its number keeps its meaning;
  *   - a cell that has an image in the newest snapshot has one in all others, so a write checks one snapshot only.
- * Cost: 8 to 12 bytes per cell and 20 per slot; some 50 ns for the first change of a counter, 2 ns for each further one.
+ * Cost: 8 to 12 bytes per cell and 20 per slot; some 50 ns for the first change of a counter, 2 ns for later ones.
  */
 import { type ImagedReplica, CELLS_PER_SEGMENT, SnapshotImages } from './snapshot-images.js';
 
@@ -29,10 +29,11 @@ export class BeforeImages {
   /** Maximum memory for the images of all snapshots, in bytes. */
   limitBytes: number = Number.POSITIVE_INFINITY;
   /**
-   * Set while a large frame that was applied earlier is merged into a cell: the id of its overlay (frames/overlay.ts).
-   * A snapshot that was opened after the frame was applied must show the merged state, so `save` makes no image for
-   * that snapshot. This is no parameter of `save`, because the merge also calls `save` indirectly: `Replica.reindex`
-   * does so for a key that appears or disappears.
+   * A large frame from a peer counts as applied at once, but its cells are merged later, from an *overlay*
+   * (frames/overlay.ts). During each such merge, `FrameMerger` sets this field to the id of the overlay. A snapshot
+   * that was opened after the frame was applied must show the merged state, so `save` makes no image for it.
+   *
+   * This is a field rather than a parameter, because the merge also calls `save` indirectly, through `Replica.reindex`.
    */
   mergedOverlay: number | undefined;
   /** Called when a snapshot is closed because memory is short. */
@@ -73,7 +74,7 @@ export class BeforeImages {
     this.#closed.push(images);
   }
 
-  /** Closes the unpinned snapshot that takes the most memory, because memory is short. */
+  /** Frees memory by closing the largest snapshot. Pinned snapshots (`isPinned`) are exempt. */
   closeLargest(sizeOf = ({ bytes }: SnapshotImages): number => bytes): void {
     const [first, ...others] = this.#open.filter(({ isPinned }) => !isPinned);
     if (first === undefined) return;
@@ -84,8 +85,9 @@ export class BeforeImages {
   }
 
   /**
-   * Closes the largest snapshot if all of them, with the deleted data that they may keep, take more than so much.
-   * Spares those that end after copying one key, so that commands such as PFCOUNT work on a full node.
+   * Closes the largest snapshot if all snapshots together exceed `limitBytes`, counting their images and the deleted
+   * data that they keep in memory. Pinned snapshots are exempt. So are brief snapshots, which close after copying one
+   * key, so that commands such as PFCOUNT work on a full node.
    */
   limitKeptBytes(limitBytes: number): void {
     const sizeOf = ({ bytes, keptBytes, isPinned, isBrief }: SnapshotImages): number =>
@@ -93,7 +95,7 @@ export class BeforeImages {
     if (this.#open.reduce((sum, images) => sum + sizeOf(images), 0) > limitBytes) this.closeLargest(sizeOf);
   }
 
-  /** Must be called before the state of a cell changes. */
+  /** Copies a cell's state for each open snapshot that has no image of it. Must be called before the state changes. */
   save(cell: number): void {
     const newest = this.#newest;
     if (newest !== undefined && !newest.has(cell)) this.#save(cell);
@@ -107,6 +109,7 @@ export class BeforeImages {
   /** Whether a snapshot refers to the cell by its number, so that it must not be dropped. */
   isReferenced(cell: number): boolean {
     const refers = (images: SnapshotImages): boolean => images.hadState(cell);
+    // Closed snapshots count too, because `cleanUp` needs the type of the cell to free its image.
     return this.#open.some(refers) || this.#closed.some(refers);
   }
 
@@ -123,7 +126,9 @@ export class BeforeImages {
     const merged = this.mergedOverlay;
     for (let i = 0; i < this.#open.length; i++) {
       const images = this.#open[i] as SnapshotImages;
-      if (images.has(cell) || (merged !== undefined && images.overlayId === merged)) continue;
+      if (images.has(cell)) continue;
+      const includesMergedFrame = merged !== undefined && images.overlayId === merged;
+      if (includesMergedFrame) continue;
       images.addImage(cell);
       this.#imagesSinceCheck++;
     }

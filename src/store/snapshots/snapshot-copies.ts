@@ -24,11 +24,14 @@ const BYTES_PER_CHECK = 1 << 20;
 export class SnapshotCopies {
   /** The memory of all copies. */
   bytes = 0;
-  /** Copies of this size together are never released for lack of memory, so that small reads always succeed. */
+  /**
+   * While all copies together are within this size, none is released for lack of memory, so small reads always succeed.
+   * The node sets this field and the three callbacks below; by default there is no limit.
+   */
   harmlessBytes: number = Number.POSITIVE_INFINITY;
-  /** Returns how many bytes are missing if the node needs so many besides its data. May collect garbage. */
+  /** The shortfall if the node must hold `bytes` in addition to its data; 0 if they fit. May collect garbage. */
   missingBytes: (bytes: number) => number = () => 0;
-  /** Like `missingBytes`, but collects no garbage, which therefore counts as used. */
+  /** A cheap upper bound of `missingBytes`: it runs no garbage collection, and counts garbage as used memory. */
   missingBytesWithGarbage: (bytes: number) => number = (bytes) => this.missingBytes(bytes);
   /** Called with the size of a copy that is released although a read is using it. */
   onFailedRead: (bytes: number) => void = () => undefined;
@@ -36,15 +39,21 @@ export class SnapshotCopies {
   readonly #sizes = new Map<Releasable, number>();
   #grownSinceCheck = 0;
 
-  /** Releases copies until the others fit. @param neededBytes further memory that must be free */
+  /**
+   * Releases copies, in the order given in the file header, until the remaining copies fit.
+   * @param neededBytes additional memory that must be free
+   * @param growing the copy that has just grown, if that is the reason for the call
+   */
   makeRoom(neededBytes = 0, growing?: Releasable): void {
     if (this.bytes <= this.harmlessBytes) return;
     const missingWithGarbage = this.missingBytesWithGarbage(this.bytes + neededBytes);
     if (missingWithGarbage === 0) return;
-    // An idle copy is not worth a garbage collection: the next garbage would require another one.
+    // Release idle copies based on the cheap estimate. A garbage collection might save them, but it would have to be
+    // repeated whenever new garbage accumulates.
     const idle = this.#largestFirst().filter(({ isInUse }) => !isInUse);
     this.#release(idle, missingWithGarbage);
     if (this.bytes <= this.harmlessBytes) return;
+    // Running reads may have to fail now, so use the exact shortfall. The sort is stable: largest first within a rank.
     const rank = (copy: Releasable): number => {
       if (!copy.isInUse) return 0;
       return copy === growing && this.#sizeOf(copy) > this.harmlessBytes ? 1 : 2;
@@ -54,8 +63,9 @@ export class SnapshotCopies {
   }
 
   /**
-   * Must be called while the node refuses writes. Copies share long values and objects with the replica. So they can
-   * keep data in memory that was deleted or has moved to disk, which `bytes` does not show.
+   * Releases the copies of closed snapshots at once, and copies that share values with the replica once they are idle.
+   * Must be called while the node refuses writes for lack of memory. A shared value stays in memory even after the
+   * replica has deleted it or moved it to disk, and `bytes` does not include it.
    */
   shrink(): void {
     for (const copy of this.#sizes.keys()) {
@@ -85,7 +95,7 @@ export class SnapshotCopies {
     this.#sizes.delete(copy);
   }
 
-  /** Releases the first of these copies, until so many bytes are free or the rest is harmless. */
+  /** Releases `copies` in order, until `bytes` are freed or the total is within `harmlessBytes`. */
   #release(copies: readonly Releasable[], bytes: number): void {
     const allowedBytes = Math.max(this.bytes - bytes, this.harmlessBytes);
     for (const copy of copies) {
@@ -112,7 +122,7 @@ interface Owner {
 
 type Releasable = Pick<SnapshotCopy<object>, 'owner' | 'sharesValues' | 'isInUse' | 'release' | 'retire'>;
 
-/** A read that has begun. Its steps are removed when the copy is released, because they refer to the content. */
+/** A running read. `release` clears `steps`, because the paused generator would keep the content in memory. */
 interface Read<Yield = unknown, Result = unknown> {
   steps: Generator<Yield, Result, undefined> | undefined;
 }
@@ -127,7 +137,9 @@ export class SnapshotCopy<Content extends object> {
   readonly #copies: SnapshotCopies;
   readonly #bytesOf: (content: Content) => number;
   readonly #reads = new Set<Read>();
+  /** The copied data; undefined after `release`. */
   #content: Content | undefined;
+  /** Set by `retire`: running reads may finish, and the last one releases the copy. */
   #isRetired = false;
 
   constructor(copies: SnapshotCopies, owner: Owner, content: Content, bytesOf: (content: Content) => number) {
@@ -137,7 +149,7 @@ export class SnapshotCopy<Content extends object> {
     this.#bytesOf = bytesOf;
   }
 
-  /** Undefined if no further read may begin. */
+  /** The copied data; undefined once the copy is retired or released, when no new read may begin. */
   get content(): Content | undefined {
     return this.#isRetired ? undefined : this.#content;
   }
@@ -178,7 +190,8 @@ export class SnapshotCopy<Content extends object> {
     this.#copies.remove(this);
   }
 
-  // These two methods are not part of `use`, because a paused generator keeps its intermediate values in memory.
+  // `#begin` and `#continue` must not be inlined into `use`. A paused generator keeps its temporary values alive, so
+  // `use` would hold on to the content after its release.
 
   #begin<Yield, Result>(begin: (content: Content) => Generator<Yield, Result, undefined>): Read<Yield, Result> {
     const read = { steps: this.#content && begin(this.#content) };
@@ -192,12 +205,14 @@ export class SnapshotCopy<Content extends object> {
       throw new MerganserError('OUT_OF_MEMORY', `the node has no memory for a copy of the key that is read; ${remedy}`);
     }
     const step = steps.next();
-    // The copy of a pinned snapshot is never released, so it counts like data.
+    // Do not register the copy of a pinned snapshot, because it must not be released for lack of memory. The node
+    // counts it as ordinary data.
     if (!this.owner.isPinned) this.#copies.measure(this, this.#bytesOf(this.#content as Content));
     return step;
   }
 }
 
+/** Aborts the generator of a read, which runs its `finally` blocks, and drops the reference to it. */
 function end(read: Read): void {
   read.steps?.return(undefined);
   read.steps = undefined;

@@ -4,7 +4,7 @@
  * Example: a snapshot is opened while cell 7 has a state and cell 8 has none. Both change. Cell 7 now has a copy of its
  * state as its image, and cell 8 an empty one. The snapshot reads all other cells in the replica itself.
  *
- * Cost: 4 bytes per cell in segments with images, 4 to 8 per changed cell, and 20 per copied slot, all outside the heap.
+ * Cost: 4 bytes per cell in segments with images, 4 to 8 per changed cell, and 20 per copied slot, all off-heap.
  */
 import { MerganserError } from '../../base/error.js';
 import { copyChain } from '../../crdt/chain.js';
@@ -14,7 +14,7 @@ import { NO_SLOT, Slots } from '../../crdt/slots.js';
 import type { Cells } from '../cells.js';
 
 const SEGMENT_BITS = 12;
-/** Cells of a segment. */
+/** The table of entries is allocated on demand, in *segments* of this many consecutive cell numbers. */
 export const CELLS_PER_SEGMENT: number = 1 << SEGMENT_BITS;
 const MASK = CELLS_PER_SEGMENT - 1;
 /**
@@ -52,12 +52,13 @@ export interface State {
 
 export class SnapshotImages {
   readonly #replica: ImagedReplica;
-  /** Copies of states without objects, which need not be released one by one. Undefined while there are none. */
+  /** The snapshot's own slots, for images that consist only of numbers. Created on first use, and freed as a whole. */
   #slots: Slots | undefined;
   /** When the snapshot was opened, in milliseconds since 1970. */
   readonly time: number;
   /**
-   * The large frames that were applied, but not yet merged, when the snapshot was opened. The snapshot includes them.
+   * The id of the replica's overlay when the snapshot was opened, if there was one. The snapshot includes the frames of
+   * that overlay, so `BeforeImages` makes no image when they are merged later.
    */
   readonly overlayId: number | undefined;
   readonly #segments: (Int32Array | undefined)[] = [];
@@ -66,11 +67,14 @@ export class SnapshotImages {
   #changedCount = 0;
   /** Estimated memory in bytes. */
   bytes = 0;
-  /** An upper bound of what else stays in memory because of this snapshot: deleted data, and the notes of listings. */
+  /**
+   * An upper bound of the memory that the snapshot retains in addition to `bytes`: data that the replica may have
+   * deleted, and the set of changed keys in snapshot-keys.ts.
+   */
   keptBytes = 0;
-  /** Whether the images are released. */
+  /** Whether the snapshot is closed, so that its images must no longer be read. */
   isClosed = false;
-  /** Whether they were released because they took too much memory. */
+  /** Whether the node has closed the snapshot because it took too much memory. */
   isForcedClosed = false;
   /** Whether the snapshot stays open although memory is short. */
   isPinned = false;
@@ -112,12 +116,13 @@ export class SnapshotImages {
     return entry < 0 ? { slots, head: -entry } : { slots: this.#slots ?? slots, head: entry - EMPTY };
   }
 
-  /** Whether the cell had a state, and has changed. */
+  /** Whether the cell has a non-empty image: it had a state when the snapshot was opened, and has changed since. */
   hadState(cell: number): boolean {
     const entry = this.#entryOf(cell);
     return entry !== UNCHANGED && entry !== EMPTY;
   }
 
+  /** Whether the cell has an image, even an empty one. */
   has(cell: number): boolean {
     const segment = this.#segments[cell >>> SEGMENT_BITS];
     return segment !== undefined && segment[cell & MASK] !== UNCHANGED;
@@ -135,31 +140,36 @@ export class SnapshotImages {
       return;
     }
     const type = this.#replica.type(cell);
+    // A cell with a non-empty image cannot be dropped, so its record and name stay in memory.
     this.keptBytes += RECORD_WORDS * 4 + cells.keyLength(cell);
+    // A type without `content` keeps all its data in the slots. Other types refer to bytes or objects outside them.
     if (type.content === undefined) {
       this.#slots ??= new Slots(slots.actors);
       segment[cell & MASK] = copyChain(slots, head, this.#slots) + EMPTY;
       this.bytes += SLOT_BYTES;
     } else {
-      // The copy outlives the present state of the cell, so it must not take the slot in a cell's record.
+      // Clear `home`, so that `clone` does not allocate the inline slot of a cell's record: the image outlives the
+      // present state of the cell.
       slots.home = NO_SLOT;
       const image = type.clone(slots, head);
       segment[cell & MASK] = -image;
       this.bytes += OBJECT_BYTES;
       if (type.content === 'bytes per slot') this.keptBytes += slots.valueBytes(image);
-      // The size of objects is unknown, and can be that of a whole log.
+      // A pair of numbers is negligible. But JavaScript objects have an unknown size, up to that of a whole log.
       else if (type.content !== 'pair per BASE') this.keptBytes = Number.POSITIVE_INFINITY;
     }
   }
 
-  /** Forgets a cell that is empty in the snapshot and is dropped. Its number may be reused. */
+  /**
+   * Clears the entry of a cell that is being dropped, because its number may be reused. Its image is empty or absent.
+   */
   delete(cell: number): void {
     const segment = this.#segments[cell >>> SEGMENT_BITS];
     if (segment !== undefined) segment[cell & MASK] = UNCHANGED;
     this.onDrop(cell);
   }
 
-  /** The cells that have changed since the last call. */
+  /** Returns the cells that have received an image since the last call, and clears that list. */
   takeChanged(): Int32Array {
     const changed = this.#changed.subarray(0, this.#changedCount);
     this.bytes -= this.#changed.byteLength;
@@ -168,14 +178,14 @@ export class SnapshotImages {
     return changed;
   }
 
-  /** Releases the copies in a segment. Returns whether segments are left. */
+  /** Frees the images of the last segment. Called repeatedly after `close`. Returns whether segments are left. */
   releaseSegment(): boolean {
     const { slots } = this.#replica;
     const first = (this.#segments.length - 1) << SEGMENT_BITS;
     this.#segments.pop()?.forEach((entry, i) => {
       if (entry < 0) this.#replica.type(first + i).free(slots, -entry);
     });
-    // A client can refer to a closed snapshot for minutes.
+    // Drop the slots explicitly, because a client can keep this object alive for minutes after the snapshot is closed.
     if (this.#segments.length === 0) this.#slots = undefined;
     return this.#segments.length > 0;
   }

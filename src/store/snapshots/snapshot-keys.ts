@@ -26,20 +26,22 @@ const PAGE_KEYS = 1000;
 /** Approximate memory for noting that a key has changed. */
 const CHANGED_KEY_BYTES = 40;
 
-/** Some keys in order, and where the listing continues: after the name `next`, or nowhere. */
+/** Keys in order. The listing continues after the name `next`, or is complete if `next` is undefined. */
 interface Page {
   readonly keys: readonly string[];
   readonly next: string | undefined;
 }
 
 export class SnapshotKeys {
+  /** The live replica, which continues to change. */
   readonly #present: Replica;
   readonly #images: SnapshotImages;
   readonly #existsInCopy: (key: string) => Steps<boolean>;
   /** The cells of the keys that have changed since the snapshot was taken. */
   readonly #changed = new Set<number>();
-  /** Changed cells whose keys may not be in `#changed` yet. */
+  /** Changed cells, including elements and fields, that `noteChanges` has yet to map to their keys. */
   readonly #pending: number[] = [];
+  /** Backs the getter `#changedThatExisted`. */
   #changedNames: SortedNames | undefined;
 
   /**
@@ -50,7 +52,7 @@ export class SnapshotKeys {
     this.#present = present;
     this.#images = images;
     this.#existsInCopy = existsInCopy;
-    // Another key may reuse the number of the cell.
+    // Forget a dropped cell, because another key may reuse its number.
     images.onDrop = (cell) => this.#changed.delete(cell);
     images.onClose = () => {
       this.#changed.clear();
@@ -71,20 +73,23 @@ export class SnapshotKeys {
     return keys;
   }
 
-  /** Merges up to `size` of the present keys with as many of the changed ones. */
+  /** Reads one page of present keys and one of changed keys, and merges them into a page of at most `size` keys. */
   *#shortPage(prefix: string, after: string, size: number): Steps<Page> {
     this.#images.checkOpen();
-    // Frames that have arrived must be merged first.
+    // Wait until large frames from peers are fully merged, because `keyOrder` lacks their keys until then.
     while (this.#present.overlay !== undefined) yield LATER;
     const { cells, keyOrder } = this.#present;
     const { lookupVersion } = cells;
     const present = yield* keyOrder.page(prefix, after, size);
     yield* this.noteChanges();
-    // A key that was created after the snapshot leaves no trace of a change if its cell was dropped during the pauses.
+    // A key in `present` may have been created after the snapshot, and then deleted and dropped during the pauses
+    // above. `hasChanged` is false for a dropped key, so it would be listed by mistake. Dropping cells changes
+    // `lookupVersion`; in that case, verify that each key existed in the snapshot.
     const mayHaveDropped = cells.lookupVersion !== lookupVersion;
-    const isOld = (name: string): boolean => !mayHaveDropped || cells.cellsOfKey(name).some((c) => this.#wasLive(c));
-    // Before the next pause, in which another listing can find further changes.
-    const unchanged = present.filter((name) => !this.hasChanged(name) && isOld(name));
+    const isInSnapshot = (name: string): boolean =>
+      !mayHaveDropped || cells.cellsOfKey(name).some((c) => this.#wasLive(c));
+    // Filter before the next pause, during which another listing could add to `#changed`.
+    const unchanged = present.filter((name) => !this.hasChanged(name) && isInSnapshot(name));
     const existed = yield* this.#changedThatExisted.page(prefix, after, size);
     // A list whose page is full may have more names. So the result is complete only up to `end`, the earliest name at
     // which a full page ends.
@@ -132,28 +137,32 @@ export class SnapshotKeys {
   *#noteKey(keyCell: number): Steps<void> {
     const { cells } = this.#present;
     const key = cells.name(keyCell);
-    // The name can belong to other types as well.
+    // A name can have several cells: one for each type that uses it, and one for its expiry.
     const cellsOfKey = cells.cellsOfKey(key);
     const needsCopy = cellsOfKey.some((cell) => this.#dependsOnTime(cell));
     const hasExisted = needsCopy ? yield* this.#existsInCopy(key) : cellsOfKey.some((cell) => this.#wasLive(cell));
     this.#images.keptBytes += CHANGED_KEY_BYTES;
     if (hasExisted) this.#changedThatExisted.add(utf8(key));
-    // The cell may have been dropped while the key was copied.
-    if (!needsCopy || (cells.exists(keyCell) && cells.name(keyCell) === key)) this.#changed.add(keyCell);
+    // Copying pauses, so the cell may have been dropped meanwhile, and its number reused for another key.
+    const isStillCellOfKey = !needsCopy || (cells.exists(keyCell) && cells.name(keyCell) === key);
+    if (isStillCellOfKey) this.#changed.add(keyCell);
   }
 
-  /** Created at its first use, because most snapshots are never listed. */
+  /** The names of the changed keys that existed in the snapshot. Created lazily: most snapshots are never listed. */
   get #changedThatExisted(): SortedNames {
     return (this.#changedNames ??= new SortedNames());
   }
 
-  /** Whether the key can expire, or depends on the nodes that were up, so that its state alone does not tell. */
+  /**
+   * Whether the cell's visibility depends on the time (expiry) or on which nodes are up. If so, `#wasLive` cannot
+   * decide whether the key existed, because it looks only at the state.
+   */
   #dependsOnTime(cell: number): boolean {
     const { expiry, dependsOnLiveness } = this.#present.type(cell);
     return expiry !== undefined || dependsOnLiveness === true;
   }
 
-  /** Whether the cell, or one below it, had a value. */
+  /** Whether the cell, or one of its descendants, had a value when the snapshot was taken. */
   #wasLive(cell: number): boolean {
     const replica = this.#present;
     if (replica.isContainer(cell))
@@ -166,9 +175,9 @@ export class SnapshotKeys {
 /** All cells of `SortedNames` have the same type. */
 const ANY_TAG = 1;
 
-/** A set of names in the order of their bytes. It uses a cell table of its own, to reuse the index of keys. */
+/** A set of names, sorted by their bytes. It stores them as keys in a private `Cells`, to reuse `KeyOrder`. */
 class SortedNames {
-  /** In ordinary memory, which V8 counts, so that the memory limit sees it. */
+  /** Uses plain `ArrayBuffer`s, because V8 reports their size, so they count towards the node's memory limit. */
   readonly #cells = new Cells(MAX_CELLS, ArrayBuffer);
   readonly #order = new KeyOrder(this.#cells, new OrderTrees(this.#cells));
 

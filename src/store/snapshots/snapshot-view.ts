@@ -59,7 +59,8 @@ export class SnapshotView {
   readonly #actors: ActorTable;
   readonly #vv: VersionVector;
   /**
-   * Set if the wall clock had just jumped when the view was created (expiry-index.ts). It decides which keys expire.
+   * Set if the wall clock had just jumped when the view was created, and expiry had not yet adopted the new time
+   * (expiry-index.ts). The copies receive it, so that they treat the same keys as expired as the live replica did.
    */
   readonly #unadoptedTime: UnadoptedTime | undefined;
   /** Oldest first. Only the last one receives further keys. */
@@ -68,8 +69,8 @@ export class SnapshotView {
   readonly #keys: SnapshotKeys;
 
   /**
-   * @param cachesValues whether the copies keep the values that they have decoded. `ownBytesOf` does not count these,
-   *   so clients must not be able to fill such caches
+   * @param cachesValues whether the copies cache the values that they decode. Must be false for the views of remote
+   *   clients, because the memory accounting (`ownBytesOf`) does not include these caches
    */
   constructor(access: Access, cachesValues = false) {
     const { replica } = access;
@@ -100,8 +101,9 @@ export class SnapshotView {
   }
 
   /**
-   * Copies the only key that the view will read, so that it needs before-images only for a moment, and a full node does
-   * not close it. The copy borrows its memory until `close`. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY.
+   * For a view that reads a single key: copies the key, and then releases the before-images at once. A node that is
+   * short of memory tolerates such a brief snapshot. The caller must still call `close`, to release the copy. Errors:
+   * SNAPSHOT_CLOSED, OUT_OF_MEMORY.
    */
   *copyOnlyKey(key: string): Steps<Access> {
     this.#images.isBrief = true;
@@ -144,8 +146,9 @@ export class SnapshotView {
   }
 
   /**
-   * Copies a valid key, and reads it. For a caller that may pause for long: unlike an `Access` that it keeps, the node
-   * can free this copy. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY, and those of `read`.
+   * Copies a valid key, and runs `read` on the copy. Prefer this to `accessInSteps` if the read may pause for long: the
+   * node can abort the read and free the copy, which is impossible while a caller holds the `Access`. Errors:
+   * SNAPSHOT_CLOSED, OUT_OF_MEMORY, and those of `read`.
    */
   *readInSteps<Yield, Result>(
     key: string,
@@ -218,11 +221,14 @@ export class SnapshotView {
     if (cached !== undefined) return cached;
     const last = this.#copies.at(-1);
     if (last?.content !== undefined && cellsIn(last) <= MAX_COPIED_CELLS && !snapshotCopies.isLarge(last)) return last;
-    const copies = (this.#copies = this.#copies.filter(({ content }) => content !== undefined));
-    // One copy stays, so that reads can alternate between a key of any size and others.
+    // The last copy is full or gone, so a new one is needed. First forget the copies that were released or retired.
+    this.#copies = this.#copies.filter(({ content }) => content !== undefined);
+    const copies = this.#copies;
+    // Evict the oldest copies, but keep one even if it is over the limit. Otherwise reads that alternate between a huge
+    // key and other keys would copy the huge key each time.
     while (copies.length > 1 && copies.reduce((sum, copy) => sum + cellsIn(copy), 0) > MAX_COPIED_CELLS)
       copies.shift()?.retire();
-    const copy = new SnapshotCopy(snapshotCopies, this.#images, this.#newCopy(), ownBytesOf);
+    const copy = new SnapshotCopy(snapshotCopies, this.#images, this.#newReplica(), ownBytesOf);
     copies.push(copy);
     return copy;
   }
@@ -247,9 +253,9 @@ export class SnapshotView {
   }
 
   /** Creates an empty read-only replica, with the identity of the live replica and the time of the view. */
-  #newCopy(): Access {
+  #newReplica(): Access {
     const { node, incarnation, cluster, self, slots } = this.present.replica;
-    // In ordinary memory, which V8 counts, so that the memory limit sees it.
+    // Use plain `ArrayBuffer`s, because V8 reports their size, so they count towards the node's memory limit.
     const recordMemory = ArrayBuffer;
     const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors, recordMemory });
     Object.assign(replica, { cluster, self });
@@ -258,19 +264,23 @@ export class SnapshotView {
     replica.slots.cachesReads = this.#cachesValues;
     replica.expiryIndex.unadoptedTime = this.#unadoptedTime;
     const copy = new Access(replica);
-    copy.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), true);
+    const isPermanent = true;
+    copy.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), isPermanent);
     return copy;
   }
 
-  /** A doc that is built from a copy takes far more memory than `ownBytesOf` shows. */
+  /**
+   * Gives a copy the memory checks of the live replica. Reading a key of the type `doc` builds a Yjs document, which
+   * takes far more memory than `ownBytesOf` shows. A pinned view is refused only once the process exceeds its limit.
+   */
   #limitDocs(copy: Replica): void {
     const { replica } = this.present;
     copy.checkRoomForCommand = (held, needed) =>
       this.#images.isPinned ? replica.checkLastRoomForCommand(held, needed) : replica.checkRoomForCommand(held, needed);
-    // Making room could release this copy within a step of its own read.
+    // Only check for room. The real `makeRoomFor` releases copies, and could release this one in the middle of a step.
     copy.makeRoomFor = replica.checkRoomFor;
     copy.docMemory.limit = replica.docMemory.limit;
-    // A delay would never end by the clock of the view.
+    // The backoff after failed reads must use the live clock. The view's clock stands still, so no delay would end.
     copy.docBackoff = replica.docBackoff.withoutFailures();
   }
 
@@ -284,15 +294,16 @@ export class SnapshotView {
     if (cells.length === 0) return;
     const dropped = this.present.replica.watchDrops();
     const { arena } = to.slots;
-    let pausedAt = arena.bytes - arena.sharedBytes;
+    let valueBytesAtLastPause = arena.bytes - arena.sharedBytes;
     try {
       for (let i = 0; i < cells.length; i++) {
         const cell = cells[i] as number;
         const valueBytes = arena.bytes - arena.sharedBytes;
-        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || valueBytes - pausedAt > VALUE_BYTES_PER_STEP) {
-          pausedAt = valueBytes;
+        if (i % ITEMS_PER_STEP === ITEMS_PER_STEP - 1 || valueBytes - valueBytesAtLastPause > VALUE_BYTES_PER_STEP) {
+          valueBytesAtLastPause = valueBytes;
           yield;
-          // Without its before-images, the rest of the key would be copied as it is now.
+          // Fail if the view was closed during the pause. Without before-images, the remaining cells would be copied
+          // with their present states.
           this.#images.checkOpen();
         }
         // A cell can be dropped during a pause, and its number reused. Such a cell was empty when the view was created.
@@ -309,13 +320,16 @@ export class SnapshotView {
     // Merges pending large frames into the cell: the version vector of the view may already cover their writes.
     from.resolveTree(cell);
     if (!from.isContainer(cell)) this.#copyState(to, cell, parent);
-    else yield* this.#copyTrees(to, this.#childrenToCopy(cell), this.#createCopy(to, cell, parent));
+    else yield* this.#copyTrees(to, this.#childrenToCopy(cell), this.#createEmptyCell(to, cell, parent));
   }
 
-  /** The children that may have been live when the view was created. Leaves out most tombstones if nothing has changed. */
+  /**
+   * The children that may have been live when the view was created. If nothing has changed since, `candidates` is
+   * enough, which omits most removed children. Otherwise all children are needed.
+   */
   #childrenToCopy(container: number): CellNumbers {
     const { replica } = this.present;
-    // A member of a presence is hidden without a change, when its node goes down.
+    // Without before-images, no cell has changed. But a presence also hides members when their node goes down.
     const isAsCreated = this.#images.bytes === 0 && replica.type(container).dependsOnLiveness !== true;
     return isAsCreated ? replica.containers.candidates(container) : replica.containers.children(container);
   }
@@ -324,7 +338,7 @@ export class SnapshotView {
   #copyState(to: Replica, cell: number, parent: number): void {
     const { slots, head } = this.#images.stateOf(cell);
     if (head === NO_SLOT) return;
-    const copy = this.#createCopy(to, cell, parent);
+    const copy = this.#createEmptyCell(to, cell, parent);
     // Lets `merge` use the slot inside the new cell's own record (crdt/slots.ts).
     to.slots.home = homeOf(copy);
     to.cells.setHead(copy, to.type(copy).merge(to.slots, NO_SLOT, NOTHING, slots, head, NOTHING));
@@ -332,13 +346,15 @@ export class SnapshotView {
   }
 
   /** Creates an empty cell with the same name and type. */
-  #createCopy(to: Replica, cell: number, parent: number): number {
+  #createEmptyCell(to: Replica, cell: number, parent: number): number {
     const { cells } = this.present.replica;
     return to.findOrCreate(cells.tag(cell), to.cells.encodeBytes(cells.keyBytes(cell), parent), parent);
   }
 }
 
-/** The number of cells in a copy, or that of its keys if it is higher: an absent key has no cell. */
+/**
+ * The size of a copy, for MAX_COPIED_CELLS. At least its number of keys, because absent keys are cached without cells.
+ */
 function cellsIn({ content, keys }: SnapshotCopy<Access>): number {
   return Math.max(content?.replica.cells.end ?? 0, keys.size);
 }

@@ -30,13 +30,14 @@ export function checkPage(prefix: string, options: KeysOptions): Required<KeysOp
 /** Closes snapshots that are garbage-collected without a call of `close`. */
 const UNCLOSED = new FinalizationRegistry<SnapshotView>((view) => view.close());
 
-/** Use `store.snapshot()`. */
+/** Created by `store.snapshot()`. Inherits the methods that open handles, such as `counter` and `map`. */
 export class Snapshot extends HandleSource {
   readonly #view: SnapshotView;
 
   constructor(view: SnapshotView) {
     super(view);
     this.#view = view;
+    // `view` is both the argument for the finalizer and the token with which `close` unregisters it.
     UNCLOSED.register(this, view, view);
   }
 

@@ -16,8 +16,11 @@ import { hashBytes } from '../indexes/key-index.js';
 
 const VERSION = 1;
 const CHECK_BYTES = 4;
+/** The smallest encoded sizes. `Reader.count` uses them to reject a count that the remaining bytes cannot hold. */
+const MIN_NODE_BYTES = 3;
+const MIN_INCARNATION_BYTES = 2;
 
-/** One entry of a text. */
+/** A dot that names its writer by node and incarnation, because actor numbers are local to one replica. */
 export interface TokenDot {
   readonly node: string;
   readonly incarnation: number;
@@ -42,6 +45,7 @@ export function writeDots(dots: readonly TokenDot[], seed: number): string {
       w.uint(n);
     }
   }
+  // Append the checksum of the bytes so far, lowest byte first. `finish` does not reset the writer.
   const body = w.finish();
   const check = hashBytes(body, 0, body.length, seed);
   for (let shift = 0; shift < 32; shift += 8) w.byte((check >>> shift) & 0xff);
@@ -67,10 +71,10 @@ export function readDots(text: unknown, seed: number): TokenDot[] | undefined {
 function readBody(r: Reader): TokenDot[] | undefined {
   if (r.byte() !== VERSION) return undefined;
   const dots: TokenDot[] = [];
-  // The argument of `count` is the least size of an item in bytes.
-  for (let nodes = r.count(3); nodes > 0; nodes--) {
+  for (let nodes = r.count(MIN_NODE_BYTES); nodes > 0; nodes--) {
     const node = r.string(MAX_NAME_BYTES);
-    for (let left = r.count(2); left > 0; left--) dots.push({ node, incarnation: r.uint(), n: r.uint() });
+    for (let left = r.count(MIN_INCARNATION_BYTES); left > 0; left--)
+      dots.push({ node, incarnation: r.uint(), n: r.uint() });
   }
   return r.done ? dots : undefined;
 }

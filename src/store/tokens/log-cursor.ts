@@ -25,19 +25,28 @@ import { hashBytes } from '../indexes/key-index.js';
 import { type TokenDot, readDots, writeDots } from './dot-codec.js';
 
 const SEED = 0x63757273;
-/** `knownLoss` is written as a dot with this name, which no node has. Earlier releases pass it on as a foreign dot. */
+/**
+ * `knownLoss` is encoded as a pseudo-dot with this node name, which no real node has. Earlier releases treat it as the
+ * dot of an unknown node, and pass it on unchanged.
+ */
 const NO_NODE = '';
 
 export interface LogCursor {
   /** The writes that the reader has received, by the local actor numbers. */
   readonly covered: VersionVector;
-  /** Dots of incarnations that are unknown here, and of writes that count as lost. */
+  /**
+   * Dots that this node cannot put into `covered`: their incarnation is unknown here, or their writes were lost in a
+   * restart. `writeCursor` passes them on unchanged.
+   */
   readonly foreign: readonly TokenDot[];
-  /** A hash of the losses beyond `covered` that the next page need not report (handles/log.ts). */
+  /**
+   * A hash of the entries beyond `covered` that the log's cap had already dropped when the cursor was issued.
+   * handles/log.ts uses it to avoid reporting the same missed entries on every page.
+   */
   readonly knownLoss?: number | undefined;
 }
 
-/** @param text undefined or empty for a new reader. Errors: BAD_CURSOR. */
+/** Decodes a cursor of the log `key`. `text` is undefined or empty for a new reader. Errors: BAD_CURSOR. */
 export function readCursor(text: string | undefined, key: string, actors: ActorTable): LogCursor {
   const covered = new VersionVector();
   const foreign: TokenDot[] = [];
@@ -48,10 +57,13 @@ export function readCursor(text: string | undefined, key: string, actors: ActorT
   for (const dot of dots) {
     if (dot.node === NO_NODE) continue;
     const actor = actors.actorOfIncarnation(dot.node, dot.incarnation);
+    // If a later incarnation has taken over the actor, `lastDotOf` is the dot at which it did so. Higher dots now
+    // identify other writes, which the reader has not received.
     const accepted =
       actor === undefined ? 0 : Math.min(dot.n, lastDotOf(actors.issuers(actor), dot.incarnation) ?? dot.n);
     if (actor !== undefined) covered.raise(actor, accepted);
-    // A replaced process may still run and show its lost writes, and the reader may return to it.
+    // Keep a dot that was not fully accepted. The reader may return to a node that has these writes, such as a replaced
+    // process that is still running.
     if (accepted < dot.n) foreign.push(dot);
   }
   return { covered, foreign, knownLoss: dots.find(({ node }) => node === NO_NODE)?.n };

@@ -19,13 +19,14 @@ import { type TokenDot, readDots, writeDots } from './dot-codec.js';
 /** The seed of the checksum, so that a log cursor is not accepted as a token. */
 export const SEED = 0x746f6b65;
 
+/** Encodes a version vector as a token. `actors` translates the local actor numbers into names. */
 export function writeToken(vv: VersionVector, actors: ActorTable): string {
   const dots: TokenDot[] = [];
   vv.dots.forEach((n, actor) => {
     if (n === 0) return;
     const { node } = actors.get(actor);
     const issuers = actors.issuers(actor);
-    // If the list of incarnations does not reach back to dot n, the oldest known one stands for the earlier ones.
+    // The list of issuers has a limited length. If the issuer of dot `n` is no longer in it, name the oldest known one.
     const { incarnation } = issuerOf(issuers, n) ?? issuers[0] ?? actors.get(actor);
     dots.push({ node, incarnation, n });
   });

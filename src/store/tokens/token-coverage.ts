@@ -1,8 +1,9 @@
 /**
- * Follows which part of a session token a replica still lacks, while a client waits for it.
+ * Tracks which writes of a session token this replica still lacks. A token lists the last write (dot) that a client
+ * has seen of each writer, and the client waits until all these writes are visible here.
  *
- * A client can invent a token with thousands of nodes, and the node checks all waits in each of its steps. A check
- * therefore examines only some of the missing writes, and the next check continues behind them.
+ * The node calls `check` for every waiting client in each of its steps, and a forged token can list thousands of
+ * nodes. So a check examines only a few of the missing writes, and the next check continues round-robin.
  *
  * Invariant: writes that were visible once are not examined again, because they stay visible.
  * Cost of a check: up to `MAX_EXAMINED` look-ups, and one for each write that has arrived.
@@ -15,7 +16,7 @@ import { readToken } from './session-token.js';
 /** yes: everything is visible here. not yet: some writes may still arrive. lost: some writes exist on no node. */
 export type Coverage = 'yes' | 'not yet' | 'lost';
 
-/** Tokens of most clusters have fewer entries, so each check is complete. */
+/** The most missing writes that one check examines. In most clusters, this is enough for a whole token. */
 const MAX_EXAMINED = 16;
 
 export class TokenCoverage {
@@ -49,7 +50,8 @@ export class TokenCoverage {
         if (last !== dot) this.#missing[this.#next] = last;
         continue;
       }
-      // Lost: a later incarnation has continued below this dot, or no replica has further writes of the incarnation.
+      // The write can never arrive in two cases: its node has restarted without it and continued from an earlier dot,
+      // or the incarnation is *final*, which means that no replica has further writes of it.
       if (dot.n > this.#lastDotOf(dot) || this.#replica.cluster.isFinal(dot.node, dot.incarnation)) return 'lost';
       this.lacksEnded ||= dot.incarnation <= actors.nodes.endedUpTo(dot.node);
       this.#next++;
@@ -58,6 +60,9 @@ export class TokenCoverage {
     return this.#missing.length === 0 ? 'yes' : 'not yet';
   }
 
+  /**
+   * Whether this replica has the write. Beyond `#lastDotOf`, the same number belongs to a later incarnation's write.
+   */
   #isVisible(dot: TokenDot): boolean {
     const { actors, vv } = this.#replica;
     const actor = actors.actorOfIncarnation(dot.node, dot.incarnation);

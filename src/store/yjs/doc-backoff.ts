@@ -16,13 +16,17 @@ const MAX_FAILURES = 1000;
 interface Failure {
   /** Only the message is kept, because the stack of an error would keep the document in memory. */
   readonly message: string;
-  /** The stored size of the document. */
+  /** The stored size of the document at the time of the failure. */
   readonly bytes: number;
+  /** The time of the failure. Reads are refused until `at + delayMs`. */
   readonly at: number;
   readonly delayMs: number;
 }
 
-/** The error of an earlier attempt. It does not count as a failure of a read that contains the delayed one. */
+/**
+ * Repeats the last error during a delay. Calls of `run` can be nested: a conversion to JSON first builds the document.
+ * This class lets the outer call recognise that the inner read was only delayed, which is not a new failure.
+ */
 class RepeatedError extends MerganserError {}
 
 export class DocBackoff {
@@ -37,7 +41,7 @@ export class DocBackoff {
     this.#isMemoryFull = isMemoryFull;
   }
 
-  /** A new backoff with the same clock, for other documents in the same memory. */
+  /** Creates a backoff with the same clock and memory check, but no recorded failures. Used for snapshots. */
   withoutFailures(): DocBackoff {
     return new DocBackoff(this.#now, this.#isMemoryFull);
   }
@@ -49,10 +53,12 @@ export class DocBackoff {
    */
   *run<T>(id: string, sizeOf: () => number, read: Steps<T>): Steps<T> {
     const known = this.#failures.get(id);
+    // Ignore the last failure if the document has shrunk since, because it may fit now.
     const last = known !== undefined && sizeOf() >= known.bytes ? known : undefined;
     if (last !== undefined && this.#now() < last.at + last.delayMs)
       throw new RepeatedError('OUT_OF_MEMORY', last.message);
-    // Any document can fail on a node that is full already. It must be readable as soon as memory is free.
+    // If the node is full before the retry, a failure is not this document's fault. Do not extend the delay in that
+    // case, so that the document is readable as soon as memory is free.
     const wasFull = last !== undefined && this.#isMemoryFull();
     try {
       const result = yield* read;
@@ -69,6 +75,7 @@ export class DocBackoff {
   }
 
   #remember(id: string, failure: Failure): void {
+    // Delete first, so that the entry moves to the end of the map's insertion order.
     this.#failures.delete(id);
     this.#failures.set(id, failure);
     const [oldest = id] = this.#failures.keys();

@@ -1,26 +1,30 @@
 /**
- * Lets documents of a similar size be built from their stored updates one after the other. A document can take sixty
- * times the memory of its updates, and no budget can release it before it is built. Waiting costs no throughput,
- * because a build only computes. Each class of sizes has its own queue, so that no document waits for a far larger one.
+ * Limits how many Yjs documents are built at the same time. A *build* applies the stored updates of a document to an
+ * empty Yjs document, in many steps. The result can take sixty times the memory of the updates, and that memory cannot
+ * be released during the build. So builds wait in a queue and run one at a time. This costs no throughput, because
+ * builds are CPU-bound.
+ *
+ * Each size class (8 to 64 KB, 64 to 512 KB, and so on) has its own queue, so that no document waits for a far larger
+ * one.
  */
 import { LATER, type Steps } from '../../base/steps.js';
 
-/** A document with fewer bytes does not wait. */
+/** A document with fewer stored bytes than this is built at once, without a queue. */
 const SMALL_BYTES = 8 << 10;
 /** The sizes in a class differ by up to this factor. */
 const CLASS_FACTOR = 8;
-/** The first build counts as abandoned if it has made no step while another one has waited this many times. */
-const ABANDONED_WAITS = 1000;
+/** The first build of a queue counts as abandoned by its caller after this many polls in a row without progress. */
+const MAX_IDLE_POLLS = 1000;
 
 interface Queue {
   /** In the order of their arrival. The first one runs. */
   readonly builds: Set<Steps<void>>;
-  /** Rises whenever the queue advances. */
+  /** Incremented when a build makes a step or leaves the queue. Waiting builds watch it to detect a stuck queue. */
   progress: number;
 }
 
 export class DocBuilds {
-  /** By class of sizes. */
+  /** Indexed by size class. */
   readonly #queues: Queue[] = [];
 
   /** Runs a build when it is its turn. @param bytes the size of the stored updates */
@@ -42,16 +46,21 @@ export class DocBuilds {
   }
 }
 
+/**
+ * Polls until `build` is first in the queue. Removes an abandoned first build, which would block the queue for ever.
+ * Also returns if another waiting build has removed `build` itself as abandoned.
+ */
 function* waitUntilFirst(queue: Queue, build: Steps<void>): Steps<void> {
-  for (let waits = 0; queue.builds.has(build);) {
+  for (let idlePolls = 0; queue.builds.has(build);) {
     const [first = build] = queue.builds;
     if (first === build) return;
-    if (waits === ABANDONED_WAITS) {
+    if (idlePolls === MAX_IDLE_POLLS) {
       queue.builds.delete(first);
       queue.progress++;
     }
-    const { progress } = queue;
+    const progressBefore = queue.progress;
     yield LATER;
-    waits = queue.progress === progress && waits < ABANDONED_WAITS ? waits + 1 : 0;
+    const wasIdle = queue.progress === progressBefore;
+    idlePolls = wasIdle && idlePolls < MAX_IDLE_POLLS ? idlePolls + 1 : 0;
   }
 }

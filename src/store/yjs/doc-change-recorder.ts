@@ -1,8 +1,12 @@
 /**
- * Records a change by the application as one update, together with the edits that its observers make.
+ * Records the application's change of a Yjs document as one update. The change can trigger Yjs observers that make
+ * further edits, and the update includes these edits too. `LiveDoc.change` creates a recorder before the change, and
+ * calls `update` and `end` after it.
  *
- * Each such edit is a Yjs transaction, whose update would repeat the operations of all later ones. Merging these would
- * take half a minute for 2,000 edits, so Yjs encodes only the first transaction.
+ * Each edit of an observer is a separate Yjs transaction. While there is an 'update' listener, Yjs encodes an update
+ * for each transaction, which repeats the operations of all later transactions. Merging these updates would take half a
+ * minute for 2,000 edits. So the recorder removes its listener after the first transaction. If more transactions
+ * follow, it encodes the combined update itself.
  */
 import * as Y from 'yjs';
 import { finish } from '../../base/steps.js';
@@ -10,9 +14,10 @@ import { addRange, type DocChanges, encodeChanges } from '../../crdt/doc-encoder
 
 export class ChangeRecorder {
   readonly #doc: Y.Doc;
+  /** The first transaction that changed the document, and the update that Yjs encoded for it. */
   #first: { readonly update: Uint8Array; readonly transaction: Y.Transaction } | undefined;
-  /** The deletions of each later transaction. */
-  readonly #later: Y.Transaction['deleteSet'][] = [];
+  /** The deletions of each later transaction. Insertions need no list, because they can be read from the document. */
+  readonly #laterDeletions: Y.Transaction['deleteSet'][] = [];
 
   constructor(doc: Y.Doc) {
     this.#doc = doc;
@@ -21,15 +26,17 @@ export class ChangeRecorder {
 
   /** All changes so far; undefined if there are none. */
   update(): Uint8Array | undefined {
-    if (this.#first === undefined || this.#later.length === 0) return this.#first?.update;
+    if (this.#first === undefined || this.#laterDeletions.length === 0) return this.#first?.update;
+    // Encode everything that was inserted since the first transaction began, and the deletions of all transactions.
     const { beforeState, deleteSet } = this.#first.transaction;
     const changes: DocChanges = { starts: new Map(), deletions: new Map() };
     for (const client of this.#doc.store.clients.keys()) changes.starts.set(client, beforeState.get(client) ?? 0);
-    for (const [client, ranges] of Y.mergeDeleteSets([deleteSet, ...this.#later]).clients)
+    for (const [client, ranges] of Y.mergeDeleteSets([deleteSet, ...this.#laterDeletions]).clients)
       for (const { clock, len } of ranges) addRange(changes.deletions, client, clock, clock + len);
     return finish(encodeChanges(this.#doc, changes));
   }
 
+  /** Stops recording. Must be called even if the change has failed. */
   end(): void {
     this.#doc.off('update', this.#noteFirst);
     this.#doc.off('afterTransactionCleanup', this.#noteLater);
@@ -41,5 +48,5 @@ export class ChangeRecorder {
     doc.on('afterTransactionCleanup', this.#noteLater);
   };
 
-  readonly #noteLater = ({ deleteSet }: Y.Transaction): void => void this.#later.push(deleteSet);
+  readonly #noteLater = ({ deleteSet }: Y.Transaction): void => void this.#laterDeletions.push(deleteSet);
 }

@@ -8,7 +8,7 @@ import type { Store } from '../store.js';
 
 interface Copy {
   readonly doc: Doc;
-  /** Its memory when it was last measured. */
+  /** The memory of `doc` when `usedBytes` last measured it. */
   bytes: number;
   /** Whether it was used since the last call of `releaseUnused`. */
   isUsed: boolean;
@@ -20,6 +20,7 @@ export class DocCopies {
   readonly #copies = new Map<string, Copy>();
   /** Copies that were used or have grown since they were measured. */
   readonly #unmeasured = new Set<Copy>();
+  /** The sum of `bytes` over all copies. */
   #bytes = 0;
 
   constructor(store: Store) {
@@ -30,6 +31,7 @@ export class DocCopies {
   open(key: string): Doc {
     const copy = this.#copies.get(key) ?? this.#newCopy(key);
     copy.isUsed = true;
+    // Reinsert the copy to move it to the end of the map.
     this.#copies.delete(key);
     this.#copies.set(key, copy);
     this.#unmeasured.add(copy);
@@ -38,14 +40,15 @@ export class DocCopies {
 
   #newCopy(key: string): Copy {
     const copy = { doc: this.#store.doc(key), bytes: 0, isUsed: true };
-    // An operation can pause between `open` and its effect, and the copy can be measured during that pause.
+    // Mark the copy as unmeasured whenever it grows. The mark from `open` is not enough: an operation can pause before
+    // it changes the document, and `usedBytes` may clear the mark during that pause.
     copy.doc.onGrowth = () => {
       if (this.#copies.get(key) === copy) this.#unmeasured.add(copy);
     };
     return copy;
   }
 
-  /** Estimated memory of all copies, in bytes. */
+  /** Measures the copies that may have changed, and returns the estimated memory of all copies, in bytes. */
   usedBytes(): number {
     for (const copy of this.#unmeasured) {
       const { usedBytes, isBusy } = copy.doc;
@@ -57,9 +60,7 @@ export class DocCopies {
     return this.#bytes;
   }
 
-  /**
-   * Releases copies, beginning with the least recently used one, until half of their memory is free.
-   */
+  /** Called under memory pressure. Drops the least recently used copies until `usedBytes` has halved. */
   release(): void {
     const targetBytes = this.usedBytes() / 2;
     for (const [key, copy] of this.#copies) {

@@ -1,25 +1,30 @@
 /**
- * Deletes the content of a nested Yjs type in steps. Yjs deletes all of it together with the type, recursively, so an
- * update of six bytes could take any time or overflow the stack.
+ * Deletes the content of a nested Yjs type (a map, array or text inside another one) in steps. Yjs itself deletes the
+ * content together with the type, in one recursive call. An update of six bytes could therefore block the process for a
+ * long time, or overflow the stack.
  *
- * Here the content is detached first, so Yjs deletes an empty type. Each item of the content is then deleted and
- * replaced by a placeholder, as Yjs would do. No other operation may be integrated in between.
+ * To avoid this, doc-integration.ts calls `detachContent` first, so that Yjs deletes an empty type. `deleteContent`
+ * then deletes each item of the content and replaces it with a placeholder (`Y.GC`), as Yjs would do. No other
+ * operation may be integrated until `deleteContent` has finished.
  */
 import * as Y from 'yjs';
 import { forEachInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import type { DocTransactions } from './doc-transactions.js';
 
-/** Listing or sorting the items between two pauses costs as much as this many insertions. */
+/** The cost of one step of `listInOrder`. A transaction has a budget of work, which is counted in insertions. */
 const LISTING_COST = 4;
 
 /** The first item of the sequence of a type, and the last item of each field. */
 export type TypeContent = Pick<Y.AbstractType<unknown>, '_map' | '_start'>;
 
-/** Empties the type in an item that is about to be deleted. Returns its content, for `deleteContent`. */
+/**
+ * Empties the nested type in an item that is about to be deleted, and returns the content for `deleteContent`. Returns
+ * undefined if the item holds no type, or if the content must be kept.
+ */
 export function detachContent(item: Y.Item): TypeContent | undefined {
   if (!(item.content instanceof Y.ContentType)) return undefined;
   const { type } = item.content;
-  // The application wants to keep deleted content, for example to undo the deletion.
+  // Leave the content in place if the application has exempted it from garbage collection, for example for undo.
   if (item.keep || type.doc?.gc !== true || !type.doc.gcFilter(item)) return undefined;
   const content = { _start: type._start, _map: type._map };
   type._start = null;
@@ -27,6 +32,7 @@ export function detachContent(item: Y.Item): TypeContent | undefined {
   return content;
 }
 
+/** Deletes all items of detached content, at any depth. Must run within `transactions.run`. */
 export function* deleteContent(content: TypeContent, transactions: DocTransactions): Steps<void> {
   const ids: Y.ID[] = [];
   for (const _ of listInOrder(content, ids)) {
@@ -35,19 +41,27 @@ export function* deleteContent(content: TypeContent, transactions: DocTransactio
   }
   for (const id of ids) {
     const transaction = transactions.current;
-    // The item may have been merged with another one meanwhile.
+    // Look the item up by its id, because Yjs may have merged it with a neighbour during a pause.
     const item: Y.Item | Y.GC = Y.getItem(transaction.doc.store, id);
     if (item instanceof Y.Item) {
+      // At the end of the transaction, Yjs merges adjacent placeholders of newly deleted items. An item that was
+      // deleted earlier must be queued for that merge explicitly.
       if (item.deleted) transaction._mergeStructs.push(item);
       else item.delete(transaction);
-      item.gc(transaction.doc.store, true);
+      // With this flag, `gc` replaces the whole item with a placeholder, and not only its content.
+      const isParentCollected = true;
+      item.gc(transaction.doc.store, isParentCollected);
       transactions.chargeDeletion(item);
     }
     yield;
   }
 }
 
-/** In this order, Yjs merges the placeholders of a step at once, and moves the fewest other operations for it. */
+/**
+ * Fills `ids` with the ids of all items, sorted by client and then newest first. Yjs keeps the operations of each
+ * client in an array. Deleting in this order lets Yjs merge the placeholders of a step at once, and shifts the fewest
+ * array entries.
+ */
 function* listInOrder(content: TypeContent, ids: Y.ID[]): Steps<void> {
   yield* forEachInSteps(detachAll(content), ({ id }) => ids.push(id));
   yield* sortInSteps(ids, (a, b) => a.client - b.client || b.clock - a.clock);
@@ -64,6 +78,7 @@ function* detachAll(outermost: TypeContent): Generator<Y.Item> {
     }
 }
 
+/** The direct children of a type: its sequence, and the current and overwritten values of each field. */
 function* itemsOf({ _start, _map }: TypeContent): Generator<Y.Item> {
   for (let item = _start; item !== null; item = item.right) yield item;
   for (const last of _map.values()) for (let item: Y.Item | null = last; item !== null; item = item.left) yield item;

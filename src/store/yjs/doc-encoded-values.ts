@@ -1,10 +1,12 @@
 /**
- * Gives a document that the application has changed the content that other replicas decode from the update.
+ * After the application has changed a Yjs document, replaces the inserted values with the values decoded from the
+ * update. The local document then has exactly the content that other replicas see.
  *
- * Yjs keeps the application's own objects and bytes, which the application may reuse, and its encoding changes some
- * values, such as lone surrogates. Example: after `array.push([x]); x.n = 2`, only this document would show the 2.
+ * The two could differ for two reasons. First, Yjs keeps references to the application's objects and byte arrays: after
+ * `array.push([x]); x.n = 2`, only the local document would show the 2. Second, encoding changes some values: a lone
+ * surrogate becomes U+FFFD.
  *
- * Cost: decoding the update, and a copy of each run of values that it has extended.
+ * Cost: decoding the update, and copying the value array of each item to which the change has added values.
  */
 import * as Y from 'yjs';
 import { describeValue } from '../../base/argument.js';
@@ -18,10 +20,11 @@ import { FlawError } from '../../crdt/doc-flaws.js';
  */
 export function adoptEncodedValues(doc: Y.Doc, update: Uint8Array): void {
   checkUpdate(update);
-  // Decoded byte arrays refer to the update, which the cell keeps.
+  // Decode a copy of the update. Decoded byte arrays are views of the input, so the application could otherwise modify
+  // the stored update through them.
   for (const decoded of decodeUpdate(new Uint8Array(update)).structs) {
     if (!(decoded instanceof Y.Item)) continue;
-    // Yjs may have split the item, or merged it with others.
+    // Visit each item of the document that overlaps the decoded item. Yjs may have split or merged the original.
     for (let { clock } = decoded.id; clock < decoded.id.clock + decoded.length;) {
       const item: Y.Item | Y.GC = Y.getItem(doc.store, Y.createID(decoded.id.client, clock));
       if (item instanceof Y.Item) {
@@ -33,14 +36,18 @@ export function adoptEncodedValues(doc: Y.Doc, update: Uint8Array): void {
   }
 }
 
-/** Names cannot be replaced like values, because two of them can become equal. */
+/**
+ * Refuses a name (of a root, field, XML element, format or subdocument) with a lone surrogate. A name cannot be
+ * replaced with its decoded form like a value, because two different names could become equal.
+ */
 function checkNames(doc: Y.Doc, { parent, parentSub, content }: Y.Item, decoded: Y.Item): void {
-  // After decoding, the parent may be the name of a root instead of the type.
+  // A decoded item can have the name of a root as its parent. If that name does not lead to the real parent, encoding
+  // has changed the name.
   const root: unknown = decoded.parent;
-  const isOtherRoot = typeof root === 'string' && doc.share.get(root) !== parent;
+  const isRootRenamed = typeof root === 'string' && doc.share.get(root) !== parent;
   const type = content instanceof Y.ContentType ? content.type : undefined;
   const names = [
-    isOtherRoot && Y.findRootTypeKey(parent as Y.AbstractType<unknown>),
+    isRootRenamed && Y.findRootTypeKey(parent as Y.AbstractType<unknown>),
     parentSub,
     type instanceof Y.XmlElement && type.nodeName,
     type instanceof Y.XmlHook && type.hookName,
@@ -52,11 +59,13 @@ function checkNames(doc: Y.Doc, { parent, parentSub, content }: Y.Item, decoded:
       throw new FlawError(`a name with a lone surrogate: ${describeValue(name)}`);
 }
 
+/** Copies the values of a decoded item (the second argument) into an item of the document, where the two overlap. */
 function adoptContent({ id, content }: Y.Item, { id: decodedId, content: decoded }: Y.Item): void {
   if (content instanceof Y.ContentAny && decoded instanceof Y.ContentAny) {
+    // `content.arr[i]` corresponds to `decoded.arr[offset + i]`. The offset is negative if the item begins earlier.
     const offset = id.clock - decodedId.clock;
     const end = Math.min(content.arr.length, decoded.arr.length - offset);
-    // Readers in steps rely on an array that never changes.
+    // Change a copy of the array, because a paused reader (doc-json.ts) may still hold the original.
     const values = content.arr.slice();
     for (let i = Math.max(0, -offset); i < end; i++) values[i] = decoded.arr[offset + i];
     content.arr = values;

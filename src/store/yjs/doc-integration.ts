@@ -35,21 +35,21 @@ type Struct = Y.Item | Y.GC;
 /** Receives an exception of Yjs; the operation is then skipped. It may throw to stop the work for good. */
 type OnError = (error: unknown) => void;
 
-/** A comparison costs this part of an insertion. */
+/** The cost of a comparison, in insertions: the unit in which doc-transactions.ts limits the work of a step. */
 const COMPARISON_COST = 1 / 10;
 const COMPARISONS_PER_PAUSE = 512;
-/** The first value of a field is remembered if the search for it has passed this many others. */
+/** `#firstSibling` caches its result if it had to walk over more values of a field than this. */
 const MANY_VALUES = 16;
-/** An insertion becomes a landmark if it has needed more comparisons. */
+/** An insertion that needed more comparisons than this becomes a *landmark*: a starting point for later searches. */
 const MANY_COMPARISONS = 16;
 
-/** The operations and deletions of an update by client, the next one last. */
+/** The operations and deletions of an update, by client. Each list descends by clock, so `pop` takes the earliest. */
 export interface SortedUpdate {
   readonly structs: ReadonlyMap<number, Struct[]>;
   readonly deletions: ReadonlyMap<number, Range[]>;
   /** Client → the clock of its first operation. */
   readonly starts: ReadonlyMap<number, number>;
-  /** The number of its operations, and of its deleted ranges. */
+  /** The total numbers of operations and of deleted ranges in the update. */
   readonly structCount: number;
   readonly rangeCount: number;
   /** Approximate memory of its plain values. */
@@ -73,7 +73,7 @@ export function* sortUpdate(update: DecodedUpdate): Steps<SortedUpdate> {
     if (structs === undefined) sorted.structs.set(struct.id.client, [struct]);
     else structs.push(struct);
   });
-  // An update lists everything in ascending order, unless it is unusual. So the sort finds little to do.
+  // An update normally lists everything in ascending order, so after `reverse` the sorts have little to do.
   for (const [client, structs] of sorted.structs) {
     yield* sortInSteps(structs.reverse(), compareStructs);
     sorted.starts.set(client, (structs.at(-1) as Struct).id.clock);
@@ -95,6 +95,7 @@ function compareRanges(a: Range, b: Range): number {
   return b.clock - a.clock;
 }
 
+/** Adds each client's list in `added` to the same client's list in `all`, and keeps that list sorted. */
 function* addSorted<T>(
   all: Map<number, T[]>,
   added: ReadonlyMap<number, T[]>,
@@ -121,21 +122,23 @@ export class DocIntegration {
   /** Yjs client → ranges to delete, in descending order of their clocks, so the next one is last. */
   readonly #deletions = new Map<number, Range[]>();
   /**
-   * The work in progress. It yields after each operation, and several of them form a step. All calls of `run` continue
-   * the same work, so one of them can complete what another has begun.
+   * The running `#integrateAll`, if any. It yields after each operation, and `run` groups several operations into one
+   * step. It is kept here so that a later call of `run` can finish the work of an interrupted call.
    */
   #work: Steps<void> | undefined;
+  /** The error callback of the `run` call that executes the current step. */
   #onError!: OnError;
-  /** Map → field → the value that was its first one at the last search. The next search begins there. */
+  /** Yjs map → field → the last result of `#firstSibling`. The next search in that field begins there. */
   readonly #firstValues = new WeakMap<object, Map<string, Y.Item>>();
   /** The starting points for searches, while one update is integrated (doc-landmarks.ts). */
   #landmarks: Landmarks | undefined;
   /** Number of operations and ranges that are not integrated yet. */
   remaining = 0;
-  /** Number of comparisons with concurrent insertions, and their limit. */
+  /** Number of comparisons with concurrent insertions. live-doc.ts resets it before it applies an editor's update. */
   comparisons = 0;
+  /** The maximum of `comparisons`. live-doc.ts sets it only for an editor's update; stored updates have no limit. */
   limit: number = Number.POSITIVE_INFINITY;
-  /** Number of surrogate pairs that repeated operations have replaced (doc-surrogates.ts). */
+  /** Number of surrogate pairs that became U+FFFD because an operation arrived again with U+FFFD in their place. */
   replacedPairs = 0;
 
   constructor(doc: Y.Doc) {
@@ -165,7 +168,7 @@ export class DocIntegration {
     this.remaining += update.structCount + update.rangeCount;
   }
 
-  /** Integrates everything that is possible. Each step is one transaction of the document. */
+  /** Integrates the added updates, except for operations that must wait. Each step is one Yjs transaction. */
   *run(onError: OnError): Steps<void> {
     const proceed = (): boolean => {
       this.#work ??= this.#integrateAll();
@@ -211,18 +214,22 @@ export class DocIntegration {
     const waiting = new Set<number>();
     /** The chain of dependencies: each client waits for the client after it, and the last one for `client`. */
     const path: number[] = [];
+    // Setting `client` to undefined continues with the highest remaining client.
     for (let client = clients.at(-1); client !== undefined; client ??= clients.at(-1)) {
       const structs = this.#structs.get(client);
       if (structs === undefined || waiting.has(client)) {
+        // This client is finished or blocked.
         if (client === clients.at(-1)) clients.pop();
         client = undefined;
       } else {
         const required: number | undefined = yield* this.#insertNext(structs);
         if (required === undefined) {
+          // The operation is done. Return to the client that was waiting for this client, if there is one.
           if (structs.length === 0) this.#structs.delete(client);
           client = path.pop();
           if (client !== undefined) waiting.delete(client);
         } else {
+          // Follow the dependency. If that is impossible, give up the path: its clients stay in `waiting`.
           waiting.add(client);
           const isBlocked: boolean = waiting.has(required) || !this.#structs.has(required);
           if (isBlocked) path.length = 0;
@@ -234,7 +241,10 @@ export class DocIntegration {
     }
   }
 
-  /** Integrates the next operation. Returns the client whose next operation must come first, if there is one. */
+  /**
+   * Integrates the next operation of one client, removes it from `structs`, and returns undefined. If the operation
+   * depends on one that the document lacks, it stays in `structs`, and the result is the client of that dependency.
+   */
   *#insertNext(structs: Struct[]): Steps<number | undefined> {
     const struct = structs.at(-1) as Struct;
     /** How many units of the operation are integrated already; negative if earlier operations are missing. */
@@ -257,14 +267,16 @@ export class DocIntegration {
   }
 
   /**
-   * Finds the origins and the parent of an item. Returns the client of a missing item that it refers to, or null.
-   * @param integrated number of its units that are integrated already, and are cut off
+   * Sets `left`, `right` and `parent` of an item from the ids that it refers to, and returns null. If the document
+   * lacks one of these ids, returns the client of that id instead.
+   * @param integrated the number of leading units that the document has already. They are cut off the item
    */
   #findNeighbours(item: Y.Item, integrated: number): number | null {
     const { store } = this.#doc;
     const transaction = this.transactions.current;
     // After decoding, the parent may be the name of a root instead of the type.
     if (typeof item.parent === 'string') item.parent = rootOf(this.#doc, item.parent);
+    // Despite its name, `getMissing` also sets the neighbours and the parent, and splits items at the origins.
     const missing = item.getMissing(transaction, store);
     if (missing !== null || integrated === 0) return missing;
     item.id.clock += integrated;
@@ -276,12 +288,16 @@ export class DocIntegration {
     return null;
   }
 
+  /** Inserts an item into the document. `#findNeighbours` must have succeeded for it in the same step. */
   *#insertItem(item: Y.Item): Steps<void> {
-    const { transactions, comparisons } = this;
+    const { transactions, comparisons: comparisonsBefore } = this;
+    // Run the search for the item's place up to its first pause. A short search is finished by then.
     const isPlaced = !hasConcurrentInsertions(item) || this.#place(item).next().done === true;
     if (!isPlaced) {
-      // The end of a step merges items. So a long search begins again, in steps that have nothing to merge.
-      this.comparisons = comparisons;
+      // The search needs several steps. But Yjs merges adjacent items at the end of a step, which would invalidate the
+      // items that the search holds. So end this step by using up its budget, and restart the search in a new step, in
+      // which `keepSplits` leaves Yjs nothing to merge.
+      this.comparisons = comparisonsBefore;
       transactions.charge(Number.POSITIVE_INFINITY);
       yield;
       this.#findNeighbours(item, 0);
@@ -289,14 +305,22 @@ export class DocIntegration {
       if (hasConcurrentInsertions(item)) yield* this.#place(item);
     }
     const { left, parent, parentSub } = item;
+    // An item that becomes the last value of a map field (`parentSub`) makes Yjs delete the previous value. If that
+    // value is a nested type, detach its content first, and delete the content in steps.
     const replacesValue = parent !== null && parentSub !== null && left?.right === null && !left.deleted;
     const replacedContent = replacesValue ? detachContent(left) : undefined;
     transactions.insert(item, 0);
-    if (this.comparisons - comparisons > MANY_COMPARISONS) (this.#landmarks ??= new Landmarks()).add(item);
+    if (this.comparisons - comparisonsBefore > MANY_COMPARISONS) {
+      this.#landmarks ??= new Landmarks();
+      this.#landmarks.add(item);
+    }
     if (replacedContent !== undefined) yield* deleteContent(replacedContent, transactions);
   }
 
-  /** Places an item among the concurrent insertions at the same position, so that Yjs has nothing left to compare. */
+  /**
+   * Finds the place of an item among the concurrent insertions between its neighbours. Sets `item.left` and
+   * `item.right` to the two adjacent items at that place, so that Yjs has nothing left to compare.
+   */
   *#place(item: Y.Item): Steps<void> {
     const { left, right, origin, rightOrigin } = item;
     const landmark = this.#landmarks?.before(item, this.#doc);
@@ -342,33 +366,34 @@ export class DocIntegration {
     const { _start, _map } = parent as unknown as TypeContent;
     if (field === null) return _start;
     const known = this.#firstValues.get(_map);
+    // The values of a field form a linked list, and `_map` points to the last one. Walk left from there.
     let first = known?.get(field) ?? _map.get(field) ?? null;
     let count = 1;
     for (; first !== null && first.left !== null; first = first.left, count++) {
       this.#countComparison();
       if (count % COMPARISONS_PER_PAUSE === 0) yield;
     }
-    // Yjs never merges an item without an origin into its left neighbour, so such an item stays in the list.
+    // Cache only an item without an origin. Yjs never merges such an item into its left neighbour, so it stays valid.
     if (count > MANY_VALUES && first?.origin === null)
       this.#firstValues.set(_map, (known ?? new Map<string, Y.Item>()).set(field, first));
     return first;
   }
 
-  /** Applies the deletions of a client's operations, as far as these have arrived. */
+  /** Deletes ranges of one client's units. Deletions of units that have not arrived yet stay in `ranges`. */
   *#deleteAll(client: number, ranges: Range[]): Steps<void> {
     const state = Y.getState(this.#doc.store, client);
     /** The end of the ranges that extend to operations which have not arrived yet. */
     let laterEnd = state;
-    /** The ranges can overlap. */
+    /** The next clock to delete. It carries over from range to range, because the ranges can overlap. */
     let next = 0;
     while ((ranges.at(-1)?.clock ?? state) < state) {
       const { clock, end } = ranges.pop() as Range;
       this.remaining--;
       laterEnd = Math.max(laterEnd, end);
-      const known = Math.min(end, state);
+      const arrivedEnd = Math.min(end, state);
       try {
-        for (next = Math.max(next, clock); next < known;) {
-          next = yield* this.#deleteNext(client, next, known);
+        for (next = Math.max(next, clock); next < arrivedEnd;) {
+          next = yield* this.#deleteNext(client, next, arrivedEnd);
           yield;
         }
       } catch (error) {
@@ -383,7 +408,7 @@ export class DocIntegration {
     if (ranges.length === 0) this.#deletions.delete(client);
   }
 
-  /** Deletes the item at the start of a range. Returns the start of the next one. */
+  /** Deletes the first item in the range from `clock` to `end`. Returns the clock after that item. */
   *#deleteNext(client: number, clock: number, end: number): Steps<number> {
     const transaction = this.transactions.current;
     const found = Y.getItem(this.#doc.store, Y.createID(client, clock));
@@ -400,8 +425,9 @@ export class DocIntegration {
   }
 }
 
-/** Whether other items lie between the two neighbours of an item. An item inserted into a deleted type has no parent. */
+/** Whether other items may lie between the two neighbours of an item. */
 function hasConcurrentInsertions({ left, right, parent }: Y.Item): boolean {
+  // An item that was inserted into a deleted type has no parent, and needs no place.
   if (parent === null || (parent as unknown) === undefined) return false;
   return left === null ? right === null || right.left !== null : left.right !== right;
 }

@@ -5,9 +5,8 @@
  * paragraphs of Lexical and Slate) it becomes an array of its pieces, and with attributes `{ attributes, content }`.
  * XML elements become markup. A subdocument becomes `{ guid }`, because its content is a separate document.
  *
- * An update contains the types of nested values, but not those of the roots. The type of a root follows from its
- * content: only a Text contains characters, and only a text or an element has both attributes and a sequence. Character
- * formats such as bold appear in markup only.
+ * The *roots* are the named top-level values of a document. An update states the types of nested values, but not the
+ * types of roots, so `rootToJson` infers them from the content. Character formats such as bold appear in markup only.
  */
 import * as Y from 'yjs';
 import { MerganserError } from '../../base/error.js';
@@ -15,15 +14,17 @@ import { MAX_DOC_BYTES, MAX_DOC_DEPTH } from '../../base/limits.js';
 import { ITEMS_PER_STEP, type Steps } from '../../base/steps.js';
 import { namesOf, objectInSteps } from '../../base/wide-objects.js';
 
-/** A Yjs type of any class: fields or attributes, and a sequence. */
+/** A Yjs type of any class. `_map` has its fields or attributes, and `_start` begins its sequence, a list of items. */
 type AnyType = Pick<Y.AbstractType<unknown>, '_map' | '_start' | 'doc'>;
 /** The content of an item: characters, plain values, or one object of another kind. */
 type Content = string | readonly unknown[] | Y.Item['content'];
+/** The character formats in effect at a place in a text: name → attributes. */
 type Formats = Map<string, unknown>;
 
 /**
- * The length of the tags for formats in the present step. Each run of characters repeats its formats, so a small
- * document can need any amount of markup. All conversions share this counter, so each resets it before a step.
+ * The total length of the format tags (such as `<bold>`) that the present step has written. It is limited, because each
+ * run of characters repeats its tags, so a small document can produce a huge amount of markup. Concurrent conversions
+ * share this counter: `docToJsonInSteps` resets it before each step, and reads it afterwards.
  */
 let formatLength = 0;
 const FORMAT_LENGTH_PER_STEP = 2048;
@@ -32,8 +33,8 @@ const FORMAT_LENGTH_PER_STEP = 2048;
  * All roots by name. Empty roots of unknown type are omitted. Errors: VALUE_TOO_LARGE if the document is nested too
  * deeply, or if its formats take too much markup.
  *
- * The document may change between two steps. The result has everything that exists all the time, once and in order. It
- * may or may not have what is inserted or deleted meanwhile.
+ * The document may change between two steps. Content that exists throughout the conversion appears exactly once, and in
+ * order. Content that is inserted or deleted meanwhile may or may not appear.
  */
 export function* docToJsonInSteps(doc: Y.Doc): Steps<Record<string, unknown>> {
   const steps = rootsToJson(doc);
@@ -62,7 +63,11 @@ function* rootsToJson(doc: Y.Doc): Steps<Record<string, unknown>> {
   return yield* objectInSteps(names, values);
 }
 
-/** A root that the application has not opened as a type has the class AbstractType. Its content then decides. */
+/**
+ * Converts a root. Until the application opens a root with `getText`, `getMap` or the like, its class is the generic
+ * AbstractType. The type is then inferred: fields alone make a map; characters, or a sequence with attributes, make a
+ * text; any other sequence is XML or an array.
+ */
 function* rootToJson(root: AnyType): Steps<unknown> {
   if ((root.constructor as unknown) !== Y.AbstractType) return yield* typeToJson(root, 1);
   const contents = yield* contentsOf(root);
@@ -71,16 +76,14 @@ function* rootToJson(root: AnyType): Steps<unknown> {
   return yield* (yield* isPlainXml(contents)) ? childrenMarkup(contents, 1) : arrayToJson(contents, 1);
 }
 
-/**
- * How many more items are converted before the next pause. All conversions share this counter: it affects no result.
- */
+/** The items left to convert before the next pause. All conversions share this counter, which affects only timing. */
 let untilPause = ITEMS_PER_STEP;
-/** Items that one step only lists or looks at. */
+/** A *visit* inspects an item without converting it. That is cheaper, so it counts as a fraction of an item. */
 const VISITS_PER_STEP = 2048;
-const VISIT = ITEMS_PER_STEP / VISITS_PER_STEP;
+const VISIT_COST = ITEMS_PER_STEP / VISITS_PER_STEP;
 
-/** Counts work, in converted items. */
-function isStepFull(work = 1): boolean {
+/** Charges work, counted in converted items, to the present step. Returns true if the caller must pause now. */
+function chargeAndCheckPause(work = 1): boolean {
   untilPause -= work;
   if (untilPause > 0) return false;
   untilPause = ITEMS_PER_STEP;
@@ -96,7 +99,7 @@ function* convertEach<T, Result>(
   for (const item of items) {
     const result = yield* convert(item);
     if (!isDeletedType(item)) results.push(result);
-    if (isStepFull()) yield;
+    if (chargeAndCheckPause()) yield;
   }
   return results;
 }
@@ -115,7 +118,7 @@ function* typeToJson(type: AnyType, depth: number): Steps<unknown> {
 
 /** Converts any content of a type: a nested type, a subdocument or a plain value. */
 function* toJson(value: unknown, depth: number): Steps<unknown> {
-  // Yjs stores a BigInt, but JSON and messages have none. A number could be rounded.
+  // Return a BigInt as a string. JSON and client messages cannot carry a BigInt, and a number could lose precision.
   if (typeof value === 'bigint') return value.toString();
   if (typeof value !== 'object' || value === null) return value;
   checkDepth(depth);
@@ -140,7 +143,7 @@ function* mapToJson({ _map: fields }: AnyType, depth: number): Steps<Record<stri
       values.push(converted);
       break;
     }
-    if (isStepFull()) yield;
+    if (chargeAndCheckPause()) yield;
   }
   return yield* objectInSteps(names, values);
 }
@@ -161,7 +164,7 @@ function* textToJson(type: AnyType, contents: readonly Content[], depth: number)
       text = '';
       yield* convertEach(valuesOf(content), (embedded) => toJson(embedded, depth + 1), pieces);
     }
-    if (isStepFull(VISIT)) yield;
+    if (chargeAndCheckPause(VISIT_COST)) yield;
   }
   if (pieces.length > 0 && text !== '') pieces.push(text);
   // Without embedded objects, the content is a plain string.
@@ -193,6 +196,7 @@ function* textMarkup(text: AnyType, depth: number): Steps<string> {
   function* contentMarkup(content: Content): Steps<string> {
     if (typeof content === 'string') return yield* formatted(content, formats);
     if (!(content instanceof Y.ContentFormat)) return yield* childrenMarkup([content], depth + 1);
+    // A format item switches a format on for the following characters, or off if its value is null.
     if (content.value === null) formats.delete(content.key);
     else formats.set(content.key, content.value);
     // Each format is one more level of tags.
@@ -240,7 +244,7 @@ function checkDepth(depth: number): void {
 function* some<T>(items: Iterable<T>, test: (item: T) => boolean): Steps<boolean> {
   for (const item of items) {
     if (test(item)) return true;
-    if (isStepFull(VISIT)) yield;
+    if (chargeAndCheckPause(VISIT_COST)) yield;
   }
   return false;
 }
@@ -249,30 +253,34 @@ function hasFields(type: AnyType): Steps<boolean> {
   return some(type._map.values(), (item) => !item.deleted);
 }
 
-/** The sequence of a type, in contents that later updates do not change. A short one is read without a pause. */
+/** Lists the contents of a type's sequence, in a form that later updates do not change. Pauses only in a long one. */
 function* contentsOf({ _start, doc }: AnyType): Steps<Content[]> {
   const contents: Content[] = [];
   let visits = 0;
   for (let item = _start; item !== null; item = item.right) {
-    if (!item.deleted) contents.push(unchanging(item.content));
+    if (!item.deleted) contents.push(snapshotOf(item.content));
     if (++visits < VISITS_PER_STEP) continue;
     visits = 0;
     const last = item.lastId;
     yield;
-    // The item may have been split or merged, so its last unit is looked up again.
+    // Yjs may have split or merged the item during the pause, so find it again by the id of its last element.
     const found: Y.Item | Y.GC = Y.getItem((doc as Y.Doc).store, last);
-    // The type itself was deleted.
+    // A placeholder instead of an item means that the whole type was deleted.
     if (!(found instanceof Y.Item)) break;
     item = found;
+    // If a merge has appended elements to the item, list them too. `splice` returns the elements from `listed` on.
     const listed = last.clock + 1 - item.id.clock;
-    if (!item.deleted && listed < item.length) contents.push(unchanging(item.content.copy().splice(listed)));
+    if (!item.deleted && listed < item.length) contents.push(snapshotOf(item.content.copy().splice(listed)));
   }
-  untilPause -= visits * VISIT;
+  untilPause -= visits * VISIT_COST;
   return contents;
 }
 
-/** Yjs replaces the text or the values in an item's content when it splits or merges items, but never changes them. */
-function unchanging(content: Y.Item['content']): Content {
+/**
+ * Returns content in a form that stays valid across pauses. No copy is needed: when Yjs splits or merges items, it
+ * assigns a new `str` or `arr` to the content object, and leaves the old one unchanged.
+ */
+function snapshotOf(content: Y.Item['content']): Content {
   if (content instanceof Y.ContentString) return content.str;
   return content instanceof Y.ContentAny || content instanceof Y.ContentJSON ? content.arr : content;
 }
@@ -287,7 +295,7 @@ function isOfText(content: Content): boolean {
   return typeof content === 'string' || content instanceof Y.ContentFormat || content instanceof Y.ContentEmbed;
 }
 
-/** Whether markup represents a sequence without loss. */
+/** Whether markup can represent a sequence: it has only XML elements, and XML texts without attributes or embeds. */
 function* isPlainXml(contents: readonly Content[]): Steps<boolean> {
   const isEmbedded = (content: Content): boolean =>
     !(typeof content === 'string' || content instanceof Y.ContentFormat);
@@ -296,7 +304,7 @@ function* isPlainXml(contents: readonly Content[]): Steps<boolean> {
     if (type instanceof Y.XmlText) {
       if ((yield* hasFields(type)) || (yield* some(yield* contentsOf(type), isEmbedded))) return false;
     } else if (!(type instanceof Y.XmlElement)) return false;
-    if (isStepFull()) yield;
+    if (chargeAndCheckPause()) yield;
   }
   return true;
 }

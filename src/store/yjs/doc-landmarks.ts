@@ -1,8 +1,13 @@
 /**
- * Shortens the search for the place of an insertion among many concurrent ones (doc-integration.ts, also for the terms).
+ * Shortens the search for the place of an insertion among many concurrent insertions, which doc-integration.ts scans
+ * from left to right.
  *
- * Insertions with the same origin and right origin are ordered by their clients. So a search can begin at any of them
- * that has a lower client. Each insertion whose own search was long becomes such a *landmark*.
+ * The *position* of an insertion is its pair of neighbours at the time of the edit (`origin` and `rightOrigin`). Yjs
+ * orders insertions at the same position by the number of their *client* (editor). So the scan can begin at any of them
+ * that has a lower client number. Each insertion that needed a long scan is kept as such a starting point, a
+ * *landmark*.
+ *
+ * Example: the insertions of clients 20 and 60 are landmarks. The scan for client 70 begins at client 60.
  *
  * Cost: n insertions at one position take about 10 n comparisons in any order, instead of up to n² / 2.
  */
@@ -12,12 +17,13 @@ export class Landmarks {
   /** Parent → position → the landmarks, ascending by client. Items can be merged, so only their ids are kept. */
   readonly #ids = new Map<unknown, Map<string, Y.ID[]>>();
 
-  /** @param item is integrated */
+  /** Makes an item a landmark. The item must be in the document already. */
   add(item: Y.Item): void {
     const positions = this.#ids.get(item.parent) ?? new Map<string, Y.ID[]>();
     const position = positionOf(item);
     const ids = positions.get(position) ?? [];
-    this.#ids.set(item.parent, positions.set(position, ids));
+    positions.set(position, ids);
+    this.#ids.set(item.parent, positions);
     ids.splice(countBelow(ids, item.id.client), 0, item.id);
   }
 
@@ -26,16 +32,19 @@ export class Landmarks {
     const ids = this.#ids.get(item.parent)?.get(positionOf(item));
     const id = ids?.[countBelow(ids, item.id.client) - 1];
     const found = id && Y.getItem(store, id);
+    // The landmark is unusable if Yjs has since garbage-collected it, or merged it into an item with another origin.
     return found instanceof Y.Item && Y.compareIDs(found.origin, item.origin) ? found : undefined;
   }
 }
 
+/** The position of an item within its parent, as a map key. `parentSub` is the field name if the parent is a map. */
 function positionOf({ origin, rightOrigin, parentSub }: Y.Item): string {
-  // An origin implies the field, whose name can be long.
+  // Field names can be long, so include the name only if there is no origin. An origin already identifies the field.
   const field = origin === null && rightOrigin === null ? parentSub : null;
   return JSON.stringify([origin, rightOrigin, field]);
 }
 
+/** The number of ids with a lower client than `client`, by binary search. */
 function countBelow(ids: readonly Y.ID[], client: number): number {
   let [low, high] = [0, ids.length];
   while (low < high) {

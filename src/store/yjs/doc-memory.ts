@@ -2,10 +2,12 @@
  * Limits the memory of Yjs documents. An operation of five bytes takes 400 in memory, so the limit for the encoded size
  * of a document is not enough.
  *
- * An update of a client is refused if it would take its document beyond the limit. Updates that are being decoded at
- * the same time share this limit. A deletion that does not enlarge its document is accepted even beyond the limit.
+ * An update of a client is refused if it would take its document beyond `limit`. The same limit applies to the sum of
+ * all updates in progress, across documents. For an update that only deletes, handles/doc.ts passes a document size of
+ * 0, so that a document beyond the limit can still shrink.
  *
- * The public types reach this file, so it must not import Yjs: its types need those of browsers.
+ * This file must not import Yjs. The package's public type declarations include it, and the declarations of Yjs compile
+ * only with the DOM types.
  */
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
@@ -17,23 +19,23 @@ export class DocMemory {
   #reserved = 0;
 
   /**
-   * Runs work that reserves memory before it uses it. Errors: VALUE_TOO_LARGE; OVER_BUDGET if other updates use the
-   * memory now; those of the work.
-   * @param usedBytes the memory of the document
+   * Runs `work`, which must call `reserve` before it allocates memory. The reservations are released when it ends.
+   * Errors: VALUE_TOO_LARGE; OVER_BUDGET (transient) if other updates have reserved the memory; any error of `work`.
+   * @param usedBytes the memory that the document takes before the update
    */
   *run(usedBytes: number, work: (reserve: (bytes: number) => void) => Steps<void>): Steps<void> {
-    let own = 0;
+    let reservedByWork = 0;
     const reserve = (bytes: number): void => {
-      own += bytes;
+      reservedByWork += bytes;
       this.#reserved += bytes;
-      if (usedBytes + own > this.limit) throw docTooLarge(this.limit);
+      if (usedBytes + reservedByWork > this.limit) throw docTooLarge(this.limit);
       if (this.#reserved > this.limit)
         throw new MerganserError('OVER_BUDGET', 'the node is applying other large updates of documents; try again');
     };
     try {
       yield* work(reserve);
     } finally {
-      this.#reserved -= own;
+      this.#reserved -= reservedByWork;
     }
   }
 }

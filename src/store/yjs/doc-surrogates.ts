@@ -1,12 +1,15 @@
 /**
  * Keeps the text of a doc equal in all regions if edits divide a surrogate pair, such as an emoji.
  *
- * Yjs counts each half as a unit. It replaces both with U+FFFD when it splits an item between them, and a lone half when
- * it encodes one. Neither is an operation, so the same operations can arrive with different texts. Example: an editor
- * sends the halves one by one to `us`, where they become "��". After a reconnect, it sends both together to `eu`.
+ * Yjs counts text in UTF-16 code units, so an edit can fall between the halves of a pair. When Yjs splits an *item* (a
+ * run of inserted text) there, it replaces both halves with U+FFFD. It also encodes a lone half as U+FFFD. These
+ * replacements are not replicated as operations, so the same operation can arrive with different texts. Example: an
+ * editor sends the halves one by one to `us`, where they become "��". After a reconnect, it sends both together to
+ * `eu`, where they stay an emoji.
  *
- * Yjs keeps the text that arrives first. Here U+FFFD wins in any order, and a document that the application edits shows
- * the same text as its updates. The terms are those of doc-integration.ts.
+ * Yjs keeps the text that arrives first, so the regions would diverge. `splitReplacedPairs` lets U+FFFD win in any
+ * order of arrival. `markSplitPairs` and `replaceLoneHalves` run after a local edit, so that the local document has the
+ * same text as the replicas that receive its update.
  */
 import * as Y from 'yjs';
 import type { Steps } from '../../base/steps.js';
@@ -17,8 +20,9 @@ const REPLACEMENT = '\ufffd';
 const LONE_SURROGATES = /\p{Surrogate}/gu;
 
 /**
- * Splits the pairs of the document in whose place a repeated item has U+FFFD. Returns their number.
- * @param integrated the number of the item's units that the document contains already
+ * Handles an item that arrives a second time. Wherever the item has U+FFFD but the document has an intact pair, splits
+ * that pair, so that Yjs replaces it too. Returns the number of split pairs.
+ * @param integrated the number of the item's code units that the document contains already
  */
 export function* splitReplacedPairs(item: Y.Item, integrated: number, transactions: DocTransactions): Steps<number> {
   const text = textOf(item).slice(0, integrated);
@@ -27,9 +31,11 @@ export function* splitReplacedPairs(item: Y.Item, integrated: number, transactio
     const { client, clock } = item.id;
     const known = Y.getItem(transactions.current.doc.store, Y.createID(client, clock + at));
     const offset = clock + at - known.id.clock;
-    const pair = [offset, offset - 1].find((first) => (textOf(known).codePointAt(first) ?? 0) > 0xffff);
-    if (pair !== undefined) {
-      Y.getItemCleanStart(transactions.current, Y.createID(client, known.id.clock + pair + 1));
+    // The code unit at `offset` can be the first or the second half of a pair.
+    const pairStart = [offset, offset - 1].find((first) => (textOf(known).codePointAt(first) ?? 0) > 0xffff);
+    if (pairStart !== undefined) {
+      // Called for its side effect: it splits the item before the second half.
+      Y.getItemCleanStart(transactions.current, Y.createID(client, known.id.clock + pairStart + 1));
       count++;
     }
     yield;
@@ -38,21 +44,27 @@ export function* splitReplacedPairs(item: Y.Item, integrated: number, transactio
 }
 
 /**
- * Inserts a deleted unit into each pair that a local transaction has split without an edit, for example to apply a
- * format that the text has already. Other replicas then split the pair too.
+ * Replicates the splits of pairs that the update of a local transaction would not show. Yjs can split an item without
+ * editing it, for example to apply a format that the text has already. This function inserts an invisible, deleted item
+ * between the halves, which forces other replicas to split the pair too.
  */
 export function markSplitPairs(transaction: Y.Transaction): void {
   const { store, clientID } = transaction.doc;
+  // `_mergeStructs` has the right part of each item that the transaction has split.
   for (const right of transaction._mergeStructs) {
     if (!(right instanceof Y.Item) || right.deleted || !textOf(right).startsWith(REPLACEMENT)) continue;
     const { left, origin, parent } = right;
+    // Skip the split if a deletion or an insertion at this place already conveys it.
     if (left === null || left.deleted || !Y.compareIDs(left.lastId, origin)) continue;
     const id = Y.createID(clientID, Y.getState(store, clientID));
     new Y.Item(id, left, origin, right, right.id, parent, null, new Y.ContentDeleted(1)).integrate(transaction, 0);
   }
 }
 
-/** Replaces the lone halves that the document's own client has inserted from `clock` on, as their encoding does. */
+/**
+ * Replaces lone halves in newly inserted local text with U+FFFD, as encoding does for the other replicas.
+ * @param clock the clock (count of inserted units) of the document's own Yjs client before the edit
+ */
 export function replaceLoneHalves({ store, clientID }: Y.Doc, clock: number): void {
   if (Y.getState(store, clientID) <= clock) return;
   const structs = store.clients.get(clientID) as (Y.Item | Y.GC)[];

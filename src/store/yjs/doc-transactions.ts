@@ -1,48 +1,56 @@
 /**
- * Runs each step of an integration (doc-integration.ts) as a Yjs transaction, and keeps it short. Much of the work of
- * Yjs is hidden in the end of a transaction, and depends on the document and not on the update:
+ * Runs each step of an integration (applying updates, doc-integration.ts) as one Yjs transaction, and keeps the step
+ * short. Yjs does hidden work in a transaction, which grows with the document and not with the update:
  *
- *   Yjs                                                        here
- *   lists all editors twice                                    sees only those of the step
- *   reports a change to all enclosing types                    reports nothing, unless the application may observe
- *   copies a text or array to split or merge its item          long items are not merged
- *   moves all later operations of the editor to do so          the step ends earlier
+ *   - It reads the state of all clients at the start and at the end. `run` hides the clients at these two moments.
+ *   - It reports each change to all enclosing types. `dropEvents` prevents that.
+ *   - It copies a text or array to split or merge its item. `limitMerging` keeps long items from growing.
+ *   - A split or merge shifts all later operations in the client's array. `#chargeMove` counts that work, so that the
+ *     step ends earlier.
  *
- * The terms are those of doc-integration.ts. The cost of a step is counted in insertions, which take some microseconds.
+ * The first two shortcuts are taken only while the application cannot observe the document (`isExposed`).
+ *
+ * The terms of Yjs: a *client* is one editor, an *item* is a run of units (such as characters) that it has inserted,
+ * and its *state* is the number of its units in the document.
  */
 import * as Y from 'yjs';
 import { addRange, type DocChanges } from '../../crdt/doc-encoder.js';
 
+/** The budget of a step. All costs are counted in insertions; one insertion takes a few microseconds. */
 const COST_PER_STEP = 200;
 /** Moving this many operations, or copying this many units of an item, costs as much as an insertion. */
 const MOVED_PER_INSERTION = 1000;
 const COPIED_PER_INSERTION = 24;
-/** An item of this length takes no further content. */
+/** An item of at least this length is not merged with the next item. */
 const MAX_MERGED_LENGTH = 4096;
 
+/** Stands in for `doc.store.clients` while the clients are hidden from Yjs. */
 const NO_CLIENTS: Y.Doc['store']['clients'] = new Map();
 
 export class DocTransactions {
   readonly #doc: Y.Doc;
+  /** The real `doc.store.clients`: client → its operations. */
   readonly #clients: Y.Doc['store']['clients'];
   /** Whether the application has had access to the document. Its observers need ordinary transactions. */
   isExposed = false;
-  /** Each of these collects the changes of all steps. */
+  /** Each step adds its changes to every entry. live-doc.ts registers an entry for the duration of an integration. */
   readonly recorders: Set<DocChanges> = new Set();
   /** The transaction of the present step. */
   current!: Y.Transaction;
   /** Client → its state before the present step, if the step has inserted something for it. */
   readonly #starts = new Map<number, number>();
+  /** The part of COST_PER_STEP that the present step has used. */
   #cost = 0;
   /** The number of splits in the present step that are counted already. */
-  #splits = 0;
+  #chargedSplits = 0;
   /** The operation that the present step has deleted last. */
   #lastDeleted: Y.Item | undefined;
 
   constructor(doc: Y.Doc) {
     this.#doc = doc;
     this.#clients = doc.store.clients;
-    // Yjs has listed the editors for the second time, and will now merge their new operations.
+    // This event fires at the end of a transaction, just after Yjs has computed `afterState`. Restore the hidden
+    // clients, and fill in the states that the step has changed, so that Yjs merges the new operations.
     doc.on('beforeObserverCalls', ({ afterState }) => {
       if (doc.store.clients !== NO_CLIENTS) return;
       doc.store.clients = this.#clients;
@@ -51,15 +59,15 @@ export class DocTransactions {
   }
 
   /**
-   * Calls `work` until it returns false or the step is full. Each call costs one insertion, and what it charges. Errors:
-   * those of `work` and of observers.
+   * Runs one step: calls `work` until it returns false or the budget is used up. Each call costs one insertion, plus
+   * the costs that it charges itself. Errors: those of `work` and of observers.
    */
   run(work: () => boolean): void {
     const doc = this.#doc;
-    this.#cost = this.#splits = 0;
+    this.#cost = this.#chargedSplits = 0;
     this.#lastDeleted = undefined;
     this.#starts.clear();
-    // After a transaction that is not local, Yjs would search the whole text for redundant formats.
+    // Declare the transaction local. After a remote one, Yjs would search the whole text for redundant formats.
     const isLocal = true;
     const hideClients = (): void => {
       if (!this.isExposed) doc.store.clients = NO_CLIENTS;
@@ -67,8 +75,11 @@ export class DocTransactions {
     const step = (transaction: Y.Transaction): void => {
       doc.store.clients = this.#clients;
       this.current = transaction;
-      for (; this.#cost < COST_PER_STEP && work(); this.#cost++) this.#chargeSplits();
-      // Yjs remembers the indexes of some items, and corrects them only for changes through its own methods.
+      while (this.#cost < COST_PER_STEP && work()) {
+        this.#chargeSplits();
+        this.#cost++;
+      }
+      // Clear the cached item indexes of each changed type. Yjs updates them only for edits through its own methods.
       for (const type of transaction.changed.keys()) type._searchMarker?.splice(0);
       if (!this.isExposed) dropEvents(transaction);
       hideClients();
@@ -77,7 +88,7 @@ export class DocTransactions {
       hideClients();
       Y.transact(doc, step, this, isLocal);
     } catch (error) {
-      // After an exception, this list would keep Yjs from completing any later transaction.
+      // Clear Yjs's list of unfinished transactions. A leftover entry would keep all later ones from completing.
       doc._transactionCleanups = [];
       throw error;
     } finally {
@@ -86,13 +97,14 @@ export class DocTransactions {
     }
   }
 
+  /** Counts work against the budget of the present step. */
   charge(insertions: number): void {
     this.#cost += insertions;
   }
 
   /** Keeps the end of the step from merging the items that the step has split. */
   keepSplits(): void {
-    this.current._mergeStructs.length = this.#splits = 0;
+    this.current._mergeStructs.length = this.#chargedSplits = 0;
   }
 
   /** Inserts an operation whose position is known. @param skipped the number of its units that exist already */
@@ -106,27 +118,32 @@ export class DocTransactions {
     if (!(struct instanceof Y.Item)) return;
     limitMerging(struct.left);
     if (isCopied(struct)) this.#cost += struct.length / COPIED_PER_INSERTION;
-    // The item has replaced the value of a field.
+    // A new value of a map field (`parentSub`) deletes the previous value, which is its left neighbour.
     if (struct.parentSub !== null && struct.left !== null) this.chargeDeletion(struct.left);
   }
 
-  /** Counts that Yjs may merge a deleted item with its neighbours, which it does once for adjacent items. */
+  /**
+   * Charges for merging a deleted item with its neighbours. Yjs merges a run of adjacent deleted items at once, so only
+   * the first item of a run is charged.
+   */
   chargeDeletion(item: Y.Item): void {
     const last = this.#lastDeleted;
     this.#lastDeleted = item;
     if (last === undefined || !(follows(item, last) || follows(last, item))) this.#chargeMove(item);
   }
 
+  /** Charges for the items that were split since the last call. Yjs lists their right parts in `_mergeStructs`. */
   #chargeSplits(): void {
     const rightParts = this.current._mergeStructs;
-    for (; this.#splits < rightParts.length; this.#splits++) {
-      const right = rightParts[this.#splits] as Y.Item;
+    for (; this.#chargedSplits < rightParts.length; this.#chargedSplits++) {
+      const right = rightParts[this.#chargedSplits] as Y.Item;
       limitMerging(right);
       this.#chargeMove(right);
       if (isCopied(right)) this.#cost += (right.length + (right.left?.length ?? 0)) / COPIED_PER_INSERTION;
     }
   }
 
+  /** Charges for shifting all operations after this item in its client's array. */
   #chargeMove({ id }: Y.Item): void {
     const structs = this.#clients.get(id.client) ?? [];
     if (structs.length < MOVED_PER_INSERTION) return;
@@ -156,7 +173,10 @@ function isCopied({ content }: Y.Item): boolean {
   return content instanceof Y.ContentString || content instanceof Y.ContentAny || content instanceof Y.ContentJSON;
 }
 
-/** Keeps a long item from taking the content of the next one. Its deletion replaces the content, which ends this. */
+/**
+ * Keeps Yjs from merging the next item into a long item. Deleting the item replaces its content object, so deleted
+ * items can be merged again.
+ */
 function limitMerging(item: Y.Item | null): void {
   if (item !== null && item.length >= MAX_MERGED_LENGTH && isCopied(item)) item.content.mergeWith = refuseToMerge;
 }

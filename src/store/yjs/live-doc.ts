@@ -30,23 +30,30 @@ import type { NewUpdate } from './yjs-document.js';
 
 type StoredUpdate = Pick<UpdateRange, 'dot' | 'bytes'>;
 
-/** A change that a document contains already, and the cell does not yet. */
+/**
+ * A change that is in the Yjs document, but not yet in the cell. The caller (handles/doc.ts) must store it and call
+ * `noteStored` and `notifyObservers`, or call `rebuild` if storing fails.
+ */
 export interface LocalChange {
   readonly doc: Y.Doc;
-  /** The updates for the cell, and for the observers. */
+  /** The update to store in the cell. */
   readonly stored: Uint8Array;
+  /** The update to pass to the observers. */
   readonly reported: NewUpdate;
 }
 
 /** Limit of comparisons with concurrent insertions for one update: some hundred milliseconds. */
 const MAX_COMPARISONS = 500_000;
-/** Each operation adds this to the limit, because a whole document repeats the comparisons of all its edits. */
+/**
+ * Each operation of the update raises the limit by this much. An update can contain a whole document, and then needs
+ * the comparisons of all edits in the document's history.
+ */
 const COMPARISONS_PER_OPERATION = 32;
 
-/** An update is stored as it is if it repeats at most this many deleted ranges. */
+/** An update that repeats more known deletions than this is re-encoded without them before it is stored. */
 const MAX_REPEATED_RANGES = 16;
 
-/** One use of a document may add this much however short memory is, so that small documents stay readable. */
+/** One use of a document may allocate this much without a memory check, so that small documents stay readable. */
 const UNCHECKED_BYTES = 64 << 10;
 
 export class LiveDoc {
@@ -54,22 +61,23 @@ export class LiveDoc {
   readonly #checkRoom: () => void;
   #doc: Y.Doc;
   #integration: DocIntegration;
-  /** Memory of the texts and plain values when they were last measured, and of those that were added since. */
+  /** Memory of the texts and plain values at the last `#measure`. */
   #measuredBytes = 0;
+  /** Memory of the texts and plain values that were added since. Deletions show only at the next measurement. */
   #addedBytes = 0;
   /** Whether an update has arrived since that measurement. */
   #hasChanged = false;
-  /** Estimated memory of the updates that the present use of the document has added. */
+  /** Estimated memory added by the present use of the document, which `applyNewUpdates` or `decodeNew` begins. */
   #grownBytes = 0;
   /** Actor → last dot whose update the document contains. */
   #applied = new Map<number, number>();
   /** Actor → last dot that observers have received. A rebuilt document does not report old updates again. */
   #reported = new Map<number, number>();
-  /** The last update made through this document. */
+  /** The last update made through this document. `#hasLostUpdates` checks whether it was rolled back. */
   #lastStored: { readonly actor: number; readonly range: StoredUpdate } | undefined;
-  /** The number of calls that are changing the document in steps. */
+  /** The number of unfinished `#whileBusy` calls. */
   #busyCount = 0;
-  /** Whether an integration was interrupted. */
+  /** Whether `#integrate` has begun and not finished, so that the document may contain only a part of an update. */
   #isPartial = false;
   /** Observers of new updates. */
   readonly onUpdate: Set<(update: NewUpdate) => void> = new Set();
@@ -93,7 +101,7 @@ export class LiveDoc {
     return this.#doc;
   }
 
-  /** Whether updates are being integrated in steps. Until that ends, the document differs from the cell. */
+  /** Whether multi-step work on the document is in progress. Meanwhile, the document may differ from the cell. */
   get isBusy(): boolean {
     return this.#busyCount > 0;
   }
@@ -103,7 +111,7 @@ export class LiveDoc {
     return this.#applied.size === 0;
   }
 
-  /** The document, for the application, which may observe its types. */
+  /** Returns the document for the application. From now on, updates fire Yjs events, because it may observe them. */
   expose(): Y.Doc {
     this.#integration.transactions.isExposed = true;
     return this.#doc;
@@ -121,15 +129,20 @@ export class LiveDoc {
     return count;
   }
 
+  /** Estimated memory of the document and its operations, without their texts and values. */
   #structureBytes(): number {
     return DOCUMENT_BYTES + this.operationCount * OPERATION_BYTES;
   }
 
-  /** Added values may have replaced others. Measuring all takes long, so it waits until they could make a difference. */
-  *#measureValues(): Steps<void> {
-    const grown = this.#addedBytes - this.#measuredBytes;
-    if (grown <= this.#doc.store.clients.size * OPERATION_BYTES) return;
-    if (grown > this.#structureBytes()) yield* this.#measure();
+  /**
+   * Corrects `usedBytes`, which is too high if added values have replaced others. Measuring visits the whole document,
+   * so it is done only once `#addedBytes` exceeds all the rest of the estimate.
+   */
+  *#measureIfDoubled(): Steps<void> {
+    const excessBytes = this.#addedBytes - this.#measuredBytes;
+    // Try a cheap lower bound of `#structureBytes` first: each client has at least one operation.
+    if (excessBytes <= this.#doc.store.clients.size * OPERATION_BYTES) return;
+    if (excessBytes > this.#structureBytes()) yield* this.#measure();
   }
 
   /** Measures the content now, if it has changed. Returns whether `usedBytes` has fallen. */
@@ -146,13 +159,17 @@ export class LiveDoc {
     const added = this.#addedBytes;
     const waiting = yield* this.#whileBusy(valueBytes(this.#integration.waitingOperations()));
     const measured = waiting + (yield* this.#whileBusy(valueBytes(doc.store.clients.values())));
+    // Discard the result if the document was rebuilt, or another measurement has finished, during a pause.
     if (this.#doc !== doc || this.#addedBytes < added) return;
     this.#measuredBytes = measured;
     this.#addedBytes -= added;
     this.#hasChanged = this.#addedBytes > 0;
   }
 
-  /** How many ends of the deleted ranges in an update lie within content, whose operation they would split. */
+  /**
+   * Counts the splits that the deletions of an update would cause. A deleted range that begins or ends inside an
+   * operation splits that operation in two, which takes memory.
+   */
   *countSplits({ deletions }: SortedUpdate): Steps<number> {
     const { store } = this.#doc;
     let [splits, examined] = [0, 0];
@@ -167,7 +184,7 @@ export class LiveDoc {
     return splits;
   }
 
-  /** The memory of the content in an update that the document has already. */
+  /** The memory of an update's duplicate content: the values of operations that the document has already. */
   *repeatedBytes({ structs }: SortedUpdate): Steps<number> {
     const repeated: Y.AbstractStruct[] = [];
     let count = 0;
@@ -185,7 +202,10 @@ export class LiveDoc {
     return isWaiting ? yield* this.#whileBusy(encodeWaiting(this.#doc, waiting)) : undefined;
   }
 
-  /** Applies all updates since the last call. Errors: OUT_OF_MEMORY. */
+  /**
+   * Brings the document up to date with the cell, and notifies the observers. Errors: OUT_OF_MEMORY.
+   * @param logs the content of the cell: actor → its updates, oldest first
+   */
   *applyNewUpdates(logs: DocLogs): Steps<void> {
     this.#grownBytes = 0;
     if (this.#hasLostUpdates(logs)) {
@@ -195,14 +215,15 @@ export class LiveDoc {
     }
     // Completes an integration that was interrupted.
     if (this.#isPartial) yield* this.#integrate(skipOperation);
-    // A rebuilt document first gets the updates that were reported. Otherwise a new update could wait for one of them,
-    // and would then be integrated with it, without a report.
+    // Apply the updates in two passes: first those that observers have received already (only a rebuilt document lacks
+    // any), then the new ones. In a single pass, a new update could have to wait for an old one. It would then be
+    // integrated as a part of the old update, and never be reported.
     const doc = this.#doc;
     yield* this.#applyLogs(logs, (actor) => this.#reported.get(actor) ?? 0);
     if (this.#doc === doc) yield* this.#applyLogs(logs, () => Number.POSITIVE_INFINITY);
   }
 
-  /** Applies the updates that the document lacks, up to the last dot for each actor. */
+  /** Applies the updates that the document lacks, for each actor up to the dot `lastDotOf(actor)`. */
   *#applyLogs(logs: DocLogs, lastDotOf: (actor: number) => number): Steps<void> {
     for (const [actor, log] of logs) {
       const appliedDot = this.#applied.get(actor) ?? 0;
@@ -216,13 +237,14 @@ export class LiveDoc {
         const wasAppliedMeanwhile = dot <= (this.#applied.get(actor) ?? 0);
         if (wasAppliedMeanwhile) continue;
         this.#applied.set(actor, dot);
-        this.#add(decoded);
+        this.#enqueue(decoded);
         if (dot > (this.#reported.get(actor) ?? 0)) yield* this.#integrateAndReport(actor, dot);
         else yield* this.#integrate(skipOperation);
       }
     }
   }
 
+  /** Integrates the queued update with this dot, and passes the resulting changes to the observers. */
   *#integrateAndReport(actor: number, dot: number): Steps<void> {
     const doc = this.#doc;
     let isAbandoned = true;
@@ -234,12 +256,14 @@ export class LiveDoc {
       isAbandoned = false;
       if (report !== undefined) this.notifyObservers({ bytes: report, starts: () => changes.starts });
     } finally {
-      // The changes so far are forgotten. A rebuilt document makes them again, and reports them.
+      // After an error or a cancellation, the document has changes that the observers never received. Discard it, so
+      // that the next use applies the update again and reports it.
       if (isAbandoned && this.onUpdate.size > 0) this.rebuild();
     }
   }
 
-  #add(decoded: SortedUpdate): void {
+  /** Queues an update for `#integrate`, and adds it to the memory estimates. */
+  #enqueue(decoded: SortedUpdate): void {
     this.#hasChanged = true;
     this.#addedBytes += decoded.valueBytes;
     this.#grownBytes += decoded.valueBytes + (decoded.structCount + decoded.rangeCount) * OPERATION_BYTES;
@@ -265,8 +289,9 @@ export class LiveDoc {
   }
 
   /**
-   * Discards the document if its growth is about to exhaust the memory. A node with more memory can have accepted a
-   * document that does not fit here. Errors: OUT_OF_MEMORY.
+   * Discards the document and throws OUT_OF_MEMORY if the node is about to run out of memory. Even stored updates need
+   * this check, because a node with more memory may have accepted a document that does not fit here.
+   * @param decodedBytes the memory of an update that is still being decoded
    */
   #checkGrowth(decodedBytes = 0): void {
     if (this.#grownBytes + decodedBytes < UNCHECKED_BYTES) return;
@@ -278,7 +303,10 @@ export class LiveDoc {
     }
   }
 
-  /** Runs a read whose result can take as much memory as the document. Errors: OUT_OF_MEMORY; those of the read. */
+  /**
+   * Runs a read and checks the free memory after each step, because the result can be as large as the document. Errors:
+   * OUT_OF_MEMORY; those of the read.
+   */
   *whileRoomIsLeft<T>(read: Steps<T>): Steps<T> {
     if (this.usedBytes < UNCHECKED_BYTES) return yield* read;
     try {
@@ -313,6 +341,7 @@ export class LiveDoc {
       const clock = Y.getState(doc.store, doc.clientID);
       const result = doc.transact((transaction) => {
         const changeResult = change(doc);
+        // This call and `replaceLoneHalves` keep the text equal on all replicas if the edit divides a surrogate pair.
         markSplitPairs(transaction);
         return changeResult;
       });
@@ -321,6 +350,7 @@ export class LiveDoc {
         throw new MerganserError('TRANSACTION_ASYNC', 'the function that changes a document returned a promise');
       const bytes = recorder.update();
       if (bytes === undefined) return { result, update: undefined };
+      // Replace the inserted objects with decoded copies, because the application may modify the originals later.
       adoptEncodedValues(doc, bytes);
       this.#addedBytes += bytes.length;
       this.#hasChanged = true;
@@ -346,17 +376,19 @@ export class LiveDoc {
   }
 
   /**
-   * Integrates an update of a client. A deletion within a text splits one operation into three, so the memory of an
-   * update shows only afterwards. A document that is beyond the limit already may keep its size.
+   * Integrates an update of a client, and throws VALUE_TOO_LARGE if its splits take the document beyond `limitBytes`. A
+   * deletion within a text splits one operation into three, so the growth is known only after the integration. A
+   * document that is beyond the limit already may keep its size.
    */
   *#integrateWithin(limitBytes: number, decoded: SortedUpdate): Steps<DocChanges> {
     const maxBytes = Math.max(limitBytes, this.usedBytes);
     // Each deleted range leaves at least one operation.
     if (decoded.rangeCount * OPERATION_BYTES > maxBytes) throw docTooLarge(limitBytes);
     const bytesWithoutSplits = this.#structureBytes() + decoded.structCount * OPERATION_BYTES;
-    this.#add(decoded);
+    this.#enqueue(decoded);
     const changes = yield* this.#integrate(refuseUpdate);
     if (this.usedBytes <= maxBytes || this.#structureBytes() <= bytesWithoutSplits) return changes;
+    // The estimate still includes deleted content, so measure before refusing the update.
     yield* this.#measure();
     if (this.usedBytes > maxBytes) throw docTooLarge(limitBytes);
     return changes;
@@ -371,14 +403,16 @@ export class LiveDoc {
       integration.comparisons = 0;
       integration.limit = MAX_COMPARISONS + COMPARISONS_PER_OPERATION * decoded.structCount;
       const changes = yield* this.#integrateWithin(limitBytes, decoded);
-      // The changes lack operations that still wait for others, and replaced surrogate pairs.
-      const exceedsChanges = integration.isWaiting || integration.replacedPairs > replacedPairs;
-      const isStoredWhole = exceedsChanges || !(yield* isPartlyKnown(decoded, changes));
-      // The changes can include operations of earlier updates that have waited for this one.
+      // Normally the update is stored as it arrived. If the document had a part of it already, only `changes` is
+      // stored. That is impossible if the update has effects that `changes` does not record: operations that still wait
+      // for missing ones, or surrogate pairs that were replaced with U+FFFD.
+      const hasUnrecordedEffects = integration.isWaiting || integration.replacedPairs > replacedPairs;
+      const isStoredWhole = hasUnrecordedEffects || !(yield* isPartlyKnown(decoded, changes));
+      // Observers need `changes` too if earlier operations were waiting, because this update may have unblocked them.
       const needsChanges = !isStoredWhole || (wasWaiting && this.onUpdate.size > 0);
       const bytes = needsChanges && !isEmpty(changes) ? yield* encodeChanges(doc, changes) : update;
       isDone = true;
-      if (!exceedsChanges && isEmpty(changes)) return undefined;
+      if (!hasUnrecordedEffects && isEmpty(changes)) return undefined;
       return { doc, stored: isStoredWhole ? update : bytes, reported: { bytes, starts: () => changes.starts } };
     } finally {
       integration.limit = Number.POSITIVE_INFINITY;
@@ -389,13 +423,13 @@ export class LiveDoc {
   /**
    * Records that an update was stored in the cell.
    * @param doc the document that the update has changed
-   * @param previousDot that of the actor's update before it; 0 if there is none
+   * @param previousDot the dot of the actor's previous update in the cell; 0 if there is none
    */
   noteStored(doc: Y.Doc, actor: number, previousDot: number, range: StoredUpdate): void {
-    // A call has rebuilt the document during a pause of the update, which the next access then applies again.
+    // The document was rebuilt while the update was paused. The next use applies the update again, from the cell.
     if (doc !== this.#doc) return;
     this.#lastStored = { actor, range };
-    // Another handle of this node has stored an update meanwhile. The next access applies both.
+    // If another handle has stored an update meanwhile, leave `#applied` as it is, so that the next use applies both.
     if (previousDot !== (this.#applied.get(actor) ?? 0)) return;
     this.#applied.set(actor, range.dot);
     this.#reported.set(actor, range.dot);
@@ -407,7 +441,7 @@ export class LiveDoc {
 
   /** Discards the document. The next access rebuilds it from the cell. */
   rebuild(): void {
-    // Only the application can need the event, for which Yjs runs a transaction for each subdocument.
+    // `destroy` is slow, because it runs a transaction per subdocument. Skip it unless the application may listen.
     if (this.#integration.transactions.isExposed) this.#doc.destroy();
     this.#doc = this.#newDocument();
     this.#integration = new DocIntegration(this.#doc);
@@ -418,7 +452,7 @@ export class LiveDoc {
   }
 
   /**
-   * Integrates everything that is possible into the document.
+   * Integrates the queued updates, except for operations that wait for missing ones. Returns the resulting changes.
    * @param onError receives the error of an operation, which is then skipped; it may throw to stop the work
    */
   *#integrate(onError: (error: unknown) => void): Steps<DocChanges> {
@@ -436,9 +470,9 @@ export class LiveDoc {
     } finally {
       recorders.delete(changes);
     }
-    // The updates had operations under this document's client number, so another client uses it too.
+    // If the updates had operations under this document's client number, another client uses it too. Take a new one.
     if (changes.starts.has(doc.clientID)) doc.clientID = this.#nextClient();
-    yield* this.#measureValues();
+    yield* this.#measureIfDoubled();
     return changes;
   }
 
@@ -472,7 +506,10 @@ function spans(log: readonly UpdateRange[] | undefined, dot: number): boolean {
   return log !== undefined && (log[0] as UpdateRange).from <= dot && dot <= (log.at(-1) as UpdateRange).dot;
 }
 
-/** Whether an update contains more than the changes that it has caused. An editor that reconnects repeats all deletions. */
+/**
+ * Whether the document already had some operations of an update, or many of its deletions. This shows in a comparison
+ * with the changes that the update has caused. Example: an editor that reconnects repeats all its deletions.
+ */
 function* isPartlyKnown(update: SortedUpdate, { starts, deletions }: DocChanges): Steps<boolean> {
   let hasKnownOperations = false;
   let repeatedRanges = update.rangeCount;
@@ -488,9 +525,10 @@ function isEmpty({ starts, deletions }: DocChanges): boolean {
   return starts.size === 0 && deletions.size === 0;
 }
 
-/** Operations that Yjs can decode but not integrate are skipped, identically on all replicas. */
+/** The error callback for stored updates: all replicas skip an operation that Yjs can decode but not integrate. */
 function skipOperation(): void {}
 
+/** The error callback for a client's new update: one failed operation refuses the whole update. */
 function refuseUpdate(error: unknown): never {
   if (error instanceof MerganserError) throw error;
   throw new MerganserError('BAD_VALUE', `Yjs cannot integrate the update: ${(error as Error).message}`);

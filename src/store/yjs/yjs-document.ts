@@ -1,7 +1,7 @@
 /**
- * The part of a Yjs document that the public types show. They name no type of `yjs`, because its declarations need
- * those of a browser and do not compile in a server's project. An application that depends on `yjs` itself declares the
- * parameter: `transact((doc: Y.Doc) => …)`.
+ * A subset of the Yjs API, for Merganser's public types. The public types cannot import `yjs`, because its declarations
+ * need the DOM types and do not compile in a server project. An application that depends on `yjs` itself gets the full
+ * API by annotating the parameter: `transact((doc: Y.Doc) => …)`.
  */
 interface YjsType {
   toJSON(): unknown;
@@ -46,14 +46,14 @@ export interface YjsDocument {
 }
 
 /**
- * Takes a Yjs document. A method's parameter may be declared as the fuller type, which a plain function type would
- * refuse.
+ * A callback that receives a Yjs document. It is declared as a method, because TypeScript checks the parameters of
+ * methods bivariantly. A plain function type would reject a callback that annotates its parameter as `Y.Doc`.
  */
 export type DocumentFunction<T> = { run(doc: YjsDocument): T }['run'];
 
 /** An update that has changed the document. Observers share it, and must not modify it. */
 export interface NewUpdate {
   readonly bytes: Uint8Array;
-  /** Yjs client → the clock of its first operation that the document has gained. */
+  /** For each Yjs client (editor) with new operations, the clock (sequence number) of its first new operation. */
   readonly starts: () => ReadonlyMap<number, number>;
 }
